@@ -1,18 +1,9 @@
+using System.Buffers;
+using System.Threading.Channels;
 using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Transport;
-
-internal enum AppendOutcome
-{
-    Appended,
-
-    /// <summary>The message is too long for this channel; nothing was appended.</summary>
-    TooLong,
-
-    /// <summary>The stream is over; nothing was appended.</summary>
-    Closed,
-}
 
 /// <summary>
 /// The one writer of a stream. Any thread appends messages under a short lock; a single loop, which continues on the thread that wakes it, sends
@@ -27,14 +18,14 @@ internal enum AppendOutcome
 internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFeatures features, BulkThrottle throttle, Action? onSent = null)
 {
     private readonly Lock _lock = new();
-    private readonly AsyncAutoResetEvent _work = new(inline: true);
-    private readonly Queue<LongMessage> _long = new();
+    private readonly Channel<bool> _work = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { AllowSynchronousContinuations = true });
+    private readonly List<LongMessage> _long = [];
     private readonly int _batchBytes = features.HasFlag(PeerFeatures.Batches) ? TransportLimits.BatchBytes : 0;
     private Gathered _gathering = new();
     private Gathered _sending = new();
     private int _isDeferred;
     private long _sentBytes;
-    private volatile bool _closed;
+    private bool _closed;
 
     /// <summary>More waits to be sent than a reader of requests should add to.</summary>
     public bool IsFull
@@ -53,78 +44,56 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
     /// <summary>
-    /// Appends a <see cref="PeerRequest"/> or <see cref="PeerReply"/>; the caller wakes the loop when it has no more of them. A reply is released when it is not
-    /// needed any more; one that is too long stays with the caller.
+    /// Appends what <see cref="MessageCodec"/> writes, or drops it if the stream is over; the caller wakes the loop when it has no more. A reply is released when
+    /// it is not needed any more. False if the message is too long for this channel: it stays with the caller.
     /// </summary>
-    public AppendOutcome Append(uint id, object message)
+    public bool Append(uint id, object message)
     {
-        if (channel == PeerChannel.Bulk)
-        {
-            return AppendBulk(id, message);
-        }
-
         lock (_lock)
         {
-            var start = _gathering.Bytes.Length;
+            var body = channel == PeerChannel.Bulk ? new MessageBuffer(leavesOutValue: true) : _gathering.Bytes;
+            var start = body.Length;
             try
             {
-                MessageCodec.Write(_gathering.Bytes, id, clock.Current, message);
-            }
-            catch
-            {
-                _gathering.Bytes.Truncate(start);
-                throw;
-            }
+                MessageCodec.Write(body, id, clock.Current, message);
+                var length = body.Length + body.LeftOut.Length - start;
+                if (length > (channel == PeerChannel.Bulk ? TransportLimits.MaximumMessageBytes : TransportLimits.InlineMessageBytes))
+                {
+                    return false;
+                }
 
-            var outcome = EndLocked(start);
-            if (outcome != AppendOutcome.TooLong)
-            {
+                if (!_closed && channel == PeerChannel.Bulk && length > PeerLimits.SentChunkBytes)
+                {
+                    _long.Add(new LongMessage(id, body, message as PeerReply));
+                    return true;
+                }
+
+                if (!_closed)
+                {
+                    _gathering.Add(body, _batchBytes);
+                }
+
                 (message as PeerReply)?.Release();
+                return true;
             }
-
-            return outcome;
-        }
-    }
-
-    /// <summary>Appends a read's reply that was never an object, on another channel than the bulk one.</summary>
-    public void Append(uint id, in ReadReplyHeader reply, ReadOnlySpan<byte> value)
-    {
-        lock (_lock)
-        {
-            var start = _gathering.Bytes.Length;
-            MessageCodec.Write(_gathering.Bytes, id, clock.Current, reply, value);
-            EndLocked(start);
-        }
-    }
-
-    /// <summary>Appends a message that has no fields; the caller wakes the loop.</summary>
-    public void Append(uint id, MessageKind kind)
-    {
-        lock (_lock)
-        {
-            var start = _gathering.Bytes.Length;
-            ControlCodec.WriteEmpty(_gathering.Bytes, kind, id, clock.Current);
-            EndLocked(start);
+            finally
+            {
+                _gathering.DropUnfinished();
+            }
         }
     }
 
     /// <summary>
-    /// Stops sending what goes in chunks under <paramref name="id"/>, and tells the peer if it has seen any of it. From here on the value of that
-    /// message is not read.
+    /// Stops sending what goes in chunks under <paramref name="id"/>: from here on its value is not read. If the peer has seen any of it, it is told,
+    /// and the loop is still at work.
     /// </summary>
     public void Abandon(uint id)
     {
         lock (_lock)
         {
-            for (var left = _long.Count; left > 0; left--)
+            if (_long.Find(message => message.Id == id) is { } message)
             {
-                var message = _long.Dequeue();
-                if (message.Id != id)
-                {
-                    _long.Enqueue(message);
-                    continue;
-                }
-
+                _long.Remove(message);
                 message.Release();
                 if (message.Sent > 0)
                 {
@@ -132,11 +101,9 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
                 }
             }
         }
-
-        Wake();
     }
 
-    public void Wake() => _work.Set();
+    public void Wake() => _work.Writer.TryWrite(true);
 
     /// <summary>True if its wake-up was not put off already; see <see cref="CompletionQueue"/>.</summary>
     public bool TryDefer() => Interlocked.Exchange(ref _isDeferred, 1) == 0;
@@ -154,13 +121,15 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
         lock (_lock)
         {
             _closed = true;
-            while (!finishLong && _long.TryDequeue(out var message))
+            if (!finishLong)
             {
-                message.Release();
+                _long.ForEach(static message => message.Release());
+                _long.Clear();
             }
         }
 
         Wake();
+        _work.Writer.TryComplete();
         onSent?.Invoke();
     }
 
@@ -168,91 +137,49 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
     /// <param name="send">Sends one gRPC message; told whether more follow at once, so that it may keep the bytes until then.</param>
     public async Task RunAsync(Func<Batch, bool, Task> send)
     {
-        while (true)
+        do
         {
-            var isTaken = TryTake(out var isCut);
-            if (!isTaken)
+            _work.Reader.TryRead(out _);
+            while (TryTake(out var isCut))
             {
-                if (_closed)
+                for (var (i, start) = (0, 0); i < _sending.Ends.Count; start = _sending.Ends[i++])
                 {
-                    return;
+                    await send(new Batch(_sending.Bytes.Written[start.._sending.Ends[i]]), i + 1 < _sending.Ends.Count).ConfigureAwait(false);
                 }
 
-                await _work.WaitAsync().ConfigureAwait(false);
-                continue;
-            }
-
-            for (var (i, start) = (0, 0); i < _sending.Ends.Count; start = _sending.Ends[i++])
-            {
-                await send(new Batch(_sending.Bytes.Written[start.._sending.Ends[i]]), i + 1 < _sending.Ends.Count).ConfigureAwait(false);
-            }
-
-            Volatile.Write(ref _sentBytes, _sentBytes + _sending.Bytes.Length);
-            _sending.Clear();
-            onSent?.Invoke();
-            if (isCut)
-            {
-                await throttle.RestAsync().ConfigureAwait(false);
+                Volatile.Write(ref _sentBytes, _sentBytes + _sending.Bytes.Length);
+                _sending.Bytes.Clear();
+                _sending.Ends.Clear();
+                onSent?.Invoke();
+                if (isCut)
+                {
+                    await throttle.RestAsync().ConfigureAwait(false);
+                }
             }
         }
+        while (await _work.Reader.WaitToReadAsync().ConfigureAwait(false));
     }
 
-    private AppendOutcome AppendBulk(uint id, object content)
-    {
-        var body = new MessageBuffer(leavesOutValue: true);
-        MessageCodec.Write(body, id, clock.Current, content);
-        var message = new LongMessage(id, body, content as PeerReply);
-        if (message.Length > TransportLimits.MaximumMessageBytes)
-        {
-            return AppendOutcome.TooLong;
-        }
-
-        lock (_lock)
-        {
-            if (!_closed && message.Length > PeerLimits.SentChunkBytes)
-            {
-                _long.Enqueue(message);
-                return AppendOutcome.Appended;
-            }
-
-            var start = _gathering.Bytes.Length;
-            message.Take(_gathering.Bytes, _closed ? 0 : message.Length);
-            message.Release();
-            return EndLocked(start);
-        }
-    }
-
-    private AppendOutcome EndLocked(int start)
-    {
-        if (_closed || _gathering.Bytes.Length - start > TransportLimits.MessageBytes(channel))
-        {
-            _gathering.Bytes.Truncate(start);
-            return _closed ? AppendOutcome.Closed : AppendOutcome.TooLong;
-        }
-
-        _gathering.End(_batchBytes);
-        return AppendOutcome.Appended;
-    }
-
-    /// <summary>
-    /// Takes all that has gathered, with the next chunk of the long message whose turn it is.
-    /// </summary>
+    /// <summary>Takes all that has gathered, with the next part of the long message whose turn it is.</summary>
     /// <param name="isCut">There is more of that message.</param>
     private bool TryTake(out bool isCut)
     {
         lock (_lock)
         {
             isCut = false;
-            if (_long.TryDequeue(out var message))
+            if (_long is [var message, ..])
             {
-                var part = Math.Min(throttle.ChunkBytes, message.Length - message.Sent);
-                ControlCodec.WriteChunkHead(_gathering.Bytes, message.Id, clock.Current, message.Length, message.Sent, part);
-                message.Take(_gathering.Bytes, part);
-                _gathering.End(_batchBytes);
+                for (var end = Math.Min(message.Length, message.Sent + throttle.ChunkBytes); message.Sent < end;)
+                {
+                    ControlCodec.Write(_gathering.Bytes, message.Id, clock.Current, message.Take(end - message.Sent));
+                    _gathering.Add(_gathering.Bytes, _batchBytes);
+                }
+
+                _long.RemoveAt(0);
                 isCut = message.Sent < message.Length;
                 if (isCut)
                 {
-                    _long.Enqueue(message);
+                    _long.Add(message);
                 }
                 else
                 {
@@ -272,9 +199,15 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
 
         public List<int> Ends { get; } = [];
 
-        /// <summary>A message has been written. It goes together with those before it, unless that would be longer than <paramref name="batchBytes"/>.</summary>
-        public void End(int batchBytes)
+        /// <summary>A message has been written, here or into a buffer of its own. It goes together with those before it, unless that would be longer than <paramref name="batchBytes"/>.</summary>
+        public void Add(MessageBuffer body, int batchBytes)
         {
+            if (body != Bytes)
+            {
+                Bytes.Write(body.Written.Span);
+                body.Clear(forGood: true);
+            }
+
             if (Ends.Count > 0 && Bytes.Length - (Ends.Count > 1 ? Ends[^2] : 0) <= batchBytes)
             {
                 Ends[^1] = Bytes.Length;
@@ -285,10 +218,6 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
             }
         }
 
-        public void Clear()
-        {
-            Bytes.Clear();
-            Ends.Clear();
-        }
+        public void DropUnfinished() => Bytes.Length = Ends is [.., var end] ? end : 0;
     }
 }

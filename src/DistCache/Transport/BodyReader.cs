@@ -1,4 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 using System.Text;
+using System.Text.Unicode;
 using MessagePack;
 
 namespace DistCache.Transport;
@@ -12,90 +15,70 @@ internal delegate T ReadElement<out T>(ref BodyReader reader);
 /// </summary>
 internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
 {
-    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
-
-    private readonly int _length = bytes.Length;
     private MessagePackReader _reader = new(bytes);
-    private int _extra;
+    private MessageHead _head;
+
+    /// <summary>The elements that remain of the array that is being read.</summary>
+    private long _left;
 
     public readonly int Consumed => (int)_reader.Consumed;
+
+    /// <summary>The array that is being read has one more field, which early nodes do not send.</summary>
+    public readonly bool HasMore => _left > 0;
 
     /// <summary>The first three elements of every message; its fields follow.</summary>
     public MessageHead ReadHead()
     {
-        var count = ReadCount();
-        return count >= MessageHead.Elements
-            ? new MessageHead((MessageKind)ReadUInt32(), ReadUInt32(), ReadUInt64(), count - MessageHead.Elements)
-            : throw ProtocolViolationException.Malformed($"An array of {count} elements, where at least {MessageHead.Elements} are expected.");
+        _left = _reader.ReadArrayHeader();
+        return _head = _left >= MessageHead.Elements
+            ? new MessageHead((MessageKind)ReadUInt32(), ReadUInt32(), ReadUInt64(), (int)_left)
+            : throw ProtocolViolationException.Malformed($"An array of {_left} elements, where at least {MessageHead.Elements} are expected.");
     }
 
-    /// <summary>The fields of a message: at least <paramref name="known"/>, and what a newer peer has added behind them.</summary>
-    public T ReadFields<T>(MessageHead head, int known, ReadElement<T> read) => head.Fields >= known
-        ? ReadKnown(head.Fields - known, read)
-        : throw ProtocolViolationException.Malformed($"A message of kind {(uint)head.Kind} with {head.Fields} fields, where at least {known} are expected.");
-
-    /// <summary>The same for an array inside a message.</summary>
-    public T ReadArray<T>(int known, ReadElement<T> read)
+    /// <summary>An array inside a message. What a newer peer has added behind the known fields is skipped.</summary>
+    public T ReadArray<T>(ReadElement<T> read)
     {
-        var count = ReadCount();
-        return count >= known
-            ? ReadKnown(count - known, read)
-            : throw ProtocolViolationException.Malformed($"An array of {count} elements, where at least {known} are expected.");
+        var count = Next().ReadArrayHeader();
+        (var outer, _left) = (_left, count);
+        var element = read(ref this);
+        SkipRest();
+        _left = outer;
+        return element;
     }
 
-    /// <summary>True if the array that is being read has one more field, which early nodes do not send.</summary>
-    public bool HasOptional() => _extra > 0 && _extra-- > 0;
-
-    /// <summary>The same for a message to which clients may have added fields of their own, since these were to be passed over: one of another type is.</summary>
+    /// <summary>For a message to which clients may have added fields of their own, since these were to be passed over: one of another type is.</summary>
     public bool HasOptional(MessagePackType type)
     {
-        var isThere = HasOptional();
-        if (isThere && _reader.NextMessagePackType != type)
+        if (!HasMore || _reader.NextMessagePackType == type)
         {
-            Skip(1);
-            return false;
+            return HasMore;
         }
 
-        return isThere;
+        SkipRest(keep: _left - 1);
+        return false;
     }
 
     public IReadOnlyList<T> ReadList<T>(ReadElement<T> read, int maximum = int.MaxValue)
     {
-        var count = ReadCount();
-        if (count > maximum)
-        {
-            throw ProtocolViolationException.Malformed($"A list of {count} elements, where at most {maximum} are allowed.");
-        }
-
-        if (count == 0)
-        {
-            return [];
-        }
+        var count = Next().ReadArrayHeader();
+        _left += count <= maximum ? count : throw ProtocolViolationException.Malformed($"A list of {count} elements, where at most {maximum} are allowed.");
 
         // Without a capacity: what is announced costs nothing before it has come.
-        List<T> list = [];
-        while (list.Count < count)
+        List<T>? list = null;
+        for (var i = 0; i < count; i++)
         {
-            list.Add(read(ref this));
+            (list ??= []).Add(read(ref this));
         }
 
-        return list;
+        return list ?? (IReadOnlyList<T>)[];
     }
 
-    public bool TryReadNil() => _reader.TryReadNil();
+    public bool ReadBoolean() => Next().ReadBoolean();
 
-    public bool ReadBoolean() => _reader.ReadBoolean();
-
-    public ulong ReadUInt64() => _reader.ReadUInt64();
+    public ulong ReadUInt64() => Next().ReadUInt64();
 
     /// <summary>An integer in [0, <paramref name="maximum"/>].</summary>
-    public ulong ReadUpTo(ulong maximum)
-    {
-        var value = _reader.ReadUInt64();
-        return value <= maximum
-            ? value
-            : throw ProtocolViolationException.Malformed($"The integer {value}, where at most {maximum} is allowed.");
-    }
+    public ulong ReadUpTo(ulong maximum) => ReadUInt64() is var value && value <= maximum ? value : throw TooLarge(value, maximum);
 
     public uint ReadUInt32() => (uint)ReadUpTo(uint.MaxValue);
 
@@ -103,81 +86,75 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
 
     public long ReadInt64() => (long)ReadUpTo(long.MaxValue);
 
+    public long? ReadInt64OrNil() => _reader.IsNil && Next().TryReadNil() ? null : ReadInt64();
+
+    /// <summary>One of the values from 0 to <paramref name="last"/>, of an enum of bytes or of ints.</summary>
+    public T ReadEnum<T>(T last)
+        where T : struct, Enum => Unsafe.SizeOf<T>() == 1
+        ? Unsafe.BitCast<byte, T>((byte)ReadUpTo(Unsafe.BitCast<T, byte>(last)))
+        : Unsafe.BitCast<uint, T>((uint)ReadUpTo(Unsafe.BitCast<T, uint>(last)));
+
     /// <summary>A part of the message itself, not a copy.</summary>
     public ReadOnlyMemory<byte> ReadBytes(int maximum)
     {
         // The package takes text for bytes, too.
-        var code = _reader.NextCode;
-        if (code is not (MessagePackCode.Bin8 or MessagePackCode.Bin16 or MessagePackCode.Bin32))
-        {
-            throw ProtocolViolationException.Malformed($"The byte 0x{code:X2}, where bytes are expected.");
-        }
-
-        var bytes = _reader.ReadBytes()!.Value;
-        return bytes.Length <= maximum ? bytes.First : throw TooLong(bytes.Length, maximum);
+        var bytes = Next().NextMessagePackType == MessagePackType.Binary ? _reader.ReadBytes()!.Value.First : throw NoBytes(_reader.NextCode);
+        return bytes.Length <= maximum ? bytes : throw TooLong(bytes.Length, maximum);
     }
 
-    public string ReadText(int maximumBytes)
-    {
-        if (!_reader.TryReadStringSpan(out var text))
-        {
-            throw ProtocolViolationException.Malformed("Nil, where text is expected.");
-        }
+    public ReadOnlySpan<byte> ReadExactly(int length, string what) => ReadBytes(int.MaxValue).Span is var read && read.Length == length
+        ? read
+        : throw ProtocolViolationException.Malformed($"{what} of {read.Length} bytes, where {length} are expected.");
 
-        try
-        {
-            return text.Length <= maximumBytes ? StrictUtf8.GetString(text) : throw TooLong(text.Length, maximumBytes);
-        }
-        catch (DecoderFallbackException)
-        {
-            throw ProtocolViolationException.Malformed("Text that is not well-formed UTF-8.");
-        }
-    }
+    public string ReadText(int maximumBytes) =>
+        !Next().TryReadStringSpan(out var text) ? throw ProtocolViolationException.Malformed("Nil, where text is expected.")
+        : text.Length > maximumBytes ? throw TooLong(text.Length, maximumBytes)
+        : !Utf8.IsValid(text) ? throw ProtocolViolationException.Malformed("Text that is not well-formed UTF-8.")
+        : Encoding.UTF8.GetString(text);
 
     /// <summary>
-    /// Skips elements of any type. A loop, where the package's own skip recurses into nested ones until the stack ends: an element with parts
+    /// Skips the rest of the array that is being read. A loop, where the package's own skip recurses into nested ones until the stack ends: an element with parts
     /// adds them to what is to be skipped, and each takes at least a byte, so the message bounds the work.
     /// </summary>
-    public void Skip(int count)
+    public void SkipRest(long keep = 0)
     {
-        for (var left = (long)count; left > 0; left--)
+        for (; _left > keep; _left--)
         {
-            left += _reader.NextMessagePackType switch
+            if (_reader.NextMessagePackType is var type and (MessagePackType.Array or MessagePackType.Map))
             {
-                MessagePackType.Array => _reader.ReadArrayHeader(),
-                MessagePackType.Map => 2L * _reader.ReadMapHeader(),
-                _ => SkipOne(),
-            };
+                _left += type == MessagePackType.Array ? _reader.ReadArrayHeader() : 2L * _reader.ReadMapHeader();
+            }
+            else
+            {
+                _reader.Skip();
+            }
         }
     }
 
-    /// <summary>The message is to end here.</summary>
-    public readonly void End()
+    /// <summary>No other message may follow this one.</summary>
+    public void End()
     {
-        if (Consumed < _length)
+        SkipRest();
+        if (!_reader.End)
         {
-            throw ProtocolViolationException.Malformed($"{_length - Consumed} bytes after the end of the message.");
+            throw ProtocolViolationException.Malformed($"{_reader.Sequence.Length - Consumed} bytes after the end of the message.");
         }
     }
 
-    private static ProtocolViolationException TooLong(long length, int maximum) =>
-        ProtocolViolationException.Malformed($"{length} bytes, where at most {maximum} are allowed.");
-
-    /// <summary>The number of elements of an array; each takes at least one byte of what remains.</summary>
-    private int ReadCount() => _reader.ReadArrayHeader();
-
-    private T ReadKnown<T>(int extra, ReadElement<T> read)
+    [UnscopedRef]
+    private ref MessagePackReader Next()
     {
-        (var outer, _extra) = (_extra, extra);
-        var element = read(ref this);
-        Skip(_extra);
-        _extra = outer;
-        return element;
+        _left -= _left > 0 ? 1 : throw TooFew(_head);
+        return ref _reader;
     }
 
-    private int SkipOne()
-    {
-        _reader.Skip();
-        return 0;
-    }
+    // Apart, so that the methods above are short enough to be inlined.
+    private static ProtocolViolationException TooFew(MessageHead head) =>
+        ProtocolViolationException.Malformed($"A message of kind {(uint)head.Kind} with {head.Fields} fields, where more are expected, in it or in one of its arrays.");
+
+    private static ProtocolViolationException TooLarge(ulong value, ulong maximum) => ProtocolViolationException.Malformed($"The integer {value}, where at most {maximum} is allowed.");
+
+    private static ProtocolViolationException TooLong(int length, int maximum) => ProtocolViolationException.Malformed($"{length} bytes, where at most {maximum} are allowed.");
+
+    private static ProtocolViolationException NoBytes(byte code) => ProtocolViolationException.Malformed($"The byte 0x{code:X2}, where bytes are expected.");
 }

@@ -5,28 +5,35 @@ namespace DistCache.Transport;
 
 internal delegate void WriteElement<in T>(ref BodyWriter writer, T element);
 
-/// <summary>Writes the body of one message: MessagePack, of which docs/wire-protocol.md uses nil, booleans, integers, str, bin and arrays.</summary>
-internal ref struct BodyWriter(MessageBuffer buffer)
+/// <summary>Writes the body of one message, and counts its fields: MessagePack, of which docs/wire-protocol.md uses nil, booleans, integers, str, bin and arrays.</summary>
+internal ref struct BodyWriter
 {
-    private readonly MessageBuffer _buffer = buffer;
-    private MessagePackWriter _writer = new(buffer);
+    private readonly MessageBuffer _buffer;
+    private readonly int _start;
+    private MessagePackWriter _writer;
+    private int _elements;
 
-    /// <summary>Begins a message of so many fields.</summary>
-    [UnscopedRef]
-    public ref BodyWriter Begin(MessageKind kind, uint id, ulong clock, int fields) =>
-        ref Array(MessageHead.Elements + fields).Write((uint)kind).Write(id).Write(clock);
+    public BodyWriter(MessageBuffer buffer, MessageKind kind, uint id, ulong clock)
+    {
+        (_buffer, _start) = (buffer, buffer.Length);
+        _writer = new MessagePackWriter(buffer);
+        _writer.WriteArrayHeader(0);
+        Write((uint)kind).Write(id).Write(clock);
+    }
 
+    /// <summary>The next <paramref name="count"/> elements are one.</summary>
     [UnscopedRef]
     public ref BodyWriter Array(int count)
     {
-        _writer.WriteArrayHeader(count);
+        Next().WriteArrayHeader(count);
+        _elements -= count;
         return ref this;
     }
 
     [UnscopedRef]
     public ref BodyWriter List<T>(IReadOnlyList<T> list, WriteElement<T> write)
     {
-        _writer.WriteArrayHeader(list.Count);
+        Array(list.Count);
         for (var i = 0; i < list.Count; i++)
         {
             write(ref this, list[i]);
@@ -36,45 +43,37 @@ internal ref struct BodyWriter(MessageBuffer buffer)
     }
 
     [UnscopedRef]
-    public ref BodyWriter Nil()
-    {
-        _writer.WriteNil();
-        return ref this;
-    }
+    public ref BodyWriter OrNil(long? value) => ref value is { } number ? ref Write(number) : ref Write((string?)null);
 
     [UnscopedRef]
     public ref BodyWriter Write(bool value)
     {
-        _writer.Write(value);
+        Next().Write(value);
         return ref this;
     }
 
     [UnscopedRef]
     public ref BodyWriter Write(ulong value)
     {
-        _writer.Write(value);
+        Next().Write(value);
         return ref this;
     }
 
     /// <summary>No number of ours is negative: it takes the unsigned forms.</summary>
     [UnscopedRef]
-    public ref BodyWriter Write(long value)
-    {
-        ArgumentOutOfRangeException.ThrowIfNegative(value);
-        return ref Write((ulong)value);
-    }
+    public ref BodyWriter Write(long value) => ref Write(checked((ulong)value));
 
     [UnscopedRef]
-    public ref BodyWriter Write(string value)
+    public ref BodyWriter Write(string? value)
     {
-        _writer.Write(value);
+        Next().Write(value);
         return ref this;
     }
 
     [UnscopedRef]
     public ref BodyWriter Write(ReadOnlySpan<byte> bytes)
     {
-        _writer.Write(bytes);
+        Next().Write(bytes);
         return ref this;
     }
 
@@ -82,24 +81,31 @@ internal ref struct BodyWriter(MessageBuffer buffer)
     [UnscopedRef]
     public ref BodyWriter Value(ReadOnlyMemory<byte> value)
     {
-        _writer.WriteBinHeader(value.Length);
-        _writer.Flush();
         if (!_buffer.LeavesOut(value))
         {
-            _writer.WriteRaw(value.Span);
+            return ref Write(value.Span);
         }
 
+        // The package's own header would take room for the value.
+        Next().WriteRaw((byte[])[MessagePackCode.Bin32, (byte)(value.Length >> 24), (byte)(value.Length >> 16), (byte)(value.Length >> 8), (byte)value.Length]);
+        _writer.Flush();
+        (_buffer.LeftOut, _buffer.ValueAt) = (value, _buffer.Length);
         return ref this;
     }
 
-    /// <summary>The header of bytes that follow by another way.</summary>
-    [UnscopedRef]
-    public ref BodyWriter BytesHeader(int length)
+    /// <summary>Gives the complete message. Its first byte gets the number of its elements.</summary>
+    public ReadOnlyMemory<byte> End()
     {
-        _writer.WriteBinHeader(length);
-        return ref this;
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(_elements, MessagePackRange.MaxFixArrayCount);
+        _writer.Flush();
+        _buffer.Written.Span[_start] |= (byte)_elements;
+        return _buffer.Written[_start..];
     }
 
-    /// <summary>The message is complete. Without this its last bytes are missing.</summary>
-    public void End() => _writer.Flush();
+    [UnscopedRef]
+    private ref MessagePackWriter Next()
+    {
+        _elements++;
+        return ref _writer;
+    }
 }

@@ -17,68 +17,43 @@ internal sealed class ChunkAssembler
     /// <summary>What the least ones count for: they cost more than their bytes.</summary>
     private const int SmallestCharge = 4 << 10;
 
-    private readonly Dictionary<uint, Assembly> _assemblies = [];
+    private readonly Dictionary<uint, (int WholeBytes, int Filled, byte[] Bytes)> _assemblies = [];
     private long _chargedBytes;
 
-    /// <summary>Takes a chunk; gives the message when it is whole, in an array that belongs to the caller and may be longer.</summary>
-    public byte[]? Add(uint id, Chunk chunk)
+    /// <summary>Takes a chunk; gives the message when it is whole.</summary>
+    public Batch? Add(uint id, Chunk chunk)
     {
-        if (!_assemblies.TryGetValue(id, out var assembly))
+        var (wholeBytes, filled, bytes) = Remove(id) ?? (chunk.WholeBytes, 0, []);
+        var charged = _chargedBytes + Math.Max(wholeBytes, SmallestCharge);
+        if (charged > MaximumBytes)
         {
-            var charged = _chargedBytes + Math.Max(chunk.WholeBytes, SmallestCharge);
-            if (charged > MaximumBytes)
-            {
-                throw ProtocolViolationException.OverLimit($"Chunked messages of {charged} bytes at once, where at most {MaximumBytes} are allowed.");
-            }
-
-            _chargedBytes = charged;
-            _assemblies.Add(id, assembly = new Assembly(chunk.WholeBytes));
+            throw ProtocolViolationException.OverLimit($"Chunked messages of {charged} bytes at once, where at most {MaximumBytes} are allowed.");
         }
 
-        if (chunk.WholeBytes != assembly.WholeBytes || chunk.Offset != assembly.Filled || chunk.Part.IsEmpty
-            || chunk.Part.Length > chunk.WholeBytes - chunk.Offset)
+        var end = filled + chunk.Part.Length;
+        if (chunk.WholeBytes != wholeBytes || chunk.Offset != filled || chunk.Part.IsEmpty || end > wholeBytes)
         {
             throw ProtocolViolationException.Malformed(
-                $"A chunk of {chunk.Part.Length} bytes at {chunk.Offset} of {chunk.WholeBytes}, where one at {assembly.Filled} of {assembly.WholeBytes} is expected.");
+                $"A chunk of {chunk.Part.Length} bytes at {chunk.Offset} of {chunk.WholeBytes}, where one at {filled} of {wholeBytes} is expected.");
         }
 
-        assembly.Append(chunk.Part.Span);
-        return assembly.Filled < assembly.WholeBytes ? null : Remove(id);
+        bytes = end <= bytes.Length ? bytes : MessageBuffer.Grow(bytes, filled, Math.Min(wholeBytes, Growth * end));
+        chunk.Part.Span.CopyTo(bytes.AsSpan(filled));
+        if (end == wholeBytes)
+        {
+            return new Batch(bytes.AsMemory(0, end), bytes);
+        }
+
+        (_assemblies[id], _chargedBytes) = ((wholeBytes, end, bytes), charged);
+        return null;
     }
 
-    public void Abandon(uint id) => ValueBufferPool.Return(Remove(id) ?? []);
+    public void Abandon(uint id) => ValueBufferPool.Return(Remove(id)?.Bytes ?? []);
 
-    private byte[]? Remove(uint id)
+    private (int WholeBytes, int Filled, byte[] Bytes)? Remove(uint id)
     {
-        if (!_assemblies.Remove(id, out var assembly))
-        {
-            return null;
-        }
-
-        _chargedBytes -= Math.Max(assembly.WholeBytes, SmallestCharge);
-        return assembly.Bytes;
-    }
-
-    private sealed class Assembly(int wholeBytes)
-    {
-        public int WholeBytes { get; } = wholeBytes;
-
-        public byte[] Bytes { get; private set; } = [];
-
-        public int Filled { get; private set; }
-
-        public void Append(ReadOnlySpan<byte> part)
-        {
-            if (part.Length > Bytes.Length - Filled)
-            {
-                var former = Bytes;
-                Bytes = ValueBufferPool.Rent((int)Math.Min(WholeBytes, (long)Growth * (Filled + part.Length)));
-                former.AsSpan(0, Filled).CopyTo(Bytes);
-                ValueBufferPool.Return(former);
-            }
-
-            part.CopyTo(Bytes.AsSpan(Filled));
-            Filled += part.Length;
-        }
+        var isThere = _assemblies.Remove(id, out var assembly);
+        _chargedBytes -= isThere ? Math.Max(assembly.WholeBytes, SmallestCharge) : 0;
+        return isThere ? assembly : null;
     }
 }

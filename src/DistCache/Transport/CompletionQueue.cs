@@ -32,6 +32,14 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
     /// <summary>Takes a call that has ended; the queue must be drained after it.</summary>
     public void Add(PeerCall call) => _ended.Enqueue(call);
 
+    /// <summary>Ends a call with a fault or an exception. It continues in the thread pool.</summary>
+    public void Fail(PeerCall call, object failure)
+    {
+        call.SetResult(failure);
+        Add(call);
+        Schedule();
+    }
+
     /// <summary>Has the thread pool drain.</summary>
     public void Schedule()
     {

@@ -1,8 +1,8 @@
+using System.Collections.Concurrent;
 using System.Net;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Protocol;
-using Grpc.Core;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Transport;
@@ -11,7 +11,6 @@ namespace DistCache.Transport;
 internal sealed class LocalNode(
     TransportSettings settings, Func<NodeIdentity> identity, HybridClock clock, IPeerHandler handler, TimeProvider time, ILogger logger)
 {
-    private int _dials;
     private bool _hasPartner;
 
     public TransportSettings Settings { get; } = settings;
@@ -24,7 +23,8 @@ internal sealed class LocalNode(
 
     public ILogger Logger { get; } = logger;
 
-    public OwnNonces OwnNonces { get; } = new();
+    /// <summary>Those under way, by their nonces: so the node knows itself when one arrives at its own port.</summary>
+    public ConcurrentDictionary<Guid, PeerConnector> Dials { get; } = new();
 
     /// <summary>See <see cref="IPeerTransport.Connected"/>.</summary>
     public Action<IPAddress, bool>? Connected { get; set; }
@@ -40,8 +40,6 @@ internal sealed class LocalNode(
 
     /// <summary>The end of all connections.</summary>
     public CancellationTokenSource Closing { get; } = new();
-
-    public int NextDial() => Interlocked.Increment(ref _dials);
 
     /// <summary>As a timestamp; a message that carries a large value has more time.</summary>
     public long DeadlineAfter(TimeSpan timeout, TimeSpan extra)
@@ -64,20 +62,14 @@ internal sealed class LocalNode(
     {
         if (hello.Cluster != Settings.Cluster)
         {
-            throw new ProtocolViolationException(
-                StatusCode.FailedPrecondition,
-                "cluster",
-                $"The cluster \"{LogSanitizer.Clean(hello.Cluster)}\", where this node belongs to \"{Settings.Cluster}\" (Cluster.Name).");
+            throw ProtocolViolationException.Mismatch("cluster", $"The cluster \"{LogSanitizer.Clean(hello.Cluster)}\", where this node belongs to \"{Settings.Cluster}\" (Cluster.Name).");
         }
 
         if (hello.HasSecret != Settings.Secret is not null)
         {
-            throw new ProtocolViolationException(
-                StatusCode.Unauthenticated,
-                "secret",
-                hello.HasSecret
-                    ? "A shared secret, where this node has none (Cluster.SharedSecret)."
-                    : "No shared secret, where this node has one (Cluster.SharedSecret).");
+            throw ProtocolViolationException.WrongSecret(hello.HasSecret
+                ? "A shared secret, where this node has none (Cluster.SharedSecret)."
+                : "No shared secret, where this node has one (Cluster.SharedSecret).");
         }
     }
 
@@ -99,10 +91,7 @@ internal sealed class LocalNode(
     {
         if (!Clock.TryMerge(clock))
         {
-            throw new ProtocolViolationException(
-                StatusCode.FailedPrecondition,
-                "clock",
-                $"A clock more than {HybridClock.MaximumLead.TotalHours} hours ahead of this node's.");
+            throw ProtocolViolationException.Mismatch("clock", $"A clock more than {HybridClock.MaximumLead.TotalHours} hours ahead of this node's.");
         }
     }
 
@@ -112,8 +101,7 @@ internal sealed class LocalNode(
         await Settings.ResolveSeeds().ConfigureAwait(false);
         if (ApplicationCheck.Compare(Settings, hello) == Relation.Stranger)
         {
-            throw new ProtocolViolationException(
-                StatusCode.FailedPrecondition,
+            throw ProtocolViolationException.Mismatch(
                 "application",
                 $"The application \"{LogSanitizer.Clean(hello.Application)}\", where this node belongs to \"{Settings.Application}\". Their seeds have nothing in common. If they are meant to share a cluster, set the same Cluster.Name in both.");
         }

@@ -7,16 +7,8 @@ internal static class LogSanitizer
 {
     private const int MaximumLength = 256;
 
-    public static string Clean(string text)
-    {
-        var letters = text.AsSpan(0, Math.Min(text.Length, MaximumLength)).ToArray();
-        for (var i = 0; i < letters.Length; i++)
-        {
-            letters[i] = MayStand(letters[i]) ? letters[i] : '?';
-        }
-
-        return text.Length > MaximumLength ? $"{new string(letters)}…" : new string(letters);
-    }
+    public static string Clean(string text) =>
+        string.Concat(text.Take(MaximumLength).Select(static letter => MayStand(letter) ? letter : '?')) + (text.Length > MaximumLength ? "…" : "");
 
     /// <summary>Not what ends a line, or turns the direction of what follows.</summary>
     private static bool MayStand(char letter) => !char.IsControl(letter) && char.GetUnicodeCategory(letter) is

@@ -1,4 +1,3 @@
-using System.Buffers;
 using DistCache.Protocol;
 
 namespace DistCache.Transport;
@@ -15,19 +14,15 @@ internal sealed class LongMessage(uint id, MessageBuffer body, PeerReply? reply)
 
     public int Sent { get; private set; }
 
-    /// <summary>Appends the next <paramref name="count"/> bytes.</summary>
-    public void Take(MessageBuffer destination, int count)
+    /// <summary>The next bytes, from before the value, from the value, or from behind it.</summary>
+    public Chunk Take(int maximumBytes)
     {
-        for (var end = Sent + count; Sent < end;)
-        {
-            var valueEnd = body.ValueAt + body.LeftOut.Length;
-            var rest = Sent < body.ValueAt ? body.Written[Sent..body.ValueAt]
-                : Sent < valueEnd ? body.LeftOut[(Sent - body.ValueAt)..]
-                : body.Written[(Sent - body.LeftOut.Length)..];
-            rest = rest[..Math.Min(rest.Length, end - Sent)];
-            destination.Write(rest.Span);
-            Sent += rest.Length;
-        }
+        var rest = Sent < body.ValueAt ? body.Written[Sent..body.ValueAt]
+            : Sent < body.ValueAt + body.LeftOut.Length ? body.LeftOut[(Sent - body.ValueAt)..]
+            : body.Written[(Sent - body.LeftOut.Length)..];
+        var chunk = new Chunk(Length, Sent, rest[..Math.Min(rest.Length, maximumBytes)]);
+        Sent += chunk.Part.Length;
+        return chunk;
     }
 
     public void Release()

@@ -14,15 +14,24 @@ internal sealed class MessageBuffer(bool leavesOutValue = false) : IBufferWriter
 
     private byte[] _bytes = [];
 
-    public int Length { get; private set; }
+    public int Length { get; set; }
 
     /// <summary>The value that is sent from where it is; empty if there is none.</summary>
-    public ReadOnlyMemory<byte> LeftOut { get; private set; }
+    public ReadOnlyMemory<byte> LeftOut { get; set; }
 
     /// <summary>Where that belongs.</summary>
-    public int ValueAt { get; private set; }
+    public int ValueAt { get; set; }
 
-    public ReadOnlyMemory<byte> Written => _bytes.AsMemory(0, Length);
+    public Memory<byte> Written => _bytes.AsMemory(0, Length);
+
+    /// <summary>Changes a pooled array for a longer one that begins with the same <paramref name="filled"/> bytes.</summary>
+    public static byte[] Grow(byte[] bytes, int filled, int capacity)
+    {
+        var longer = ValueBufferPool.Rent(capacity);
+        bytes.AsSpan(0, filled).CopyTo(longer);
+        ValueBufferPool.Return(bytes);
+        return longer;
+    }
 
     public Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
 
@@ -30,10 +39,7 @@ internal sealed class MessageBuffer(bool leavesOutValue = false) : IBufferWriter
     {
         if (_bytes.Length - Length < Math.Max(sizeHint, 1))
         {
-            var smaller = _bytes;
-            _bytes = ValueBufferPool.Rent((int)Math.Clamp(_bytes.Length * 2L, Math.Max(checked(Length + sizeHint), SmallestCapacity), Array.MaxLength));
-            smaller.AsSpan(0, Length).CopyTo(_bytes);
-            ValueBufferPool.Return(smaller);
+            _bytes = Grow(_bytes, Length, (int)Math.Clamp(_bytes.Length * 2L, Math.Max(checked(Length + sizeHint), SmallestCapacity), Array.MaxLength));
         }
 
         return _bytes.AsMemory(Length);
@@ -41,20 +47,7 @@ internal sealed class MessageBuffer(bool leavesOutValue = false) : IBufferWriter
 
     public void Advance(int count) => Length += count;
 
-    /// <summary>True if <paramref name="value"/> belongs here and will be sent from where it is.</summary>
-    public bool LeavesOut(ReadOnlyMemory<byte> value)
-    {
-        if (!leavesOutValue || value.Length <= PeerLimits.SentChunkBytes || !LeftOut.IsEmpty)
-        {
-            return false;
-        }
-
-        (LeftOut, ValueAt) = (value, Length);
-        return true;
-    }
-
-    /// <summary>Takes back what was written from <paramref name="length"/> on.</summary>
-    public void Truncate(int length) => Length = length;
+    public bool LeavesOut(ReadOnlyMemory<byte> value) => leavesOutValue && value.Length > PeerLimits.SentChunkBytes && LeftOut.IsEmpty;
 
     /// <summary>Begins again; gives memory back if it is much, or all of it if <paramref name="forGood"/>.</summary>
     public void Clear(bool forGood = false)

@@ -1,36 +1,152 @@
+using System.Buffers.Binary;
+using System.Runtime.InteropServices;
+using DistCache.Protocol;
+using MessagePack;
+
 namespace DistCache.Transport;
 
-/// <summary>How one kind of message is written and read: the form that docs/wire-protocol.md gives it.</summary>
-internal abstract class MessageFormat(MessageKind kind, Type type)
+/// <summary>How one kind of message is written and read, and which kind answers it. What is read refers to the memory of the message.</summary>
+internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type Type, WriteElement<object> Write, ReadElement<object> Read)
 {
-    public MessageKind Kind { get; } = kind;
+    /// <summary>More than W3C trace context needs.</summary>
+    private const int TraceBytes = 100;
 
-    public Type Type { get; } = type;
+    /// <summary>The tables of docs/wire-protocol.md. A number is never used again for something else.</summary>
+    public static readonly MessageFormat[] All =
+    [
+        Of(9, (ref w, m) => w.Write((int)m.Kind).Reason(m.Reason),
+            (ref r) => new PeerFault(r.ReadEnum(FaultKind.NotListening), r.ReadReason())),
 
-    /// <param name="kind">Its number.</param>
-    /// <param name="written">How many fields it has.</param>
-    /// <param name="write">Writes them.</param>
-    /// <param name="read">Reads them. What is read refers to the memory of the message.</param>
-    /// <param name="expected">How many of them early nodes send, if not all.</param>
-    /// <param name="more">How many more fields this message has at the end. They are left out where they say nothing.</param>
-    public static MessageFormat Of<T>(MessageKind kind, int written, WriteElement<T> write, ReadElement<T> read, int? expected = null, Func<T, int>? more = null)
-        where T : class => new Typed<T>(kind, written, expected ?? written, write, read, more);
-
-    public abstract void Write(MessageBuffer buffer, uint id, ulong clock, object message);
-
-    public abstract object Read(MessageHead head, ref BodyReader reader);
-
-    private sealed class Typed<T>(MessageKind kind, int written, int expected, WriteElement<T> write, ReadElement<T> read, Func<T, int>? more) : MessageFormat(kind, typeof(T))
-        where T : class
-    {
-        public override void Write(MessageBuffer buffer, uint id, ulong clock, object message)
+        // Entries
+        Of(16, WriteRead, (ref r) => new ReadRequest(r.ReadKey(), r.ReadUInt64(), r.ReadBoolean(), r.ReadBoolean(), r.ReadBoolean())
         {
-            var writer = new BodyWriter(buffer);
-            writer.Begin(Kind, id, clock, written + (more?.Invoke((T)message) ?? 0));
-            write(ref writer, (T)message);
-            writer.End();
-        }
+            Holder = r.HasOptional(MessagePackType.Integer) ? r.ReadUInt32() : 0,
+            Trace = r.HasOptional(MessagePackType.String) && r.ReadText(TraceBytes) is { Length: > 0 } trace ? trace : null,
+        }),
+        Of(17, (ref w, m) => w.Write((int)m.Outcome).Write((int)m.Standing).Write(m.TableHash).Write(m.Version).Write(m.Remaining).Value(m.Value)
+                .List(m.Holders, (ref w, holder) => w.Write(holder)),
+            (ref r) => new ReadReply(r.ReadEnum(ReadOutcome.NotMine), r.ReadEnum(SlotRole.Primary), r.ReadUInt64(), r.ReadVersion(), r.ReadRemaining(), r.ReadValue())
+            {
+                Holders = r.ReadList(ElementCodec.ReadAddress, TransportLimits.MemberRecords),
+            }),
+        Of(18, (ref w, m) => w.Write(m.Key.Span).Write(m.Remove).Write(m.Version).Write(m.Remaining).Value(m.Value).Write((int)m.Ack).Write(m.TableHash).Write(m.PassedOver),
+            (ref r) => new WriteRequest(r.ReadKey(), r.ReadBoolean(), r.ReadVersion(), r.ReadRemaining(), r.ReadValue(), r.ReadEnum(WriteAck.All), r.ReadUInt64(), r.ReadBoolean())),
+        Of(19, (ref w, m) => w.Write((int)m.Outcome).Write(m.TableHash).Write(m.NeededCopies).Write(m.Copies),
+            (ref r) => new WriteReply(r.ReadEnum(WriteOutcome.TooFewMembers), r.ReadUInt64(), r.ReadInt32(), r.ReadInt32())),
+        Of(20, (ref w, m) => w.Write(m.Entry).Write(m.TableHash).Write(m.StandIn),
+            (ref r) => new ReplicateRequest(r.ReadEntry(), r.ReadUInt64(), r.ReadBoolean())),
+        Of(21, (ref w, m) => w.Write((int)m.Outcome).Write(m.Held).Write(m.TableHash),
+            (ref r) => new ReplicateReply(r.ReadEnum(ReplicateOutcome.Refused), r.ReadVersion(), r.ReadUInt64())),
+        Of(22, (ref w, m) => w.List(m.Renewals, (ref w, renewal) => w.Array(3).Write(renewal.Key.Span).Write(renewal.Version).Write(renewal.Idle)),
+            (ref r) => new TouchRequest(r.ReadList((ref r) => r.ReadArray((ref r) => new Renewal(r.ReadKey(), r.ReadVersion(), r.ReadInt64()))))),
+        Of(23, Ack.Instance),
+        Of(72, (ref w, m) => w.Write(m.Clears), (ref r) => new ClearRequest(r.ReadClears())),
+        Of(73, ClearReply.Instance),
+        Of(74, (ref w, m) => w.Write(m.After), (ref r) => new ClearedRequest(r.ReadInt64())),
+        Of(75, (ref w, m) => w.Write(m.Clears).Write(m.Last), (ref r) => new ClearedReply(r.ReadClears(), r.ReadInt64())),
 
-        public override object Read(MessageHead head, ref BodyReader reader) => reader.ReadFields(head, expected, read);
+        // Near copies
+        Of(88, (ref w, m) => w.Write(m.TableHash), (ref r) => new LeaseRequest(r.ReadUInt64())),
+        Of(89, (ref w, m) => w.Write(m.Holder).Write(m.Session).Write(m.Drops).Write(m.Milliseconds),
+            (ref r) => new LeaseReply(r.ReadUInt32(), r.ReadUInt64(), r.ReadUInt64(), r.ReadInt32())),
+        Of(90, (ref w, m) => w.Write(m.Session).Write(m.Number).Write(m.Bucket),
+            (ref r) => new DropRequest(r.ReadUInt64(), r.ReadUInt64(), r.ReadUInt32()), reply: 23),
+        Of(92, (ref w, m) => w.Write(m.Number).Write(m.TableHash).Write(m.Skipped),
+            (ref r) => new RecallRequest(r.ReadUInt64(), r.ReadUInt64(), r.ReadIdentity())),
+        Of(93, (ref w, m) => w.Write(m.Number).Write(m.TableHash), (ref r) => new RecallReply(r.ReadUInt64(), r.ReadUInt64())),
+
+        // Members
+        Of(32, (ref w, m) => w.Write(m.Target).Write(m.Rumours), (ref r) => new ProbeRequest(r.ReadIdentity(), r.ReadMembers())),
+        Of(33, (ref w, m) => w.Write(m.Rumours), (ref r) => new ProbeReply(r.ReadMembers())),
+        Of(34, (ref w, m) => w.Write(m.Target).Write(m.Address).Write(m.Rumours),
+            (ref r) => new IndirectProbeRequest(r.ReadIdentity(), r.ReadAddress(), r.ReadMembers())),
+        Of(35, (ref w, m) => w.Write(m.Reached).Write(m.Refused).Write(m.Rumours),
+            (ref r) => new IndirectProbeReply(r.ReadBoolean(), r.ReadBoolean(), r.ReadMembers())),
+        Of(36, (ref w, m) => w.Write(m.Rumours), (ref r) => new GossipRequest(r.ReadMembers()), reply: 33),
+        Of(38, (ref w, m) => w.Write(m.Members), (ref r) => new ExchangeRequest(r.ReadMembers())),
+        Of(39, (ref w, m) => w.Write(m.Members), (ref r) => new ExchangeReply(r.ReadMembers())),
+
+        // Takeover
+        Of(48, (ref w, m) => w.Write(m.TableHash), (ref r) => new SlotInventoryRequest(r.ReadUInt64())),
+        Of(49, (ref w, m) => w.Write(m.TableHash).Write(m.Held).List(m.Missing, (ref w, absence) => w.Array(2).Write(absence.Identity).Write(absence.Milliseconds))
+                .Write(m.IsWhole).Write((long)m.TombstoneLifetime.TotalMilliseconds),
+            (ref r) => new SlotInventoryReply(r.ReadUInt64(), r.ReadSlots(), r.ReadList((ref r) => r.ReadArray((ref r) => new DepartedMember(r.ReadIdentity(), r.ReadInt32()))),
+                r.ReadBoolean(), r.HasMore ? TimeSpan.FromMilliseconds((double)r.ReadInt32()) : default)),
+        Of(50, (ref w, m) => w.Write(m.Slots).Write(m.Cursor).Write(m.MaximumBytes),
+            (ref r) => new TransferRequest(r.ReadSlots(), r.ReadUInt64(), r.ReadInt32())),
+        Of(51, (ref w, m) => w.List(m.Entries, (ref w, entry) => w.Write(entry)).Write(m.Cursor).Write(m.IsEnd).Write(m.Lookups),
+            (ref r) => new TransferReply(r.ReadList(ElementCodec.ReadEntry), r.ReadUInt64(), r.ReadBoolean(), r.ReadInt64())),
+        Of(52, (ref w, m) => w.List(m.Held, (ref w, held) => w.Array(2).Write(held.Key.Span).Write(held.Version)).Write(m.TableHash),
+            (ref r) => new CompareRequest(r.ReadList((ref r) => r.ReadArray((ref r) => new KeyVersion(r.ReadKey(), r.ReadVersion()))), r.ReadUInt64())),
+        Of(53, (ref w, m) => w.Write(m.IsOwner).List(m.Lacking, (ref w, position) => w.Write(position)),
+            (ref r) => new CompareReply(r.ReadBoolean(), r.ReadList((ref r) => r.ReadInt32()))),
+        Of(54, (ref w, m) => w.Write(m.Slots).Write(MemoryMarshal.AsBytes<long>([.. m.Digests.Select(LittleEndian)]).ToArray()).Write(m.TableHash), ReadDigest),
+        Of(55, (ref w, m) => w.Write(m.IsSameTable).Write(m.Differing), (ref r) => new DigestReply(r.ReadBoolean(), r.ReadSlots())),
+
+        // Changes
+        Of(64, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write(unchecked((ulong)m.By)).Write(m.WhenCreated).Write(m.TableHash), (ref r) =>
+        {
+            var id = r.ReadVersion();
+            return new IncrementRequest(r.ReadKey(), unchecked((long)r.ReadUInt64()), r.ReadRemaining(), r.ReadUInt64()) { Id = id };
+        }),
+        Of(65, (ref w, m) => w.Write((int)m.Outcome).Write(m.TableHash).Write(m.Version).Write(unchecked((ulong)m.Number)),
+            (ref r) => new ChangeReply(r.ReadEnum(ChangeOutcome.NotUpgraded), r.ReadUInt64(), r.ReadVersion(), unchecked((long)r.ReadUInt64()))),
+        Of(66, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write((int)m.Condition).Write(m.Expected).Write(m.Remove).Write(m.KeepsExpiration)
+            .Write(m.Remaining).Value(m.Value).Write(m.TableHash), (ref r) =>
+        {
+            var id = r.ReadVersion();
+            return new CompareAndSetRequest(r.ReadKey(), r.ReadEnum(ChangeCondition.Version), r.ReadVersion(), r.ReadBoolean(), r.ReadBoolean(),
+                r.ReadRemaining(), r.ReadValue(), r.ReadUInt64()) { Id = id };
+        }, reply: 65),
+        Of(68, (ref w, m) => w.Write(m.Entry).Write(m.MadeFrom).Write(m.TableHash).Write(m.StandIn),
+            (ref r) => new ChangeCopyRequest(r.ReadEntry(), r.ReadVersion(), r.ReadUInt64(), r.ReadBoolean()), reply: 21),
+
+        // Published messages
+        Of(80, (ref w, m) => w.Write(m.Sender).Write(m.Number).Write(m.ChannelName.Span).Value(m.Message),
+            (ref r) => new PublishRequest(r.ReadIdentity(), r.ReadInt64(), r.ReadKey(), r.ReadValue()), reply: 23),
+        Of(82, (ref w, m) => w.Write(m.Sender).Write(m.Number).List(m.Keys, (ref w, key) => w.Write(key.Span)).List(m.Prefixes, (ref w, key) => w.Write(key.Span)),
+            (ref r) => new KeysChangedRequest(r.ReadIdentity(), r.ReadInt64(), r.ReadList(ElementCodec.ReadKey), r.ReadList(ElementCodec.ReadKey)), reply: 23),
+        Of(84, (ref w, m) => w.Write(m.Sender).Write(m.Watches), (ref r) => new LastNumbersRequest(r.ReadIdentity(), r.ReadBoolean())),
+        Of(85, (ref w, m) => w.Write(m.Sender).Write(m.Published).Write(m.Changed),
+            (ref r) => new LastNumbersReply(r.ReadIdentity(), r.ReadInt64(), r.ReadInt64())),
+
+        // Restarts and status
+        Of(96, StartStateRequest.Instance),
+        Of(97, (ref w, m) => w.Write((int)m.Phase).Write(m.SavedName.ToString()).Write(m.AgeMilliseconds).List(m.SavedMembers, (ref w, name) => w.Write(name.ToString())),
+            (ref r) => new StartStateReply(r.ReadEnum(StartPhase.Empty), r.ReadNodeName(), r.ReadInt64(), r.ReadList(ElementCodec.ReadNodeName, TransportLimits.MemberRecords))),
+        Of(98, (ref w, m) => w.Write(m.Number), (ref r) => new SaveRequest(r.ReadUInt64())),
+        Of(99, (ref w, m) => w.Write(m.IsDone).Reason(m.Problem), (ref r) => new SaveReply(r.ReadBoolean(), r.ReadReason())),
+        Of(104, (ref w, m) => w.OrNil(m.EventsAfter), (ref r) => new StatusRequest(r.ReadInt64OrNil())),
+        Of(105, (ref w, m) => w.Value(m.Json), (ref r) => new StatusReply(r.ReadValue().ToArray())),
+    ];
+
+    /// <summary>A request is answered by the next higher kind, unless <paramref name="reply"/> names another.</summary>
+    private static MessageFormat Of<T>(uint kind, WriteElement<T> write, ReadElement<T> read, uint? reply = null)
+        where T : class => new((MessageKind)kind, (MessageKind)(reply ?? kind + 1), typeof(T), (ref writer, message) => write(ref writer, (T)message), read);
+
+    private static MessageFormat Of<T>(uint kind, T withoutFields)
+        where T : class => Of(kind, (ref _, _) => { }, (ref _) => withoutFields);
+
+    /// <summary>The last two fields are left out where they say nothing.</summary>
+    private static void WriteRead(ref BodyWriter writer, ReadRequest read)
+    {
+        writer.Write(read.Key.Span).Write(read.TableHash).Write(read.Renew).Write(read.WithValue).Write(read.AsHolder);
+        if (read.Trace is { } trace)
+        {
+            writer.Write(read.Holder).Write(trace);
+        }
+        else if (read.Holder != 0)
+        {
+            writer.Write(read.Holder);
+        }
     }
+
+    private static DigestRequest ReadDigest(ref BodyReader reader)
+    {
+        var slots = reader.ReadSlots();
+        var digests = MemoryMarshal.Cast<byte, long>(reader.ReadExactly(slots.Count * sizeof(long), "Digests")).ToArray();
+        return new DigestRequest(slots, Array.ConvertAll(digests, LittleEndian), reader.ReadUInt64());
+    }
+
+    private static long LittleEndian(long number) => BitConverter.IsLittleEndian ? number : BinaryPrimitives.ReverseEndianness(number);
 }

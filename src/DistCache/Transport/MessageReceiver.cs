@@ -2,7 +2,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>Handles one message: reads all of its fields, or skips them.</summary>
+/// <summary>Handles one message: what it leaves unread is skipped.</summary>
 /// <param name="head">Its beginning.</param>
 /// <param name="reader">Stands before its fields.</param>
 /// <param name="memory">What it refers to. Whoever needs that after the call retains it.</param>
@@ -21,6 +21,11 @@ internal sealed class MessageReceiver(LocalNode node, Hello peer, MessageHandler
     public void Begin(Batch batch)
     {
         (_batch, _rest) = (batch, batch.Bytes);
+        if (peer.Channel == PeerChannel.Data)
+        {
+            node.Throttle.NoteSmall(node.Time.GetTimestamp());
+        }
+
         if (_rest.Length > TransportLimits.MessageBytes(peer.Channel))
         {
             throw ProtocolViolationException.OverLimit($"A message of {_rest.Length} bytes, where at most {TransportLimits.MessageBytes(peer.Channel)} are allowed.");
@@ -33,7 +38,7 @@ internal sealed class MessageReceiver(LocalNode node, Hello peer, MessageHandler
     {
         try
         {
-            _rest = _rest[Handle(_rest, _batch)..];
+            _rest = _rest[Handle(_rest, _batch).Consumed..];
         }
         catch (Exception exception) when (ProtocolViolationException.IsUnreadable(exception))
         {
@@ -51,8 +56,8 @@ internal sealed class MessageReceiver(LocalNode node, Hello peer, MessageHandler
         return false;
     }
 
-    /// <summary>Gives how long the message was.</summary>
-    private int Handle(ReadOnlyMemory<byte> bytes, Batch memory)
+    /// <summary>Gives the reader, which stands behind the message.</summary>
+    private BodyReader Handle(ReadOnlyMemory<byte> bytes, Batch memory)
     {
         var reader = new BodyReader(bytes);
         var head = reader.ReadHead();
@@ -60,26 +65,22 @@ internal sealed class MessageReceiver(LocalNode node, Hello peer, MessageHandler
         switch (head.Kind)
         {
             case MessageKind.Chunk when memory == _batch:
-                var chunk = ControlCodec.ReadChunk(head, ref reader);
-                if (_chunks.Add(head.Id, chunk) is { } whole)
+                if (_chunks.Add(head.Id, ControlCodec.ReadChunk(ref reader)) is { } whole)
                 {
-                    using var assembled = new Batch(whole.AsMemory(0, chunk.WholeBytes), whole);
-                    if (Handle(assembled.Bytes, assembled) < chunk.WholeBytes)
-                    {
-                        throw ProtocolViolationException.Malformed("Bytes after the end of a message that came in chunks.");
-                    }
+                    Handle(whole.Bytes, whole).End();
+                    whole.Dispose();
                 }
 
                 break;
             case MessageKind.Abandon:
                 _chunks.Abandon(head.Id);
-                reader.Skip(head.Fields);
                 break;
             default:
                 handle(head, ref reader, memory);
                 break;
         }
 
-        return reader.Consumed;
+        reader.SkipRest();
+        return reader;
     }
 }

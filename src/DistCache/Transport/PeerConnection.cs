@@ -9,7 +9,7 @@ namespace DistCache.Transport;
 /// for a while that doubles up to a second, so that a dead peer costs next to nothing. Only a request for news dials meanwhile
 /// (<see cref="PeerRequest.DialsAnew"/>).
 /// </summary>
-internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerChannel channel, PeerConnection? bulk, Action<PeerAddress> broken, Action established)
+internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerChannel channel, PeerConnection[] channels, Action<PeerAddress> broken)
 {
     public static readonly PeerFault Closing = new(FaultKind.Unreachable, "This node is closing.");
 
@@ -17,43 +17,68 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
 
     private static readonly TimeSpan LargestBackOff = TimeSpan.FromSeconds(1);
 
-    /// <summary>What the system's timers allow; a caller that wants longer waits this long.</summary>
-    private static readonly TimeSpan LongestWait = TimeSpan.FromDays(24);
-
     private readonly Lock _lock = new();
+
+    /// <summary>Requests for news that came during the dial, which may have been refused before them and not know it yet: they get one more.</summary>
+    private readonly List<uint> _latecomers = [];
     private volatile ClientStream? _stream;
-    private volatile Task<DialOutcome>? _dial;
     private PeerFault? _fault;
     private long _retryAt;
     private int _failures;
     private FaultKind? _logged;
     private bool _wasWoken;
     private bool _wakeAgain;
-    private bool _closed;
-
-    /// <summary>The bulk channel to the same peer; itself if it is that.</summary>
-    public PeerConnection Bulk => bulk ?? this;
 
     /// <summary>What the peer said in the last handshake, also of one that is over; null before the first.</summary>
     public Hello? Peer { get; private set; }
 
-    public bool IsIdle => _stream is null && _dial is null;
+    /// <summary>There is neither a stream nor a dial.</summary>
+    public bool IsIdle { get; private set; } = true;
 
-    /// <summary>Takes a call over, to be ended by its deadline; or gives the fault that it has ended with at once.</summary>
-    public PeerFault? Send(PeerCall call)
+    /// <summary>Made by the first call, under the lock.</summary>
+    private PendingRequests Pending => field ??= new(
+        node.Time, node.Completions, () => _stream?.Stall?.RanOutOfTime(), channel == PeerChannel.Bulk ? null : channels[(int)PeerChannel.Bulk].Send);
+
+    /// <summary>Takes a call over, to be ended by its deadline; or ends it at once.</summary>
+    public void Send(PeerCall call)
     {
-        if (_stream is { } stream && stream.TrySend(call, waited: false) == AddOutcome.Added)
+        if (Add(call) is { } fault)
         {
+            call.SetResult(fault);
+            call.Complete();
+            return;
+        }
+
+        Pending.Flush();
+    }
+
+    /// <summary>Null if the call was added; else what it ends with.</summary>
+    private object? Add(PeerCall call)
+    {
+        var isAnew = call.Request.DialsAnew;
+        lock (_lock)
+        {
+            object? end = call.CancellationToken.IsCancellationRequested ? new OperationCanceledException(call.CancellationToken)
+                : node.Closing.IsCancellationRequested ? Closing
+                : IsIdle && !isAnew && node.Time.GetTimestamp() < _retryAt ? _fault
+                : null;
+            if (end is not null)
+            {
+                return end;
+            }
+
+            var id = Pending.Add(call);
+            if (IsIdle)
+            {
+                DialLocked(isWoken: false);
+            }
+            else if (isAnew && _stream is null)
+            {
+                _latecomers.Add(id);
+            }
+
             return null;
         }
-
-        if (!call.Request.DialsAnew && RememberedFault() is { } fault)
-        {
-            return fault;
-        }
-
-        _ = SendSlowlyAsync(call);
-        return null;
     }
 
     /// <summary>
@@ -61,241 +86,132 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
     /// the last dial failed, the next one starts at once; so it does if the one under way fails, which may have been refused before the peer's port was
     /// open, and not know it yet. But only once for each dial of our own: connections that break as soon as they stand would wake each other without end.
     /// </summary>
-    public void Wake()
+    private void Wake()
     {
-        _stream?.BreakIfSilent();
+        if (_stream is { Stall.IsDoubtful: true } silent)
+        {
+            silent.GiveUp();
+        }
+
         lock (_lock)
         {
-            if (_stream is not null || _wasWoken || _closed)
-            {
-                return;
-            }
-
-            if (_dial is not null)
-            {
-                _wakeAgain = true;
-            }
-            else if (_fault is not null)
+            if (IsIdle && _fault is not null && !_wasWoken)
             {
                 DialLocked(isWoken: true);
             }
+
+            _wakeAgain = !_wasWoken;
         }
     }
 
-    public void Close()
+    private void DialLocked(bool isWoken)
     {
-        ClientStream? stream;
+        (IsIdle, _fault, _wasWoken, _wakeAgain) = (false, null, isWoken, false);
+        _latecomers.Clear();
+        ThreadPool.UnsafeQueueUserWorkItem(static connection => _ = connection.RunAsync(), this, preferLocal: false);
+    }
+
+    /// <summary>One connection, from its dial to its end.</summary>
+    private async Task RunAsync()
+    {
+        using var connector = new PeerConnector(node, address, channel);
+        var (peer, fault) = await connector.DialAsync().ConfigureAwait(false);
+        if (peer is null)
+        {
+            End(fault!, stood: null);
+            return;
+        }
+
+        var since = node.Time.GetTimestamp();
+        var stream = new ClientStream(node, address, peer, connector, Pending);
+        var running = stream.RunAsync();
         lock (_lock)
         {
-            _closed = true;
-            stream = _stream;
+            (_stream, Peer) = (stream, peer);
+            _latecomers.Clear();
+            Pending.Open(stream.Writer);
         }
 
-        stream?.Dispose();
-    }
-
-    public void OnBroken(ClientStream stream, PeerFault fault)
-    {
-        bool wasOurs;
-        lock (_lock)
-        {
-            wasOurs = _stream == stream && !_closed;
-            _stream = null;
-
-            // One that stood for a while is dialled again at once; one that breaks right away counts as a failed dial.
-            if (node.Time.GetElapsedTime(stream.Since) < LargestBackOff)
-            {
-                BackOffLocked(fault);
-            }
-            else
-            {
-                _failures = 0;
-            }
-        }
-
-        if (wasOurs)
-        {
-            Log.LaneBroken(node.Logger, address, channel, fault.Reason);
-            broken(address);
-        }
-    }
-
-    private PeerFault? RememberedFault()
-    {
-        lock (_lock)
-        {
-            return _fault is not null && node.Time.GetTimestamp() < _retryAt ? _fault : null;
-        }
-    }
-
-    private async Task SendSlowlyAsync(PeerCall call)
-    {
         try
         {
-            if (await TrySendSlowlyAsync(call).ConfigureAwait(false) is not { } fault)
+            Array.ForEach(channels, static connection => connection.Wake());
+            if (_logged is not null)
             {
+                _logged = null;
+                Log.DialSucceeded(node.Logger, address, channel, peer.Identity);
+            }
+        }
+        finally
+        {
+            // Whatever a logger throws.
+            Pending.Flush();
+            End(await running.ConfigureAwait(false), node.Time.GetElapsedTime(since));
+        }
+    }
+
+    /// <param name="fault">What all that wait get.</param>
+    /// <param name="stood">How long there was a stream; null if the dial failed.</param>
+    private void End(PeerFault fault, TimeSpan? stood)
+    {
+        List<PeerCall> calls;
+        lock (_lock)
+        {
+            if (stood is null && _wakeAgain)
+            {
+                DialLocked(isWoken: true);
                 return;
             }
 
-            call.SetResult(fault);
-        }
-        catch (TimeoutException)
-        {
-            call.SetResult(PeerFault.TimedOut);
-        }
-        catch (Exception exception)
-        {
-            call.SetResult(exception);
-        }
-
-        node.Completions.Add(call);
-        node.Completions.Schedule();
-    }
-
-    /// <summary>Waits for the dial and for room; null if a stream has taken the call over.</summary>
-    private async ValueTask<PeerFault?> TrySendSlowlyAsync(PeerCall call)
-    {
-        var anew = call.Request.DialsAnew;
-        if (anew && _dial is { } earlier)
-        {
-            // It may have been refused before this question came up, and not know it yet.
-            await earlier.WaitAsync(Remaining(call.Deadline), node.Time, call.CancellationToken).ConfigureAwait(false);
-        }
-
-        for (var waited = false; ; anew = false)
-        {
-            var outcome = await ConnectAsync(anew).WaitAsync(Remaining(call.Deadline), node.Time, call.CancellationToken).ConfigureAwait(false);
-            if (outcome.Stream is not { } stream)
+            (_stream, IsIdle) = (null, true);
+            calls = Pending.Close(_latecomers);
+            if (_latecomers.Count > 0)
             {
-                return outcome.Fault;
+                DialLocked(isWoken: false);
             }
-
-            var added = stream.TrySend(call, waited);
-            if (added == AddOutcome.Full)
+            else if (stood >= LargestBackOff)
             {
-                await stream.WaitForRoomAsync(call.Request, Remaining(call.Deadline), call.CancellationToken).ConfigureAwait(false);
-
-                // Before anything else: a caller that was let in and does not come keeps those behind from being let in.
-                waited = true;
-                added = stream.TrySend(call, waited);
+                // One that stood for a while is dialled again at once; one that breaks right away counts as a failed dial.
+                _failures = 0;
             }
-
-            if (added == AddOutcome.Added)
+            else
             {
-                return null;
+                BackOffLocked(fault);
             }
         }
-    }
 
-    private TimeSpan Remaining(long deadline)
-    {
-        var left = node.Time.GetElapsedTime(node.Time.GetTimestamp(), deadline);
-        return left <= TimeSpan.Zero ? throw new TimeoutException()
-            : left < LongestWait ? left
-            : LongestWait;
-    }
-
-    /// <summary>A caller whose connection broke before it could send comes here again: it waits no less for the next dial than others do.</summary>
-    private Task<DialOutcome> ConnectAsync(bool anew)
-    {
-        lock (_lock)
+        try
         {
-            if (_stream is { } stream)
-            {
-                return Task.FromResult(new DialOutcome(stream, null));
-            }
-
-            var fault = _closed ? Closing : _dial is null && !anew ? RememberedFault() : null;
-            return fault is not null ? Task.FromResult(new DialOutcome(null, fault)) : _dial ?? DialLocked(isWoken: false);
+            Report(fault, hasStood: stood is not null);
+        }
+        finally
+        {
+            calls.ForEach(call => node.Completions.Fail(call, fault));
         }
     }
 
-    private Task<DialOutcome> DialLocked(bool isWoken)
+    private void Report(PeerFault fault, bool hasStood)
     {
-        _fault = null;
-        _wasWoken = isWoken;
-        using (ExecutionContext.SuppressFlow())
-        {
-            return _dial = Task.Run(DialAsync, CancellationToken.None);
-        }
-    }
-
-    private async Task<DialOutcome> DialAsync()
-    {
-        DialOutcome outcome;
-        do
-        {
-            outcome = await PeerConnector.DialAsync(node, address, channel, this).ConfigureAwait(false);
-        }
-        while (!TryEndDial(outcome));
-
-        // Before anything else: a caller that finds it sends on it.
-        outcome.Stream?.Start();
-        if (_closed)
-        {
-            outcome.Stream?.Dispose();
-        }
-
-        LogOnChange(outcome);
-        if (outcome.Stream is not null)
-        {
-            established();
-        }
-        else if (outcome.Fault!.Kind != FaultKind.TimedOut)
-        {
-            // Not after silence: a probe for that would dial again, and the next 5 s would begin at once.
-            broken(address);
-        }
-
-        return outcome;
-    }
-
-    /// <summary>False if it failed and was woken meanwhile: the callers wait for one more.</summary>
-    private bool TryEndDial(DialOutcome outcome)
-    {
-        lock (_lock)
-        {
-            var isWoken = _wakeAgain;
-            _wakeAgain = false;
-            if (outcome.Fault is not null && isWoken && !_closed)
-            {
-                _wasWoken = true;
-                return false;
-            }
-
-            _dial = null;
-            _stream = outcome.Stream;
-            Peer = outcome.Stream?.Peer ?? Peer;
-            _fault = null;
-            if (outcome.Fault is not null)
-            {
-                BackOffLocked(outcome.Fault);
-            }
-
-            return true;
-        }
-    }
-
-    /// <summary>An address is dialled until it answers: a line when it begins to fail, or fails otherwise, and one when it answers again.</summary>
-    private void LogOnChange(DialOutcome outcome)
-    {
-        var kind = outcome.Fault?.Kind;
-        if (kind == _logged)
+        if (node.Closing.IsCancellationRequested)
         {
             return;
         }
 
-        if (outcome.Fault is not null)
+        if (hasStood)
         {
-            // Of an address that has never answered, such as a free port in a range of seeds, the membership tells what matters.
-            Log.DialFailed(node.Logger, Peer is null ? LogLevel.Debug : LogLevel.Information, address, channel, outcome.Fault.Reason);
+            Log.LaneBroken(node.Logger, address, channel, fault.Reason);
         }
-        else
+        else if (_logged != fault.Kind)
         {
-            Log.DialSucceeded(node.Logger, address, channel, outcome.Stream!.Peer.Identity);
+            // A line when an address begins to fail, or fails otherwise. Of one that has never answered, such as a free port in a range of seeds, the membership tells what matters.
+            _logged = fault.Kind;
+            Log.DialFailed(node.Logger, Peer is null ? LogLevel.Debug : LogLevel.Information, address, channel, fault.Reason);
         }
 
-        _logged = kind;
+        // Not after a dial's silence: a probe for that would dial again, and the next 5 s would begin at once.
+        if (fault.Kind != FaultKind.TimedOut)
+        {
+            broken(address);
+        }
     }
 
     private void BackOffLocked(PeerFault fault)

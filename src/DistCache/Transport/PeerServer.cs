@@ -51,13 +51,14 @@ internal sealed class PeerServer : IAsyncDisposable
             {
                 sockets.UnsafePreferInlineScheduling = true;
 
-                // Else each read is two calls of the system, one of which only waits; it spares 4 KiB for a connection that is silent.
+                // Else each read is two calls of the system, one of which only waits; it spares one block for a connection that is silent.
                 sockets.WaitForDataBeforeAllocatingBuffer = false;
             })
             .ConfigureKestrel(kestrel => Configure(kestrel, endPoint));
         var service = new PeerService(node);
         builder.Services
             .AddSingleton<IMeterFactory, PeerMeters>()
+            .AddSingleton<IMemoryPoolFactory<byte>, ServerMemoryPool>()
             .AddSingleton(service)
             .AddSingleton<Grpc.AspNetCore.Server.Model.IServiceMethodProvider<PeerService>>(service)
             .AddGrpc(options =>

@@ -70,32 +70,9 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 
     public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        PeerFault? fault = null;
-        if (cancellationToken.IsCancellationRequested)
-        {
-            call.SetResult(new OperationCanceledException(cancellationToken));
-        }
-        else if (Volatile.Read(ref _disposed) != 0)
-        {
-            fault = PeerConnection.Closing;
-        }
-        else
-        {
-            call.Deadline = _node.DeadlineAfter(timeout, call.Request.ExtraTime);
-            call.CancellationToken = cancellationToken;
-            fault = ConnectionsTo(to)[(int)call.Request.Channel].Send(call);
-            if (fault is null)
-            {
-                return;
-            }
-        }
-
-        if (fault is not null)
-        {
-            call.SetResult(fault);
-        }
-
-        call.Complete();
+        call.Deadline = _node.DeadlineAfter(timeout, call.Request.ExtraTime);
+        call.WatchToken(static call => ((PendingRequests?)((PeerCall)call!).Carrier)?.Cancel((PeerCall)call), cancellationToken);
+        ConnectionsTo(to)[(int)call.Request.Channel].Send(call);
     }
 
     /// <summary>Ends all connections and closes the port, in bounded time. Everything that waits for a reply gets a fault.</summary>
@@ -104,11 +81,6 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
         {
             return;
-        }
-
-        foreach (var connection in _peers.Values.SelectMany(connections => connections))
-        {
-            connection.Close();
         }
 
         await _node.Closing.CancelAsync().ConfigureAwait(false);
@@ -128,12 +100,9 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 
         if (_peers.Count > RememberedAddresses)
         {
-            foreach (var (other, idle) in _peers)
+            foreach (var idle in _peers.Where(static peer => peer.Value.All(static connection => connection.IsIdle)))
             {
-                if (idle.All(connection => connection.IsIdle))
-                {
-                    _peers.TryRemove(other, out _);
-                }
+                _peers.TryRemove(idle);
             }
         }
 
@@ -142,17 +111,13 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 
     private PeerConnection[] CreateConnections(PeerAddress address)
     {
-        PeerConnection[] connections = [];
-        var bulk = new PeerConnection(_node, address, PeerChannel.Bulk, null, RaiseBroken, WakeAll);
-        connections =
-        [
-            new PeerConnection(_node, address, PeerChannel.Control, bulk, RaiseBroken, WakeAll),
-            new PeerConnection(_node, address, PeerChannel.Data, bulk, RaiseBroken, WakeAll),
-            bulk,
-        ];
-        return connections;
+        var connections = new PeerConnection[3];
+        foreach (var channel in Enum.GetValues<PeerChannel>())
+        {
+            connections[(int)channel] = new PeerConnection(_node, address, channel, connections, RaiseBroken);
+        }
 
-        void WakeAll() => Array.ForEach(connections, static connection => connection.Wake());
+        return connections;
     }
 
     private void RaiseBroken(PeerAddress address)

@@ -2,156 +2,147 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-internal enum AddOutcome
-{
-    Added,
-
-    /// <summary>The limit in flight is reached: wait for room.</summary>
-    Full,
-
-    /// <summary>The stream is over.</summary>
-    Closed,
-}
-
 /// <summary>
-/// The calls of one stream that wait for replies. Deadlines share one timer, set for the earliest. It does not run while nothing waits: each of the channels
-/// to a peer that is asked something now and then would wake a thread of the pool for nothing some time after.
+/// The calls of one channel, from when they are made until they end. They wait in turn for a stream and for room among those in flight, are sent, and wait
+/// for their replies. Whoever takes a call out ends it, and its request is read no more.
+/// <para>
+/// Deadlines share one timer, set for the earliest. It does not run while nothing waits: each of the channels to a peer that is asked something now
+/// and then would wake a thread of the pool for nothing some time after.
+/// </para>
 /// </summary>
-internal sealed class PendingRequests : IDisposable
+/// <param name="time">The clock of the deadlines.</param>
+/// <param name="completions">Where calls continue.</param>
+/// <param name="onTimeout">A request that was sent has run out of time.</param>
+/// <param name="sendOnBulk">Takes over a call that is too long for this channel; null if this is the bulk channel.</param>
+internal sealed class PendingRequests(TimeProvider time, CompletionQueue completions, Action onTimeout, Action<PeerCall>? sendOnBulk)
 {
     /// <summary>The timer rings no more often than this, so a deadline is met up to so much late.</summary>
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(10);
 
     private readonly Lock _lock = new();
-    private readonly TimeProvider _time;
-    private readonly Action<List<PeerCall>> _onLate;
-    private readonly ITimer _timer;
     private readonly Dictionary<uint, PeerCall> _calls = [];
-    private readonly Queue<Waiter> _waiters = new();
-    private long _weight;
+    private readonly Queue<uint> _unsent = new();
+    private BatchWriter? _writer;
+    private ITimer? _timer;
+    private int _requestsInFlight;
+    private long _bytesInFlight;
     private uint _lastId;
     private long _ringsAt = long.MaxValue;
-    private bool _closed;
 
-    /// <param name="time">The clock of the deadlines.</param>
-    /// <param name="onLate">Called with calls that were taken out since their time is over.</param>
-    public PendingRequests(TimeProvider time, Action<List<PeerCall>> onLate)
+    /// <summary>Takes a call over, and gives its id. <see cref="Flush"/> follows.</summary>
+    public uint Add(PeerCall call)
     {
-        _time = time;
-        _onLate = onLate;
-        _timer = time.CreateTimer(static state => ((PendingRequests)state!).OnTimer(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-    }
-
-    /// <summary>Takes a call in and gives it its id; <paramref name="waited"/> says that the caller was let in from the queue.</summary>
-    public AddOutcome TryAdd(PeerCall call, bool waited)
-    {
-        var weight = WeightOf(call.Request);
+        (call.Carrier, call.Weight) = (this, null);
         lock (_lock)
         {
-            if (_closed)
-            {
-                return AddOutcome.Closed;
-            }
-
-            if (!HasRoomLocked(weight) || (_waiters.Count > 0 && !waited))
-            {
-                return AddOutcome.Full;
-            }
-
-            call.Weight = weight;
-            call.Begin();
             while (!_calls.TryAdd(++_lastId, call))
             {
             }
 
-            call.Id = _lastId;
-            _weight += weight;
-            if (call.Deadline < _ringsAt)
+            _unsent.Enqueue(call.Id = _lastId);
+            if (call.CancellationToken.IsCancellationRequested)
+            {
+                // The token's callback may have come before the call was here.
+                completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
+            }
+            else if (call.Deadline < _ringsAt)
             {
                 RingAtLocked(call.Deadline);
             }
 
-            if (waited)
-            {
-                LetInLocked();
-            }
-
-            return AddOutcome.Added;
+            return _lastId;
         }
     }
 
-    /// <summary>Completes when there may be room for the request, or the stream is over.</summary>
-    /// <exception cref="TimeoutException">There was none in time.</exception>
-    public async Task WaitForRoomAsync(PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken)
+    /// <summary>Sends what waits, as far as there is a stream and room. One request that is larger than the limit goes alone.</summary>
+    public void Flush()
     {
-        var waiter = new Waiter(WeightOf(request));
+        BatchWriter? written = null;
         lock (_lock)
         {
-            _waiters.Enqueue(waiter);
-            LetInLocked();
-        }
-
-        try
-        {
-            await waiter.Task.WaitAsync(timeout, _time, cancellationToken).ConfigureAwait(false);
-        }
-        catch
-        {
-            // It may have been let in at this very moment: its turn goes to the next one.
-            lock (_lock)
+            for (; _writer is not null && _unsent.TryPeek(out var id); _unsent.Dequeue())
             {
-                waiter.TrySetCanceled(CancellationToken.None);
-                LetInLocked();
-            }
+                if (!_calls.TryGetValue(id, out var call))
+                {
+                    continue;
+                }
 
-            throw;
+                var weight = WeightOf(call.Request);
+                if (_requestsInFlight > 0 && (_requestsInFlight >= TransportLimits.RequestsInFlight || _bytesInFlight + weight > TransportLimits.BytesInFlight))
+                {
+                    break;
+                }
+
+                WriteLocked(written = _writer, call, weight);
+            }
+        }
+
+        if (written is not null)
+        {
+            completions.Wake(written);
         }
     }
 
-    /// <summary>The call with that id, which is the caller's to end; null if nothing waits for it any more.</summary>
+    /// <summary>A stream stands. <see cref="Flush"/> follows.</summary>
+    public void Open(BatchWriter writer) => Volatile.Write(ref _writer, writer);
+
+    /// <summary>The stream or the dial is over: takes out all calls but those that are to wait for the next dial.</summary>
+    public List<PeerCall> Close(IReadOnlyList<uint> staying)
+    {
+        lock (_lock)
+        {
+            _writer = null;
+            _unsent.Clear();
+            foreach (var id in staying)
+            {
+                _unsent.Enqueue(id);
+            }
+
+            if (staying.Count == 0)
+            {
+                Interlocked.Exchange(ref _timer, null)?.Dispose();
+            }
+
+            return _calls.Values.Where(call => !staying.Contains(call.Id)).ToList().ConvertAll(RemoveLocked);
+        }
+    }
+
+    /// <summary>Takes out the call that a reply is for; null if nothing waits for it. <see cref="Flush"/> follows the last of a batch.</summary>
     public PeerCall? Remove(uint id)
     {
         lock (_lock)
         {
-            if (_calls.Remove(id, out var call))
+            return _calls.TryGetValue(id, out var call) && call.Weight is not null ? RemoveLocked(call) : null;
+        }
+    }
+
+    public void Cancel(PeerCall call)
+    {
+        lock (_lock)
+        {
+            if (_calls.GetValueOrDefault(call.Id) == call)
             {
-                OnRemovedLocked(call);
+                completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
             }
-
-            return call;
         }
+
+        Flush();
     }
 
-    public bool Contains(PeerCall call)
+    /// <summary>For a call that was taken out, since its request or its reply is too long for this channel.</summary>
+    public void SendOnBulk(PeerCall call)
     {
-        lock (_lock)
+        if (sendOnBulk is null)
         {
-            return _calls.GetValueOrDefault(call.Id) == call;
+            completions.Fail(call, new PeerFault(FaultKind.Failed, $"The request is longer than {TransportLimits.MaximumMessageBytes} bytes."));
+            return;
         }
-    }
 
-    /// <summary>True if it was still there: then the caller ends it.</summary>
-    public bool TryRemove(PeerCall call)
-    {
-        lock (_lock)
-        {
-            return Contains(call) && Remove(call.Id) is not null;
-        }
+        // In as much more time as the longest takes. Not here: if there is no connection, the caller continues at once.
+        call.Deadline += Math.Min((long)(PeerLimits.TimeForLargeReply.TotalSeconds * time.TimestampFrequency), long.MaxValue - call.Deadline);
+        call.OnFollows();
+        ThreadPool.UnsafeQueueUserWorkItem(sendOnBulk, call, preferLocal: false);
     }
-
-    /// <summary>Takes nothing more, and gives all that waited.</summary>
-    public List<PeerCall> Close()
-    {
-        lock (_lock)
-        {
-            _closed = true;
-            var all = TakeLocked(long.MaxValue);
-            LetInLocked();
-            return all;
-        }
-    }
-
-    public void Dispose() => _timer.Dispose();
 
     /// <summary>About what the request weighs among those in flight: its key and value.</summary>
     private static int WeightOf(PeerRequest request) => request switch
@@ -163,73 +154,77 @@ internal sealed class PendingRequests : IDisposable
         _ => 0,
     };
 
+    private void WriteLocked(BatchWriter writer, PeerCall call, int weight)
+    {
+        (call.Weight, _requestsInFlight, _bytesInFlight) = (weight, _requestsInFlight + 1, _bytesInFlight + weight);
+        try
+        {
+            if (!writer.Append(call.Id, call.Request))
+            {
+                SendOnBulk(RemoveLocked(call));
+            }
+        }
+        catch (Exception exception)
+        {
+            // A defect of the request: its sender hears of it.
+            completions.Fail(RemoveLocked(call), exception);
+        }
+    }
+
+    private PeerCall RemoveLocked(PeerCall call)
+    {
+        _calls.Remove(call.Id);
+        if (call.Weight is { } weight)
+        {
+            (_requestsInFlight, _bytesInFlight) = (_requestsInFlight - 1, _bytesInFlight - weight);
+        }
+
+        if (sendOnBulk is null)
+        {
+            _writer?.Abandon(call.Id);
+        }
+
+        if (_calls.Count == 0)
+        {
+            _ringsAt = long.MaxValue;
+            _timer?.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        }
+
+        return call;
+    }
+
     private void OnTimer()
     {
         List<PeerCall> late;
         lock (_lock)
         {
-            if (_closed)
+            var now = time.GetTimestamp();
+            late = _calls.Values.Where(call => call.Deadline <= now).ToList().ConvertAll(RemoveLocked);
+            if (_calls.Count > 0)
             {
-                return;
-            }
-
-            var now = _time.GetTimestamp();
-            late = TakeLocked(now);
-            if (_calls.Count > 0 && _calls.Values.Min(static call => call.Deadline) is var earliest and < long.MaxValue)
-            {
-                RingAtLocked(Math.Max(earliest, now + (long)(Resolution.TotalSeconds * _time.TimestampFrequency)));
+                RingAtLocked(Math.Max(_calls.Values.Min(static call => call.Deadline), now + (long)(Resolution.TotalSeconds * time.TimestampFrequency)));
             }
         }
 
-        _onLate(late);
-    }
+        if (late.Exists(static call => call.Weight is not null))
+        {
+            onTimeout();
+        }
 
-    /// <summary>Takes out what is due at <paramref name="now"/>.</summary>
-    private List<PeerCall> TakeLocked(long now)
-    {
-        _ringsAt = long.MaxValue;
-        var due = _calls.Values.Where(call => call.Deadline <= now).ToList();
-        due.ForEach(call => Remove(call.Id));
-        return due;
+        late.ForEach(call => completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut));
+        Flush();
     }
 
     private void RingAtLocked(long timestamp)
     {
+        if (_timer is null)
+        {
+            using var detached = ExecutionContext.SuppressFlow();
+            _timer = time.CreateTimer(_ => OnTimer(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        }
+
         _ringsAt = timestamp;
-        var milliseconds = Math.Ceiling((timestamp - _time.GetTimestamp()) * 1_000.0 / _time.TimestampFrequency);
+        var milliseconds = Math.Ceiling((timestamp - time.GetTimestamp()) * 1_000.0 / time.TimestampFrequency);
         _timer.Change(TimeSpan.FromMilliseconds(Math.Clamp(milliseconds, 0, int.MaxValue)), Timeout.InfiniteTimeSpan);
-    }
-
-    private bool HasRoomLocked(int weight) =>
-        _calls.Count == 0 || (_calls.Count < TransportLimits.RequestsInFlight && _weight + weight <= TransportLimits.BytesInFlight);
-
-    private void OnRemovedLocked(PeerCall call)
-    {
-        _weight -= call.Weight;
-        if (_calls.Count == 0)
-        {
-            _ringsAt = long.MaxValue;
-            _timer.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        }
-
-        LetInLocked();
-    }
-
-    /// <summary>Lets the first in the queue in if it has room now; when it has taken its place it lets the next one in.</summary>
-    private void LetInLocked()
-    {
-        while (_waiters.TryPeek(out var waiter) && (_closed || waiter.Task.IsCompleted || HasRoomLocked(waiter.Weight)))
-        {
-            _waiters.Dequeue();
-            if (waiter.TrySetResult() && !_closed)
-            {
-                return;
-            }
-        }
-    }
-
-    private sealed class Waiter(int weight) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
-    {
-        public int Weight { get; } = weight;
     }
 }

@@ -17,6 +17,10 @@ internal sealed class ProtocolViolationException(StatusCode status, string cause
 
     public static ProtocolViolationException OverLimit(string reason) => new(StatusCode.ResourceExhausted, "limit", reason);
 
+    public static ProtocolViolationException Mismatch(string cause, string reason) => new(StatusCode.FailedPrecondition, cause, reason);
+
+    public static ProtocolViolationException WrongSecret(string reason) => new(StatusCode.Unauthenticated, "secret", reason);
+
     /// <summary>What the MessagePack package throws at bytes that are none, end too soon, or hold a number that is too large.</summary>
     public static bool IsUnreadable(Exception exception) =>
         exception is ProtocolViolationException or MessagePackSerializationException or EndOfStreamException or OverflowException or ArgumentOutOfRangeException;

@@ -20,9 +20,10 @@ internal static class ServerHandshake
         try
         {
             var dialler = ControlCodec.ReadHello(await ReadAsync().ConfigureAwait(false));
-            if (node.OwnNonces.Meet(dialler.Nonce))
+            if (node.Dials.TryGetValue(new Guid(dialler.Nonce.Span), out var dial))
             {
-                throw new ProtocolViolationException(StatusCode.FailedPrecondition, "self", "The dialler and the listener are one node.");
+                dial.IsSelf = true;
+                throw ProtocolViolationException.Mismatch("self", "The dialler and the listener are one node.");
             }
 
             node.Check(dialler);
@@ -39,7 +40,7 @@ internal static class ServerHandshake
             var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
             if (!CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByDialler(secret, dialler, own)))
             {
-                throw new ProtocolViolationException(StatusCode.Unauthenticated, "secret", "The shared secret is another one (Cluster.SharedSecret).");
+                throw ProtocolViolationException.WrongSecret("The shared secret is another one (Cluster.SharedSecret).");
             }
 
             await AcceptAsync(dialler).ConfigureAwait(false);

@@ -1,3 +1,4 @@
+using System.Threading.Channels;
 using DistCache.Diagnostics;
 using DistCache.Protocol;
 using Grpc.Core;
@@ -27,7 +28,7 @@ internal sealed class ServerStream
     private readonly Hello _dialler;
     private readonly MessageReceiver _receiver;
     private readonly BatchWriter _writer;
-    private readonly AsyncAutoResetEvent _progress = new(inline: false);
+    private readonly Channel<bool> _progress = Channel.CreateBounded<bool>(1);
     private readonly CancellationTokenSource _lifetime;
     private byte[] _room = new byte[FirstRoomBytes];
     private Batch? _pinned;
@@ -43,7 +44,7 @@ internal sealed class ServerStream
         _replies = replies;
         _dialler = dialler;
         _receiver = new MessageReceiver(node, dialler, OnMessage);
-        _writer = new BatchWriter(dialler.Channel, node.Clock, dialler.Features, node.Throttle, _progress.Set);
+        _writer = new BatchWriter(dialler.Channel, node.Clock, dialler.Features, node.Throttle, () => _progress.Writer.TryWrite(true));
         _lifetime = new CancellationTokenSource(Timeout.InfiniteTimeSpan, node.Time);
     }
 
@@ -57,19 +58,14 @@ internal sealed class ServerStream
         using var aborted = _http.RequestAborted.UnsafeRegister(static lifetime => ((CancellationTokenSource)lifetime!).Cancel(), _lifetime);
         using var ended = _lifetime.Token.UnsafeRegister(static state => ((ServerStream)state!).OnEnd(), this);
         using var closing = _node.Closing.Token.UnsafeRegister(static stream => ((ServerStream)stream!).EndSoon(), this);
-        Task writing;
-        using (ExecutionContext.SuppressFlow())
-        {
-            writing = Task.Run(WriteLoopAsync, CancellationToken.None);
-        }
-
+        var writing = WriteLoopAsync();
         try
         {
             await ReadLoopAsync().ConfigureAwait(false);
             EndSoon();
             while (Volatile.Read(ref _inFlight) > 0 && !_lifetime.IsCancellationRequested)
             {
-                await _progress.WaitAsync().ConfigureAwait(false);
+                await _progress.Reader.ReadAsync().ConfigureAwait(false);
             }
         }
         finally
@@ -124,11 +120,6 @@ internal sealed class ServerStream
         {
             while (await _requests.MoveNext(reading.Token).ConfigureAwait(false))
             {
-                if (_dialler.Channel == PeerChannel.Data)
-                {
-                    _node.Throttle.NoteSmall(_node.Time.GetTimestamp());
-                }
-
                 _receiver.Begin(_requests.Current);
                 for (var isMore = true; isMore;)
                 {
@@ -137,7 +128,7 @@ internal sealed class ServerStream
                     while (IsFull)
                     {
                         _lifetime.Token.ThrowIfCancellationRequested();
-                        await _progress.WaitAsync().ConfigureAwait(false);
+                        await _progress.Reader.ReadAsync().ConfigureAwait(false);
                     }
                 }
             }
@@ -183,14 +174,14 @@ internal sealed class ServerStream
             using var activity = Tracing.BeginAnswer((request as ReadRequest)?.Trace);
             if (_dialler.Channel == PeerChannel.Bulk || request is not ReadRequest read || !TryAnswer(head.Id, read))
             {
-                Handle(head, request, memory);
+                _ = AnswerAsync(head, request, memory);
             }
 
             return;
         }
 
         Metrics.UnsupportedMessage();
-        if (head.Kind.IsRequest())
+        if (head.IsRequest)
         {
             Reply(head.Id, new PeerFault(FaultKind.Unsupported, $"Requests of kind {(uint)head.Kind} are not known here."));
         }
@@ -212,7 +203,7 @@ internal sealed class ServerStream
 
                 if (answer.ValueLength <= _room.Length)
                 {
-                    _writer.Append(id, answer, _room.AsSpan(0, answer.ValueLength));
+                    _writer.Append(id, ReadReply.Of(answer, _room.AsMemory(0, answer.ValueLength), []));
                     return true;
                 }
 
@@ -223,57 +214,43 @@ internal sealed class ServerStream
         }
         catch (Exception exception)
         {
-            Reply(id, ToFault(MessageKind.Read, exception));
+            Reply(id, ToFault((MessageKind)16, exception));
             return true;
         }
     }
 
-    private void Handle(MessageHead head, PeerRequest request, Batch memory)
+    private async Task AnswerAsync(MessageHead head, PeerRequest request, Batch memory)
     {
-        ValueTask<PeerReply> handling;
+        int? pinnedBytes = null;
         try
         {
-            handling = _node.Handler.HandleAsync(_dialler.Identity, request, _lifetime.Token);
+            var handling = _node.Handler.HandleAsync(_dialler.Identity, request, _lifetime.Token);
+            if (!handling.IsCompleted)
+            {
+                // The first request of a batch that is not done at once keeps all of its memory.
+                (pinnedBytes, _pinned) = (memory == _pinned ? 0 : memory.Bytes.Length, memory);
+                memory.Retain();
+                Interlocked.Add(ref _pinnedBytes, pinnedBytes.Value);
+                Interlocked.Increment(ref _inFlight);
+            }
+
+            Reply(head.Id, await handling.ConfigureAwait(false));
         }
         catch (Exception exception)
         {
-            handling = ValueTask.FromResult<PeerReply>(ToFault(head.Kind, exception));
+            // Also for a reply that has no form on the wire: its caller hears of it, the stream continues.
+            Reply(head.Id, ToFault(head.Kind, exception));
         }
 
-        if (handling.IsCompletedSuccessfully)
+        // Only now: the reply may be made of the request's bytes, if it is not so long that its value is read later.
+        if (pinnedBytes is { } bytes)
         {
-            Reply(head.Id, handling.Result);
-            return;
+            memory.Dispose();
+            Interlocked.Add(ref _pinnedBytes, -bytes);
+            Interlocked.Decrement(ref _inFlight);
+            _node.Completions.Wake(_writer);
+            _progress.Writer.TryWrite(true);
         }
-
-        // The first request of a batch that is not done at once keeps all of its memory.
-        var pinned = memory == _pinned ? 0 : memory.Bytes.Length;
-        _pinned = memory;
-        memory.Retain();
-        Interlocked.Add(ref _pinnedBytes, pinned);
-        Interlocked.Increment(ref _inFlight);
-        _ = FinishAsync(head, handling, memory, pinned);
-    }
-
-    private async Task FinishAsync(MessageHead head, ValueTask<PeerReply> handling, Batch memory, int pinned)
-    {
-        PeerReply reply;
-        try
-        {
-            reply = await handling.ConfigureAwait(false);
-        }
-        catch (Exception exception)
-        {
-            reply = ToFault(head.Kind, exception);
-        }
-
-        // In this order: the reply may be made of the request's bytes, if it is not so long that its value is read later.
-        Reply(head.Id, reply);
-        memory.Dispose();
-        Interlocked.Add(ref _pinnedBytes, -pinned);
-        Interlocked.Decrement(ref _inFlight);
-        _node.Completions.Wake(_writer);
-        _progress.Set();
     }
 
     private PeerFault ToFault(MessageKind kind, Exception exception)
@@ -288,28 +265,11 @@ internal sealed class ServerStream
 
     private void Reply(uint id, PeerReply reply)
     {
-        try
+        var isBulk = _dialler.Channel == PeerChannel.Bulk;
+        if ((!isBulk && reply is ReadReply { Value.Length: > PeerLimits.InlineBytes }) || !_writer.Append(id, reply))
         {
-            var isBulk = _dialler.Channel == PeerChannel.Bulk;
-            if ((isBulk || reply is not ReadReply { Value.Length: > PeerLimits.InlineBytes }) && _writer.Append(id, reply) != AppendOutcome.TooLong)
-            {
-                return;
-            }
-
             reply.Release();
-            if (isBulk)
-            {
-                _writer.Append(id, new PeerFault(FaultKind.Failed, $"The reply is longer than {TransportLimits.MaximumMessageBytes} bytes."));
-            }
-            else
-            {
-                _writer.Append(id, MessageKind.AskOnBulk);
-            }
-        }
-        catch (Exception exception)
-        {
-            // A reply that has no form on the wire is a defect of the handler: its caller hears of it, the stream continues.
-            _writer.Append(id, ToFault(MessageKind.Fault, exception));
+            _writer.Append(id, isBulk ? new PeerFault(FaultKind.Failed, $"The reply is longer than {TransportLimits.MaximumMessageBytes} bytes.") : MessageKind.AskOnBulk);
         }
     }
 }

@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -25,37 +25,13 @@ internal static class SharedSecretProof
 
     public static byte[] ByListener(ReadOnlySpan<byte> secret, Hello dialler, Hello listener) => Compute(2, secret, dialler, listener);
 
-    private static byte[] Compute(byte role, ReadOnlySpan<byte> secret, Hello dialler, Hello listener)
-    {
-        using var mac = IncrementalHash.CreateHMAC(HashAlgorithmName.SHA256, secret);
-        mac.AppendData([role, (byte)dialler.Channel]);
-        AppendInteger(mac, (int)dialler.Protocol);
-        AppendString(mac, dialler.Cluster);
-        AppendNode(mac, dialler);
-        AppendNode(mac, listener);
-        return mac.GetHashAndReset();
-    }
+    private static byte[] Compute(byte role, ReadOnlySpan<byte> secret, Hello dialler, Hello listener) =>
+        HMACSHA256.HashData(secret, [role, (byte)dialler.Channel, .. Of((int)dialler.Protocol), .. Of(dialler.Cluster), .. Of(dialler), .. Of(listener)]);
 
-    private static void AppendNode(IncrementalHash mac, Hello hello)
-    {
-        Span<byte> incarnation = stackalloc byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(incarnation, hello.Identity.Incarnation);
-        AppendString(mac, hello.Identity.Name.ToString());
-        mac.AppendData(incarnation);
-        mac.AppendData(hello.Nonce.Span);
-    }
+    private static byte[] Of(Hello node) =>
+        [.. Of(node.Identity.Name.ToString()), .. BitConverter.GetBytes(IPAddress.HostToNetworkOrder(node.Identity.Incarnation)), .. node.Nonce.Span];
 
-    private static void AppendString(IncrementalHash mac, string text)
-    {
-        var bytes = Encoding.UTF8.GetBytes(text);
-        AppendInteger(mac, bytes.Length);
-        mac.AppendData(bytes);
-    }
+    private static byte[] Of(string text) => [.. Of(Encoding.UTF8.GetByteCount(text)), .. Encoding.UTF8.GetBytes(text)];
 
-    private static void AppendInteger(IncrementalHash mac, int value)
-    {
-        Span<byte> bytes = stackalloc byte[sizeof(int)];
-        BinaryPrimitives.WriteInt32BigEndian(bytes, value);
-        mac.AppendData(bytes);
-    }
+    private static byte[] Of(int number) => BitConverter.GetBytes(IPAddress.HostToNetworkOrder(number));
 }

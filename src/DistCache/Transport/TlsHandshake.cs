@@ -19,15 +19,11 @@ internal static class TlsHandshake
     private const SslProtocols Allowed = SslProtocols.Tls12 | SslProtocols.Tls13;
 
     /// <summary>Between the connections of a listener and its HTTP/2.</summary>
-    public static void Serve(ListenOptions listener, TlsCredentials tls)
+    public static void Serve(ListenOptions listener, TlsCredentials tls) => listener.UseHttps(new TlsHandshakeCallbackOptions
     {
-        listener.UseHttps(new TlsHandshakeCallbackOptions
-        {
-            HandshakeTimeout = TransportLimits.HandshakeTimeout,
-            OnConnection = context => ValueTask.FromResult(ForListener(tls, context.Connection.Features.GetRequiredFeature<UnauthenticatedConnection>())),
-        });
-        listener.Use(next => connection => GatheringTransport.ServeAsync(connection, next));
-    }
+        HandshakeTimeout = TransportLimits.HandshakeTimeout,
+        OnConnection = context => ValueTask.FromResult(ForListener(tls, context.Connection.Features.GetRequiredFeature<UnauthenticatedConnection>())),
+    });
 
     /// <summary>For the dialler: gives the stream to speak HTTP/2 over.</summary>
     /// <exception cref="PeerFaultException">It came to nothing; the fault says why.</exception>

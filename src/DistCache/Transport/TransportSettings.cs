@@ -1,6 +1,3 @@
-using System.Buffers.Binary;
-using System.Collections.Concurrent;
-using System.Security.Cryptography;
 using DistCache.Protocol;
 
 namespace DistCache.Transport;
@@ -44,30 +41,4 @@ internal sealed record TransportSettings(string Cluster)
 internal sealed record KeepAlive(TimeSpan DiallerDelay, TimeSpan ListenerDelay, TimeSpan Timeout)
 {
     public static readonly KeepAlive Default = new(TransportLimits.KeepAliveDelay, TransportLimits.ListenerKeepAliveDelay, TransportLimits.KeepAliveTimeout);
-}
-
-/// <summary>The nonces of the dials that this node has under way, by which it knows itself when one arrives at its own port.</summary>
-internal sealed class OwnNonces
-{
-    private readonly ConcurrentDictionary<UInt128, bool> _met = new();
-
-    public byte[] Create()
-    {
-        var nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
-        _met[ToNumber(nonce)] = false;
-        return nonce;
-    }
-
-    /// <summary>A dialler said this nonce: true if that was this node.</summary>
-    public bool Meet(ReadOnlyMemory<byte> nonce)
-    {
-        // Only if it is still there: what is over would stay.
-        _met.TryUpdate(ToNumber(nonce), true, false);
-        return _met.ContainsKey(ToNumber(nonce));
-    }
-
-    /// <summary>The dial is over: true if it ended at this node's own port.</summary>
-    public bool Forget(ReadOnlyMemory<byte> nonce) => _met.TryRemove(ToNumber(nonce), out var met) && met;
-
-    private static UInt128 ToNumber(ReadOnlyMemory<byte> nonce) => BinaryPrimitives.ReadUInt128BigEndian(nonce.Span);
 }

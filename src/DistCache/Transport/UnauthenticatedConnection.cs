@@ -2,7 +2,6 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
-using Grpc.Core;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
@@ -78,7 +77,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
     {
         if (!_limit.TryAccept(this))
         {
-            throw new ProtocolViolationException(StatusCode.ResourceExhausted, "limit", IsEvicted ? TooMany : Closed);
+            throw ProtocolViolationException.OverLimit(IsEvicted ? TooMany : Closed);
         }
 
         _isAccepted = true;

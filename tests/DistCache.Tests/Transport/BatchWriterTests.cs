@@ -65,7 +65,7 @@ internal sealed class BatchWriterTests
         writer.Close(finishLong: true);
         await running.WaitAsync(TestNode.Patience);
 
-        Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Id), Is.EqualTo(new uint[] { 1, 3, 2, 1, 2, 1, 2 }));
+        Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Id), Is.EqualTo(new uint[] { 1, 1, 3, 2, 2, 1, 2, 1, 1, 2, 2 }), "what stands around a value is a chunk of its own");
     }
 
     [Test]
@@ -81,7 +81,7 @@ internal sealed class BatchWriterTests
         writer.Close(finishLong: true);
         await running.WaitAsync(TestNode.Patience);
 
-        Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Kind), Is.EqualTo(new[] { MessageKind.Chunk, MessageKind.Abandon }));
+        Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Kind), Is.EqualTo(new[] { MessageKind.Chunk, MessageKind.Chunk, MessageKind.Abandon }));
         Assert.That(writer.IsFull, Is.False);
     }
 
@@ -127,7 +127,7 @@ internal sealed class BatchWriterTests
         await running.WaitAsync(TestNode.Patience);
 
         Assert.That(loan.Returns, Is.EqualTo(1));
-        Assert.That(sent.All, Has.Count.EqualTo(3));
+        Assert.That(sent.Assemble(), Has.Count.EqualTo(1));
     }
 
     [Test]
@@ -157,8 +157,11 @@ internal sealed class BatchWriterTests
     {
         var writer = SentBatches.CreateWriter(PeerChannel.Data);
 
-        Assert.That(writer.Append(1, Write(new byte[TransportLimits.InlineMessageBytes])), Is.EqualTo(AppendOutcome.TooLong));
-        Assert.That(writer.Append(2, Write(new byte[TransportLimits.InlineMessageBytes - 100])), Is.EqualTo(AppendOutcome.Appended));
+        Assert.That(writer.Append(1, Write(new byte[TransportLimits.InlineMessageBytes])), Is.False);
+        Assert.That(writer.Append(2, Write(new byte[TransportLimits.InlineMessageBytes - 100])), Is.True);
+        var sent = new SentBatches();
+        _ = writer.RunAsync(sent.SendAsync);
+        Assert.That(sent.Assemble().Keys, Is.EqualTo(new[] { 2 }));
     }
 
     [Test]
@@ -172,12 +175,16 @@ internal sealed class BatchWriterTests
     }
 
     [Test]
-    public void Writer_Closed_TakesNothing([Values(PeerChannel.Data, PeerChannel.Bulk)] PeerChannel channel)
+    public async Task Writer_Closed_TakesNothing([Values(PeerChannel.Data, PeerChannel.Bulk)] PeerChannel channel)
     {
         var writer = SentBatches.CreateWriter(channel);
         writer.Close(finishLong: true);
 
-        Assert.That(writer.Append(1, TestNode.Read("key")), Is.EqualTo(AppendOutcome.Closed));
+        writer.Append(1, TestNode.Read("key"));
+
+        var sent = new SentBatches();
+        await writer.RunAsync(sent.SendAsync).WaitAsync(TestNode.Patience);
+        Assert.That(sent.All, Is.Empty);
     }
 
     private static WriteRequest Write(byte[] value) => new(default, false, default, default, value, WriteAck.All, 0, false);

@@ -107,7 +107,7 @@ internal sealed class CodecFuzzTests
             Assert.That(done is not null, Is.EqualTo(sent[id] == messages[id].Length));
             if (done is { } message)
             {
-                Assert.That(message.AsSpan(0, messages[id].Length).SequenceEqual(messages[id]), $"seed {fuzzer.Seed}, step {steps}");
+                Assert.That(message.Bytes.Span.SequenceEqual(messages[id]), $"seed {fuzzer.Seed}, step {steps}");
                 messages[id] = null!;
                 whole++;
             }

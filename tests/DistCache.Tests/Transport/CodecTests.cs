@@ -137,6 +137,7 @@ internal sealed class CodecTests
         MessageCodec.Write(buffer, Id, Clock, request);
 
         var written = buffer.Written.ToArray();
+        Assert.That(buffer.GetSpan().Length, Is.LessThan(1_024), "no room is taken for it");
         Assert.That(buffer.LeftOut.Length, Is.EqualTo(value.Length));
         Assert.That(written[..buffer.ValueAt].Concat(value).Concat(written[buffer.ValueAt..]), Is.EqualTo(Write(request)));
     }

@@ -313,7 +313,8 @@ internal sealed class PeerTransportTests
         Assert.That(await dialler.SendAsync(_there, question), Is.TypeOf<PeerFault>());
         _there = await TestNode.StartAsync("there", port: address.Port);
         log.IsFaulty = true;
-        Assert.That(() => dialler.SendAsync(_there, question).AsTask(), Throws.InvalidOperationException, "that it can be dialled again, or nothing is tested");
+        Assert.That(await dialler.SendAsync(_there, question), Is.SameAs(Ack.Instance));
+        Assert.That(log.Lines, Is.EqualTo(1), "that it can be dialled again, or nothing is tested");
 
         Assert.That(Text(await dialler.SendAsync(_there, TestNode.Read("key"))), Is.EqualTo("key"));
     }

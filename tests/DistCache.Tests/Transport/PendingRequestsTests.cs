@@ -3,72 +3,35 @@ using DistCache.Transport;
 
 namespace DistCache.Tests.Transport;
 
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class PendingRequestsTests
 {
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(1);
 
-    private readonly List<uint> _late = [];
-    private ManualTime _time = null!;
-    private PendingRequests _table = null!;
+    private readonly ManualTime _time = new();
+    private readonly PendingRequests _table;
+    private int _timeouts;
 
-    [SetUp]
-    public void CreateTable()
+    public PendingRequestsTests()
     {
-        _late.Clear();
-        _time = new ManualTime();
-        _table = new PendingRequests(_time, EndLate);
-    }
-
-    [TearDown]
-    public void DisposeTable() => _table.Dispose();
-
-    [Test]
-    public async Task Request_Removed_IsCompletedByWhoRemovedIt()
-    {
-        var pending = Add();
-        var (id, reply) = (pending.Id, pending.Outcome);
-
-        End(_table.Remove(id)!, Ack.Instance);
-
-        Assert.That(_table.Remove(id), Is.Null);
-        Assert.That(await reply, Is.SameAs(Ack.Instance));
+        _table = new PendingRequests(_time, new CompletionQueue(), () => _timeouts++, sendOnBulk: null);
+        _table.Open(SentBatches.CreateWriter(PeerChannel.Bulk));
     }
 
     [Test]
-    public async Task Requests_UsedAgain_NeverShareAnId()
-    {
-        var ids = new HashSet<uint>();
-        for (var i = 0; i < 1_000; i++)
-        {
-            var pending = Add();
-            var reply = pending.Outcome;
-            Assert.That(ids.Add(pending.Id), Is.True);
-            End(_table.Remove(pending.Id)!, Ack.Instance);
-            await reply;
-        }
-    }
+    public void Requests_OneAfterTheOther_NeverShareAnId() =>
+        Assert.That(Enumerable.Range(0, 1_000).Select(_ => _table.Remove(Add().Id)!.Id).ToArray(), Is.Unique);
 
     [Test]
-    public void Requests_InAnyOrder_AreFoundByTheirIds([Values(1, 2, 3)] int seed)
+    public void Requests_InAnyOrder_AreFoundByTheirIdsOnce()
     {
-        var random = new Random(seed);
-        var waiting = new Dictionary<uint, PendingRequest>();
-        for (var i = 0; i < 20_000; i++)
-        {
-            if (waiting.Count > 0 && random.Next(100) < (i < 10_000 ? 30 : 70))
-            {
-                var id = waiting.Keys.ElementAt(random.Next(Math.Min(waiting.Count, 50)));
-                Assert.That(_table.Remove(id), Is.SameAs(waiting[id]), $"seed {seed}");
-                waiting.Remove(id);
-            }
-            else
-            {
-                var pending = Add();
-                waiting.Add(pending.Id, pending);
-            }
-        }
+        var calls = Enumerable.Range(0, 1_000).Select(_ => Add()).ToArray();
+        new Random(1).Shuffle(calls);
 
-        Assert.That(_table.Close(), Is.EquivalentTo(waiting.Values));
+        Assert.That(calls[..900].Select(call => _table.Remove(call.Id)).ToArray(), Is.EqualTo(calls[..900]));
+        Assert.That(_table.Remove(calls[0].Id), Is.Null);
+        Assert.That(_table.Close([]), Is.EquivalentTo(calls[900..]));
     }
 
     /// <summary>A timer that rings for nobody wakes a thread of the pool, for each channel of an idle node.</summary>
@@ -81,157 +44,126 @@ internal sealed class PendingRequestsTests
             rings++;
             callback();
         };
-        var first = Add(timeout: Second);
-        var (id, reply) = (first.Id, first.Outcome);
-        End(_table.Remove(id)!, Ack.Instance);
-        await reply;
+        _table.Remove(Add(timeout: Second).Id);
 
         _time.Advance(10 * Second);
         Assert.That(rings, Is.Zero);
 
-        var late = Add(timeout: Second).Outcome;
+        var late = Add(timeout: Second);
         _time.Advance(Second);
-        Assert.That(await late, Is.SameAs(PeerFault.TimedOut), "it is set again");
+        Assert.That(await EndOf(late), Is.SameAs(PeerFault.LargeTimedOut), "it is set again");
     }
 
     [Test]
-    public async Task Deadline_Reached_EndsTheRequestAndNoOther()
+    public async Task Deadline_EarlierThanThoseBefore_EndsTheRequestAndNoOther()
     {
-        var shortOne = Add(timeout: Second);
-        var longOne = Add(timeout: 2 * Second);
-        var (shortId, shortReply, longReply) = (shortOne.Id, shortOne.Outcome, longOne.Outcome);
+        var (longest, longer, first) = (Add(timeout: 60 * Second), Add(timeout: 2 * Second), Add(timeout: Second));
 
-        _time.Advance(Second - TimeSpan.FromMilliseconds(1));
-        Assert.That(shortReply.IsCompleted, Is.False);
-        _time.Advance(TimeSpan.FromMilliseconds(1));
-
-        Assert.That(await shortReply, Is.SameAs(PeerFault.TimedOut));
-        Assert.That(_late, Is.EqualTo(new[] { shortId }));
-        Assert.That(longReply.IsCompleted, Is.False);
+        _time.Advance(Second - Moment);
+        Assert.That(_timeouts, Is.Zero);
+        _time.Advance(Moment);
+        Assert.That(await EndOf(first), Is.SameAs(PeerFault.LargeTimedOut));
         _time.Advance(Second);
-        Assert.That(await longReply, Is.SameAs(PeerFault.TimedOut));
-        Assert.That(_table.Close(), Is.Empty);
-    }
 
-    [Test]
-    public async Task Deadline_EarlierThanThoseBefore_IsMet()
-    {
-        Add(timeout: 60 * Second);
-        var reply = Add(timeout: TimeSpan.FromMilliseconds(20)).Outcome;
-
-        _time.Advance(TimeSpan.FromMilliseconds(20));
-
-        Assert.That(await reply, Is.SameAs(PeerFault.TimedOut));
+        Assert.That(await EndOf(longer), Is.SameAs(PeerFault.LargeTimedOut));
+        Assert.That(_timeouts, Is.EqualTo(2));
+        Assert.That(_table.Close([]), Is.EqualTo(new[] { longest }));
     }
 
     [Test]
     public async Task Deadline_WithinTheResolutionOfAnother_IsMetALittleLate()
     {
-        Add(timeout: TimeSpan.FromMilliseconds(20));
-        var reply = Add(timeout: TimeSpan.FromMilliseconds(21)).Outcome;
+        Add(timeout: 20 * Moment);
+        var call = Add(timeout: 21 * Moment);
 
-        _time.Advance(TimeSpan.FromMilliseconds(30));
+        _time.Advance(30 * Moment);
 
-        Assert.That(await reply, Is.SameAs(PeerFault.TimedOut));
+        Assert.That(await EndOf(call), Is.SameAs(PeerFault.LargeTimedOut));
     }
 
     [Test]
     public async Task Requests_AtTheLimit_MakeOthersWaitInTurn()
     {
-        var waiting = Enumerable.Range(0, TransportLimits.RequestsInFlight).Select(_ => Add()).ToArray();
-        Assert.That(TryAdd(TestNode.Read("one more"), out _), Is.EqualTo(AddOutcome.Full));
-        var first = _table.WaitForRoomAsync(TestNode.Read("first"), Second, default);
-        var second = _table.WaitForRoomAsync(TestNode.Read("second"), Second, default);
+        var sent = Enumerable.Range(0, TransportLimits.RequestsInFlight).Select(_ => Add()).ToArray();
+        var (first, second) = (Add(), Add(timeout: Second));
+        Assert.That((IsSent(sent[^1]), IsSent(first)), Is.EqualTo((true, false)));
 
-        _table.Remove(waiting[0].Id);
-        await first.WaitAsync(TestNode.Patience);
+        _table.Remove(sent[0].Id);
+        var pushesIn = Add();
 
-        Assert.That(second.IsCompleted, Is.False);
-        Assert.That(TryAdd(TestNode.Read("pushes in"), out _), Is.EqualTo(AddOutcome.Full));
-        Assert.That(TryAdd(TestNode.Read("first"), out _, waited: true), Is.EqualTo(AddOutcome.Added));
+        Assert.That((IsSent(first), IsSent(second), IsSent(pushesIn)), Is.EqualTo((true, false, false)));
         _time.Advance(Second);
-        Assert.That(async () => await second, Throws.TypeOf<TimeoutException>());
+        Assert.That(await EndOf(second), Is.SameAs(PeerFault.TimedOut));
+        Assert.That(_timeouts, Is.Zero, "the peer was not asked, so it was not silent");
     }
 
     [Test]
     public void Bytes_AtTheLimit_MakeOthersWait()
     {
-        var half = new byte[(TransportLimits.BytesInFlight / 2) - 10];
-        Assert.That(TryAdd(Write(half), out _), Is.EqualTo(AddOutcome.Added));
-        Assert.That(TryAdd(Write(half), out _), Is.EqualTo(AddOutcome.Added));
+        var half = Write(TransportLimits.BytesInFlight / 2);
 
-        Assert.That(TryAdd(Write(half), out _), Is.EqualTo(AddOutcome.Full));
+        Assert.That((IsSent(Add(half)), IsSent(Add(half)), IsSent(Add(Write(1)))), Is.EqualTo((true, true, false)));
     }
 
     [Test]
-    public void Request_LargerThanTheLimit_GoesAlone()
+    public void Request_LargerThanTheLimit_GoesAloneUntilItEnds([Values] bool isCancelled)
     {
-        Assert.That(TryAdd(Write(new byte[TransportLimits.BytesInFlight + 1]), out var large), Is.EqualTo(AddOutcome.Added));
-        Assert.That(TryAdd(TestNode.Read("key"), out _), Is.EqualTo(AddOutcome.Full));
+        var large = Add(Write(TransportLimits.BytesInFlight + 1), Second);
+        var (gaveUp, next) = (Add(), Add());
+        _table.Cancel(gaveUp);
+        Assert.That((IsSent(large), IsSent(next)), Is.EqualTo((true, false)));
 
-        _table.Remove(large.Id);
-
-        Assert.That(TryAdd(TestNode.Read("key"), out _), Is.EqualTo(AddOutcome.Added));
-    }
-
-    [Test]
-    public async Task Waiter_ThatGivesUpWhenLetIn_LetsTheNextOneIn()
-    {
-        var large = Add(Write(new byte[TransportLimits.BytesInFlight + 1]));
-        using var caller = new CancellationTokenSource();
-        var first = _table.WaitForRoomAsync(TestNode.Read("first"), 60 * Second, caller.Token);
-        var second = _table.WaitForRoomAsync(TestNode.Read("second"), 60 * Second, default);
-        await caller.CancelAsync();
-        Assert.That(async () => await first, Throws.InstanceOf<OperationCanceledException>());
-
-        _table.Remove(large.Id);
-
-        await second.WaitAsync(TestNode.Patience);
-    }
-
-    [Test]
-    public async Task Close_WithRequestsAndWaiters_EndsAllOfThem()
-    {
-        var reply = Add(Write(new byte[TransportLimits.BytesInFlight + 1])).Outcome;
-        var waiter = _table.WaitForRoomAsync(TestNode.Read("key"), 60 * Second, default);
-
-        Assert.That(waiter.IsCompleted, Is.False);
-        foreach (var call in _table.Close())
+        if (isCancelled)
         {
-            End(call, PeerConnection.Closing);
+            _table.Cancel(large);
+        }
+        else
+        {
+            _time.Advance(Second);
         }
 
-        Assert.That(await reply, Is.SameAs(PeerConnection.Closing));
-        await waiter.WaitAsync(TestNode.Patience);
-        Assert.That(TryAdd(TestNode.Read("key"), out _), Is.EqualTo(AddOutcome.Closed));
+        Assert.That((IsSent(gaveUp), IsSent(next)), Is.EqualTo((false, true)));
+        Assert.That(() => EndOf(gaveUp), Throws.InstanceOf<OperationCanceledException>());
     }
 
-    private static WriteRequest Write(byte[] value) => new(default, false, default, default, value, WriteAck.All, 0, false);
-
-    private static void End(PeerCall call, PeerReply reply)
+    [Test]
+    public void Request_CancelledBeforeItIsAdded_IsNotSent()
     {
-        call.SetResult(reply);
-        call.Complete();
+        var call = new PendingRequest(TestNode.Read("key"));
+        call.WatchToken(static _ => { }, new CancellationToken(canceled: true));
+
+        _table.Add(call);
+        _table.Flush();
+
+        Assert.That(IsSent(call), Is.False);
+        Assert.That(() => EndOf(call), Throws.InstanceOf<OperationCanceledException>());
     }
 
-    private void EndLate(List<PeerCall> late)
+    [Test]
+    public void Request_ThatStaysAfterAFailedDial_GoesOnTheNextStream()
     {
-        _late.AddRange(late.Select(call => call.Id));
-        late.ForEach(call => End(call, PeerFault.TimedOut));
+        _table.Close([]);
+        var (failed, staying) = (Add(), Add());
+        Assert.That(_table.Close([staying.Id]), Is.EqualTo(new[] { failed }));
+        Assert.That(_table.Remove(staying.Id), Is.Null, "no reply counts for what was not sent");
+
+        _table.Open(SentBatches.CreateWriter(PeerChannel.Bulk));
+        _table.Flush();
+
+        Assert.That(_table.Remove(staying.Id), Is.SameAs(staying));
     }
 
-    private AddOutcome TryAdd(PeerRequest request, out PendingRequest pending, bool waited = false)
-    {
-        pending = new PendingRequest(request);
-        pending.Deadline = long.MaxValue;
-        return _table.TryAdd(pending, waited);
-    }
+    private static WriteRequest Write(int valueBytes) => new(default, false, default, default, new byte[valueBytes], WriteAck.All, 0, false);
+
+    private static bool IsSent(PeerCall call) => call.Weight is not null;
+
+    private static Task<PeerReply> EndOf(PendingRequest call) => call.Outcome.WaitAsync(TestNode.Patience);
 
     private PendingRequest Add(PeerRequest? request = null, TimeSpan? timeout = null)
     {
-        var pending = new PendingRequest(request ?? TestNode.Read("key"));
-        pending.Deadline = timeout is { } given ? _time.GetTimestamp() + given.Ticks : long.MaxValue;
-        Assert.That(_table.TryAdd(pending, waited: false), Is.EqualTo(AddOutcome.Added));
-        return pending;
+        var call = new PendingRequest(request ?? TestNode.Read("key")) { Deadline = _time.GetTimestamp() + timeout?.Ticks ?? long.MaxValue };
+        _table.Add(call);
+        _table.Flush();
+        return call;
     }
 }

@@ -49,10 +49,11 @@ internal sealed class SentBatches(bool isHeld = false)
             }
 
             var reader = new BodyReader(bytes);
-            var chunk = ControlCodec.ReadChunk(reader.ReadHead(), ref reader);
+            reader.ReadHead();
+            var chunk = ControlCodec.ReadChunk(ref reader);
             if (chunks.Add(head.Id, chunk) is { } message)
             {
-                whole.Add(head.Id, message[..chunk.WholeBytes]);
+                whole.Add(head.Id, message.Bytes.ToArray());
             }
         }
 
@@ -66,7 +67,7 @@ internal sealed class SentBatches(bool isHeld = false)
         {
             var reader = new BodyReader(batch.AsMemory(start));
             var head = reader.ReadHead();
-            reader.Skip(head.Fields);
+            reader.SkipRest();
             messages.Add((head, batch[start..(start + reader.Consumed)]));
             start += reader.Consumed;
         }
