@@ -52,22 +52,10 @@ internal sealed class PagePool : IDisposable
     }
 
     /// <summary>Takes a whole page for chunks or buckets; its content is arbitrary. False if the budget does not allow it.</summary>
-    public bool TryTake(PageState use, int shard, out int page)
-    {
-        lock (_lock)
-        {
-            return TryTakeLocked(_small, _geometry.PageBytes, use, shard, out page);
-        }
-    }
+    public bool TryTake(PageState use, int shard, out int page) => TryTake(_small, _geometry.PageBytes, use, shard, out page);
 
     /// <summary>Takes a page of which a large entry uses the first <paramref name="bytes"/>.</summary>
-    public bool TryTakeLarge(int bytes, PageState use, int shard, out int page)
-    {
-        lock (_lock)
-        {
-            return TryTakeLocked(_large, _geometry.RoundToGranule(bytes), use, shard, out page);
-        }
-    }
+    public bool TryTakeLarge(int bytes, PageState use, int shard, out int page) => TryTake(_large, _geometry.RoundToGranule(bytes), use, shard, out page);
 
     public void Give(int page)
     {
@@ -126,101 +114,77 @@ internal sealed class PagePool : IDisposable
 
     private int IdleLocked => _small.Idle.Count + _large.Idle.Count;
 
-    private bool TryTakeLocked(FreePages kind, int bytes, PageState use, int shard, out int page)
+    private bool TryTake(FreePages kind, int bytes, PageState use, int shard, out int page)
     {
-        page = kind.Idle.First;
-        if (page != 0)
+        lock (_lock)
         {
-            var committed = Memory.Info(page).CommittedBytes;
-            if (committed < bytes && !TryRecommitLocked(kind, page, committed, bytes))
+            // Off its list before it is charged: charging may release idle pages, and must not release this one.
+            var source = FindPagesLocked(kind);
+            page = source.Take();
+            if (page == 0)
             {
                 return false;
             }
 
-            kind.Idle.Take();
-            _fewestIdle = Math.Min(_fewestIdle, IdleLocked);
-            CutLocked(page, bytes);
+            if (!TryResizeLocked(page, bytes))
+            {
+                source.Put(page);
+                return false;
+            }
+
+            ref var info = ref Memory.Info(page);
+            info = new PageDescriptor { CommittedBytes = bytes, EarliestDue = long.MaxValue };
+            info.SetUse(use, shard);
+            if (kind == _small && _geometry.UsesHugeBlocks)
+            {
+                PrepareHugeBlocksLocked();
+            }
+
+            return true;
         }
-        else if (!TryCommitFreshLocked(kind, bytes, out page))
+    }
+
+    /// <summary>Commits or releases memory of a page that was taken off its list, until it has this many bytes. Only growing can fail.</summary>
+    private bool TryResizeLocked(int page, int bytes)
+    {
+        var more = bytes - Memory.Info(page).CommittedBytes;
+        if (more > 0 && !(TryMakeRoomLocked(more) && Memory.TryCommit(page, bytes)))
         {
             return false;
         }
 
-        ref var info = ref Memory.Info(page);
-        info = new PageDescriptor { CommittedBytes = info.CommittedBytes, EarliestDue = long.MaxValue };
-        info.SetUse(use, shard);
-        if (kind == _small && _geometry.UsesHugeBlocks)
+        if (more < 0)
         {
-            PrepareHugeBlocksLocked();
+            Memory.Decommit(page, bytes, -more);
         }
 
+        _charged += more;
+        Memory.Info(page).CommittedBytes = bytes;
+        _fewestIdle = Math.Min(_fewestIdle, IdleLocked);
         return true;
     }
 
-    /// <summary>Takes the page off the idle list meanwhile: charging may release idle pages, and must not release this one.</summary>
-    private bool TryRecommitLocked(FreePages kind, int page, int committed, int bytes)
+    /// <summary>The list that the next page comes from; an empty one if there are no addresses left.</summary>
+    private PageStack FindPagesLocked(FreePages kind)
     {
-        kind.Idle.Take();
-        var done = TryChargeLocked(bytes - committed) && TryCommitLocked(page, bytes, bytes - committed);
-        kind.Idle.Put(page);
-        return done;
+        var own = kind.Idle.Count > 0 ? kind.Idle : FindAddressesLocked(kind);
+        if (own.Count > 0)
+        {
+            return own;
+        }
+
+        // Borrow a page of the other kind. Its region keeps its kind, and gets the page back later.
+        var other = kind == _small ? _large : _small;
+        if (other.Released.Count == 0 && other.Idle.Count > 0)
+        {
+            ReleaseIdleLocked(other);
+        }
+
+        return FindAddressesLocked(other);
     }
 
-    private bool TryCommitLocked(int page, int bytes, int charged)
-    {
-        if (Memory.TryCommit(page, bytes))
-        {
-            Memory.Info(page).CommittedBytes = bytes;
-            return true;
-        }
-
-        _charged -= charged;
-        return false;
-    }
-
-    private void CutLocked(int page, int bytes)
-    {
-        ref var info = ref Memory.Info(page);
-        if (info.CommittedBytes > bytes)
-        {
-            Memory.Decommit(page, bytes, info.CommittedBytes - bytes);
-            _charged -= info.CommittedBytes - bytes;
-            info.CommittedBytes = bytes;
-        }
-    }
-
-    private bool TryCommitFreshLocked(FreePages kind, int bytes, out int page)
-    {
-        page = TakeAddressLocked(kind);
-        if (page == 0)
-        {
-            // Borrow a page of the other kind. Its region keeps its kind, and gets the page back later.
-            kind = kind == _small ? _large : _small;
-            if (kind.Released.Count == 0 && kind.Idle.Count > 0)
-            {
-                ReleaseIdleLocked(kind);
-            }
-
-            page = TakeAddressLocked(kind);
-        }
-
-        if (page == 0)
-        {
-            return false;
-        }
-
-        if (TryChargeLocked(bytes) && TryCommitLocked(page, bytes, bytes))
-        {
-            return true;
-        }
-
-        kind.Released.Put(page);
-        page = 0;
-        return false;
-    }
-
-    /// <summary>Takes a page without committed memory; 0 if there is none.</summary>
-    private int TakeAddressLocked(FreePages kind)
+    /// <summary>The pages without committed memory, with fresh ones if there were none.</summary>
+    private PageStack FindAddressesLocked(FreePages kind)
     {
         if (kind.Released.Count == 0 && TryReserveLocked(kind, 1, out var first, out var end))
         {
@@ -230,7 +194,7 @@ internal sealed class PagePool : IDisposable
             }
         }
 
-        return kind.Released.Take();
+        return kind.Released;
     }
 
     /// <summary>Takes the next pages that were never used: this many blocks, or as many as the region still has.</summary>
@@ -302,26 +266,21 @@ internal sealed class PagePool : IDisposable
     private bool TryAddRegionLocked(FreePages kind)
     {
         // Check first that another region is possible: charging for it may release idle pages.
-        if (Memory.RegionCount == _geometry.MaximumRegions || !TryChargeLocked(_geometry.RegionInfoBytes))
+        if (Memory.RegionCount == _geometry.MaximumRegions || !TryMakeRoomLocked(_geometry.RegionInfoBytes) || !Memory.TryAddRegion())
         {
             return false;
         }
 
-        if (!Memory.TryAddRegion())
-        {
-            _charged -= _geometry.RegionInfoBytes;
-            return false;
-        }
-
+        _charged += _geometry.RegionInfoBytes;
         _kindOfRegion.Add(kind);
         (kind.NextFresh, kind.EndOfRegion) = (_geometry.FirstPageOf(Memory.RegionCount - 1), Memory.PageCount);
         return true;
     }
 
     /// <summary>
-    /// Charges the bytes to the budget. Releases idle pages first if necessary, so the limit is never exceeded, not even briefly.
+    /// Releases idle pages until the budget has room for the bytes. Called before they are committed, so the limit is never exceeded, not even briefly.
     /// </summary>
-    private bool TryChargeLocked(long bytes)
+    private bool TryMakeRoomLocked(long bytes)
     {
         while (_charged + bytes > _limit)
         {
@@ -333,18 +292,13 @@ internal sealed class PagePool : IDisposable
             ReleaseIdleLocked(_large.Idle.Count > 0 ? _large : _small);
         }
 
-        _charged += bytes;
         return true;
     }
 
     private void ReleaseIdleLocked(FreePages kind)
     {
         var page = kind.Idle.Take();
-        ref var info = ref Memory.Info(page);
-        Memory.Decommit(page, 0, info.CommittedBytes);
-        _charged -= info.CommittedBytes;
-        info.CommittedBytes = 0;
+        TryResizeLocked(page, 0);
         kind.Released.Put(page);
-        _fewestIdle = Math.Min(_fewestIdle, IdleLocked);
     }
 }
