@@ -43,10 +43,12 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
         return true;
     }
 
-    /// <summary>Removes a value to free memory.</summary>
+    /// <summary>Removes a value or a tombstone to free memory.</summary>
     public void Evict(uint handle)
     {
-        counters.EvictedForSize++;
+        ref var header = ref _memory.Header(handle);
+        counters.EvictedForSize += header.IsTombstone ? 0 : 1;
+        counters.TombstonesDropped += header.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
         Depart(handle);
     }
 
@@ -87,7 +89,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     {
         ref var header = ref _memory.Header(handle);
         var dueAt = store.InfoOf(handle).DueAt;
-        return header.IsTombstone && tier.TombstoneLifetime > 0 && tier.IsConfirmed(header.Slot, header.Clock)
+        return IsConfirmedTombstone(header)
             ? dueAt - tier.TombstoneLifetime + StoreState.ConfirmedTombstoneLifetime
             : dueAt;
     }
@@ -109,4 +111,6 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
 
         store.Remove(handle);
     }
+
+    private bool IsConfirmedTombstone(in EntryHeader header) => header.IsTombstone && tier.TombstoneLifetime > 0 && tier.IsConfirmed(header.Slot, header.Clock);
 }

@@ -74,9 +74,25 @@ internal sealed class Evictor(
 
     /// <summary>
     /// Returns a page, or the pages of a large entry, to the pool. It prefers a class with enough free chunks, where nothing must be
-    /// evicted, and otherwise takes the class with the oldest value. False if there is nothing to free.
+    /// evicted, and otherwise takes the class with the oldest value, except for <paramref name="spared"/>. False if there is nothing to free.
     /// </summary>
-    public bool TryGivePage() => TryGivePage(NoClass);
+    public bool TryGivePage(int spared = NoClass)
+    {
+        store.SettleUses();
+        if (FindGiver(spared, taker: 0) is var giver and not NoClass)
+        {
+            GivePageOf(giver);
+            return true;
+        }
+
+        var tombstone = OldestTombstone();
+        if (tombstone != 0)
+        {
+            GivePageWith(tombstone);
+        }
+
+        return tombstone != 0;
+    }
 
     /// <summary>
     /// Frees one page with few entries by moving them to other pages of their class; false if no class has enough free chunks.
@@ -100,7 +116,7 @@ internal sealed class Evictor(
     {
         while (counters.TombstoneBytes > _tombstoneLimit)
         {
-            DropTombstone(OldestTombstone());
+            store.Departures.Evict(OldestTombstone());
         }
     }
 
@@ -132,26 +148,6 @@ internal sealed class Evictor(
         return removed;
     }
 
-    /// <summary>Like <see cref="TryGivePage()"/>, but takes nothing from one class.</summary>
-    private bool TryGivePage(int spared)
-    {
-        store.SettleUses();
-        var oldest = OldestClass(spared, out var spare);
-        if (spare >= 0)
-        {
-            EmptyPage(spare, slabs.SparsestPage(spare));
-            return true;
-        }
-
-        if (oldest < 0)
-        {
-            return TryGivePageOfTombstones();
-        }
-
-        GivePageOf(oldest);
-        return true;
-    }
-
     /// <summary>
     /// The class that should give up a page for this one: a class with enough free chunks, else the one with the oldest entries that are
     /// clearly older and worth less. If there is none, the next search waits for a page's worth of evictions.
@@ -164,8 +160,15 @@ internal sealed class Evictor(
             return NoClass;
         }
 
-        var taker = policy.Pushed(sizeClass);
-        var (giver, age) = (NoClass, store.AgeOf(taker) + (store.AgeOf(taker) / OlderByQuarter));
+        var giver = FindGiver(sizeClass, policy.Pushed(sizeClass));
+        _evictionsUntilAsked[sizeClass] = giver == NoClass ? _classes.ChunksPerPage(sizeClass) - 1 : 0;
+        return giver;
+    }
+
+    /// <summary>A class with enough free chunks, else the one with the oldest value that should go before <paramref name="taker"/>; any value if that is 0.</summary>
+    private int FindGiver(int spared, uint taker)
+    {
+        var (giver, age) = (NoClass, taker == 0 ? -1L : store.AgeOf(taker) + (store.AgeOf(taker) / OlderByQuarter));
         for (var other = 0; other <= _classes.LargeClass; other++)
         {
             if (other < _classes.LargeClass && slabs.HasPageToSpare(other))
@@ -173,14 +176,13 @@ internal sealed class Evictor(
                 return other;
             }
 
-            var eldest = other == sizeClass ? 0 : policy.Eldest(other);
-            if (eldest != 0 && store.AgeOf(eldest) > age && policy.IsWorthLess(eldest, taker))
+            var eldest = other == spared ? 0 : policy.Eldest(other);
+            if (eldest != 0 && store.AgeOf(eldest) > age && (taker == 0 || policy.IsWorthLess(eldest, taker)))
             {
                 (giver, age) = (other, store.AgeOf(eldest));
             }
         }
 
-        _evictionsUntilAsked[sizeClass] = giver == NoClass ? _classes.ChunksPerPage(sizeClass) - 1 : 0;
         return giver;
     }
 
@@ -190,38 +192,22 @@ internal sealed class Evictor(
         {
             EmptyPage(sizeClass, slabs.SparsestPage(sizeClass));
         }
-        else if (sizeClass == _classes.LargeClass)
-        {
-            store.Departures.Evict(policy.Eldest(sizeClass));
-        }
         else
         {
-            EmptyPage(sizeClass, _memory.PageOf(policy.Eldest(sizeClass)));
+            GivePageWith(policy.Eldest(sizeClass));
         }
     }
 
-    private int OldestClass(int spared, out int spare)
+    private void GivePageWith(uint handle)
     {
-        var oldest = NoClass;
-        var oldestAge = 0u;
-        spare = NoClass;
-        for (var sizeClass = 0; sizeClass <= _classes.LargeClass; sizeClass++)
+        if (store.IsLarge(handle))
         {
-            if (sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass))
-            {
-                spare = sizeClass;
-                return oldest;
-            }
-
-            var eldest = sizeClass == spared ? 0 : policy.Eldest(sizeClass);
-            if (eldest != 0 && (oldest < 0 || store.AgeOf(eldest) > oldestAge))
-            {
-                oldest = sizeClass;
-                oldestAge = store.AgeOf(eldest);
-            }
+            store.Departures.Evict(handle);
         }
-
-        return oldest;
+        else
+        {
+            EmptyPage(lists.SizeClassOf(handle), _memory.PageOf(handle));
+        }
     }
 
     private int AnyClassWithValues()
@@ -244,25 +230,16 @@ internal sealed class Evictor(
         while (slabs.FreeChunks(sizeClass) < _memory.Info(page).Live)
         {
             var pages = slabs.PageCount;
-            var victim = policy.ChooseVictim(sizeClass);
+            var victim = lists.ValueCount(sizeClass) > 0 ? policy.ChooseVictim(sizeClass) : lists.Oldest(sizeClass, Segment.Tombstones);
             if (victim != 0)
             {
                 store.Departures.Evict(victim);
             }
-            else if (lists.Oldest(sizeClass, Segment.Tombstones) is var tombstone and not 0)
-            {
-                DropTombstone(tombstone);
-            }
-            else
-            {
-                // Only locks are left, and they do not fit into other pages.
-                slabs.StopLeaving(page);
-                return;
-            }
 
-            if (slabs.PageCount < pages)
+            if (victim == 0 || slabs.PageCount < pages)
             {
-                // Evictions emptied another page of the class, which has returned to the pool. That is enough.
+                // Only locks are left, and they do not fit into other pages. Or evictions emptied another page of the class, which has
+                // returned to the pool: that is enough.
                 slabs.StopLeaving(page);
                 return;
             }
@@ -292,24 +269,6 @@ internal sealed class Evictor(
         slabs.Free(source);
     }
 
-    private bool TryGivePageOfTombstones()
-    {
-        var oldest = OldestTombstone();
-        if (oldest == 0)
-        {
-            return false;
-        }
-
-        if (store.IsLarge(oldest))
-        {
-            DropTombstone(oldest);
-            return true;
-        }
-
-        EmptyPage(lists.SizeClassOf(oldest), _memory.PageOf(oldest));
-        return true;
-    }
-
     private uint OldestTombstone() => OldestOf(Segment.Tombstones);
 
     private uint OldestOf(Segment segment)
@@ -325,12 +284,5 @@ internal sealed class Evictor(
         }
 
         return oldest;
-    }
-
-    private void DropTombstone(uint handle)
-    {
-        ref var header = ref _memory.Header(handle);
-        counters.TombstonesDropped += tier.TombstoneLifetime > 0 && tier.IsConfirmed(header.Slot, header.Clock) ? 0 : 1;
-        store.Remove(handle);
     }
 }

@@ -24,20 +24,9 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
     public void AddNewest(uint handle, int sizeClass, Segment segment)
     {
         ref var list = ref List(sizeClass, segment);
-        ref var header = ref memory.Header(handle);
-        header.Segment = segment;
-        header.Newer = 0;
-        header.Older = list.Newest;
-        if (list.Newest != 0)
-        {
-            memory.Header(list.Newest).Newer = handle;
-        }
-        else
-        {
-            list.Oldest = handle;
-        }
-
-        list.Newest = handle;
+        memory.Header(handle).Segment = segment;
+        Connect(ref list, handle, list.Newest);
+        Connect(ref list, 0, handle);
         list.Count++;
     }
 
@@ -77,23 +66,8 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
     {
         ref var header = ref memory.Header(target);
         ref var list = ref List(sizeClass, header.Segment);
-        if (header.Newer != 0)
-        {
-            memory.Header(header.Newer).Older = target;
-        }
-        else
-        {
-            list.Newest = target;
-        }
-
-        if (header.Older != 0)
-        {
-            memory.Header(header.Older).Newer = target;
-        }
-        else
-        {
-            list.Oldest = target;
-        }
+        Connect(ref list, header.Newer, target);
+        Connect(ref list, target, header.Older);
     }
 
     /// <summary>For tests: checks the links and the length of every list, and calls <paramref name="seen"/> for each entry.</summary>

@@ -46,7 +46,7 @@ internal sealed class ShardEntries
         _lists = new RecencyLists(_memory, _classes);
         _slabs = new SlabAllocator(tier.Pool, _classes, shard);
         _policy = eviction != Eviction.Lfu
-            ? new LruPolicy(_lists)
+            ? new EvictionPolicy(_lists)
             : new TinyLfuPolicy(_lists, new FrequencySketch(tier.Pool, shard), _index, tier.Climber);
         Departures = new EntryRemoval(tier, this, counters);
         _evictor = new Evictor(tier, this, _index, _lists, _slabs, _policy, counters);

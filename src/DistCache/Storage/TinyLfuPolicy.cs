@@ -8,7 +8,7 @@ namespace DistCache.Storage;
 /// the window.
 /// Each size class is a separate cache of this kind. The shard has one sketch, and the store one window share.
 /// </summary>
-internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, KeyIndex index, HillClimber climber) : EvictionPolicy
+internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, KeyIndex index, HillClimber climber) : EvictionPolicy(lists)
 {
     private const double ProtectedShare = 0.8;
 
@@ -23,10 +23,10 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
     public override void Added(uint handle, int sizeClass, ulong keyHash)
     {
         sketch.Increment(keyHash);
-        lists.AddNewest(handle, sizeClass, Segment.Window);
-        if (lists.Count(sizeClass, Segment.Window) > WindowTarget(sizeClass))
+        Lists.AddNewest(handle, sizeClass, Segment.Window);
+        if (Lists.Count(sizeClass, Segment.Window) > WindowTarget(sizeClass))
         {
-            lists.MoveToNewest(lists.Oldest(sizeClass, Segment.Window), sizeClass, Segment.Probation);
+            Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Window), sizeClass, Segment.Probation);
         }
 
         _misses++;
@@ -38,30 +38,30 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
         sketch.Increment(index.HashOf(handle));
         _hits++;
         Report();
-        if (lists.SegmentOf(handle) == Segment.Window)
+        if (Lists.SegmentOf(handle) == Segment.Window)
         {
-            lists.MoveToNewest(handle, sizeClass, Segment.Window);
+            Lists.MoveToNewest(handle, sizeClass, Segment.Window);
             return;
         }
 
-        lists.MoveToNewest(handle, sizeClass, Segment.Protected);
-        var main = lists.ValueCount(sizeClass) - lists.Count(sizeClass, Segment.Window);
-        if (lists.Count(sizeClass, Segment.Protected) > main * ProtectedShare)
+        Lists.MoveToNewest(handle, sizeClass, Segment.Protected);
+        var main = Lists.ValueCount(sizeClass) - Lists.Count(sizeClass, Segment.Window);
+        if (Lists.Count(sizeClass, Segment.Protected) > main * ProtectedShare)
         {
-            lists.MoveToNewest(lists.Oldest(sizeClass, Segment.Protected), sizeClass, Segment.Probation);
+            Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Protected), sizeClass, Segment.Probation);
         }
     }
 
     public override uint ChooseVictim(int sizeClass)
     {
         var victim = OldestOfMain(sizeClass);
-        var candidate = lists.Oldest(sizeClass, Segment.Window);
+        var candidate = Lists.Oldest(sizeClass, Segment.Window);
         if (victim == 0 || candidate == 0)
         {
             return victim | candidate;
         }
 
-        if (lists.Count(sizeClass, Segment.Window) < WindowTarget(sizeClass))
+        if (Lists.Count(sizeClass, Segment.Window) < WindowTarget(sizeClass))
         {
             return victim;
         }
@@ -71,19 +71,19 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
             return candidate;
         }
 
-        lists.MoveToNewest(candidate, sizeClass, Segment.Probation);
+        Lists.MoveToNewest(candidate, sizeClass, Segment.Probation);
         return victim;
     }
 
     public override uint Eldest(int sizeClass)
     {
         var oldest = OldestOfMain(sizeClass);
-        return oldest != 0 ? oldest : lists.Oldest(sizeClass, Segment.Window);
+        return oldest != 0 ? oldest : Lists.Oldest(sizeClass, Segment.Window);
     }
 
     public override uint Pushed(int sizeClass)
     {
-        var pushed = lists.Oldest(sizeClass, Segment.Window);
+        var pushed = Lists.Oldest(sizeClass, Segment.Window);
         return pushed != 0 ? pushed : OldestOfMain(sizeClass);
     }
 
@@ -94,11 +94,11 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
 
     private uint OldestOfMain(int sizeClass)
     {
-        var oldest = lists.Oldest(sizeClass, Segment.Probation);
-        return oldest != 0 ? oldest : lists.Oldest(sizeClass, Segment.Protected);
+        var oldest = Lists.Oldest(sizeClass, Segment.Probation);
+        return oldest != 0 ? oldest : Lists.Oldest(sizeClass, Segment.Protected);
     }
 
-    private int WindowTarget(int sizeClass) => Math.Max(1, (int)(lists.ValueCount(sizeClass) * climber.WindowShare));
+    private int WindowTarget(int sizeClass) => Math.Max(1, (int)(Lists.ValueCount(sizeClass) * climber.WindowShare));
 
     private void Report()
     {
