@@ -120,20 +120,6 @@ internal sealed class Evictor(
         }
     }
 
-    public void KeepEntryLimit(int sizeClass, bool replaces)
-    {
-        while (tier.EntryCount >= tier.EntryLimit && !replaces)
-        {
-            var victim = policy.ChooseVictim(lists.ValueCount(sizeClass) > 0 ? sizeClass : Math.Max(0, AnyClassWithValues()));
-            if (victim == 0)
-            {
-                return;
-            }
-
-            store.Departures.Evict(victim);
-        }
-    }
-
     /// <summary>Removes up to <paramref name="most"/> arbitrary entries and returns their number.</summary>
     public int RemoveSome(int most)
     {

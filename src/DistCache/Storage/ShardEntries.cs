@@ -23,12 +23,7 @@ internal sealed class ShardEntries
     private readonly StoreState _tier;
     private readonly PageMemory _memory;
     private readonly SizeClasses _classes;
-    private readonly KeyIndex _index;
-    private readonly RecencyLists _lists;
-    private readonly SlabAllocator _slabs;
-    private readonly EvictionPolicy _policy;
     private readonly ShardCounters _counters;
-    private readonly Evictor _evictor;
     private readonly StripedReadBuffer _notes;
     private readonly int _shard;
     private long _uses;
@@ -42,42 +37,44 @@ internal sealed class ShardEntries
         _counters = counters;
         _notes = notes;
         _shard = shard;
-        _index = new KeyIndex(tier.Pool, shard, tier.Hash, baseBuckets);
-        _lists = new RecencyLists(_memory, _classes);
-        _slabs = new SlabAllocator(tier.Pool, _classes, shard);
-        _policy = eviction != Eviction.Lfu
-            ? new EvictionPolicy(_lists)
-            : new TinyLfuPolicy(_lists, new FrequencySketch(tier.Pool, shard), _index, tier.Climber);
+        Index = new KeyIndex(tier.Pool, shard, tier.Hash, baseBuckets);
+        Lists = new RecencyLists(_memory, _classes);
+        Slabs = new SlabAllocator(tier.Pool, _classes, shard);
+        Policy = eviction != Eviction.Lfu
+            ? new EvictionPolicy(Lists)
+            : new TinyLfuPolicy(Lists, new FrequencySketch(tier.Pool, shard), Index, tier.Climber);
         Departures = new EntryRemoval(tier, this, counters);
-        _evictor = new Evictor(tier, this, _index, _lists, _slabs, _policy, counters);
+        Evictor = new Evictor(tier, this, Index, Lists, Slabs, Policy, counters);
     }
 
-    public int Count => _index.Count;
+    public int Count => Index.Count;
 
-    public KeyIndex Index => _index;
+    public KeyIndex Index { get; }
 
-    public RecencyLists Lists => _lists;
+    public RecencyLists Lists { get; }
 
-    public SlabAllocator Slabs => _slabs;
+    public SlabAllocator Slabs { get; }
+
+    public EvictionPolicy Policy { get; }
 
     /// <summary>Removes entries that expire or are evicted.</summary>
     public EntryRemoval Departures { get; }
 
     /// <summary>Frees memory.</summary>
-    public Evictor Evictor => _evictor;
+    public Evictor Evictor { get; }
 
     /// <summary>The tables need another page, and the pool had none.</summary>
     public bool WantsPage { get; private set; }
 
     /// <summary>The bytes of the budget that the shard holds. Other shards read it without the lock.</summary>
-    public long HeldBytes => ((long)(_slabs.PageCount + TablePageCount) * _memory.Geometry.PageBytes) + Volatile.Read(ref _largeBytes);
+    public long HeldBytes => ((long)(Slabs.PageCount + TablePageCount) * _memory.Geometry.PageBytes) + Volatile.Read(ref _largeBytes);
 
     /// <summary>The pages of the index and of the eviction policy's tables.</summary>
-    public int TablePageCount => _index.PageCount + _policy.PageCount;
+    public int TablePageCount => Index.PageCount + Policy.PageCount;
 
-    public uint Find(ulong keyHash, ReadOnlySpan<byte> key) => _index.Find(keyHash, key);
+    public uint Find(ulong keyHash, ReadOnlySpan<byte> key) => Index.Find(keyHash, key);
 
-    public bool IsLarge(uint handle) => _lists.SizeClassOf(handle) == _classes.LargeClass;
+    public bool IsLarge(uint handle) => Lists.SizeClassOf(handle) == _classes.LargeClass;
 
     public EntryInfo InfoOf(uint handle)
     {
@@ -99,7 +96,7 @@ internal sealed class ShardEntries
         if (!header.IsTombstone)
         {
             SettleUses();
-            SettleUse(handle, _lists.SizeClassOf(handle));
+            SettleUse(handle, Lists.SizeClassOf(handle));
         }
     }
 
@@ -109,19 +106,18 @@ internal sealed class ShardEntries
         SettleUses();
         var header = new EntryHeader(info, key.Length, (int)value.Length, slot);
         var sizeClass = _classes.ClassOf(header.TotalBytes);
-        if (held != 0 && _lists.SizeClassOf(held) == sizeClass)
+        if (held != 0 && Lists.SizeClassOf(held) == sizeClass)
         {
             Overwrite(held, keyHash, sizeClass, header, info, key, value);
             return true;
         }
 
-        _evictor.KeepEntryLimit(sizeClass, held != 0);
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             // Reserve the place in the index first: while a chunk is taken but not linked yet, no page may be emptied.
-            if (!_index.TryReserve(keyHash))
+            if (!Index.TryReserve(keyHash))
             {
-                if (_evictor.IsPoor || !_evictor.TryGivePage())
+                if (Evictor.IsPoor || !Evictor.TryGivePage())
                 {
                     return false;
                 }
@@ -129,7 +125,7 @@ internal sealed class ShardEntries
                 continue;
             }
 
-            var target = _evictor.Allocate(sizeClass);
+            var target = Evictor.Allocate(sizeClass);
             if (target == 0)
             {
                 return false;
@@ -143,7 +139,7 @@ internal sealed class ShardEntries
                 return true;
             }
 
-            _slabs.Free(target);
+            Slabs.Free(target);
         }
 
         return false;
@@ -153,10 +149,9 @@ internal sealed class ShardEntries
     public bool TryLinkLarge(ulong keyHash, ReadOnlySpan<byte> key, Slot slot, int head, long committedBytes)
     {
         SettleUses();
-        _evictor.KeepEntryLimit(_classes.LargeClass, Find(keyHash, key) != 0);
         while (!TryLink(_memory.HandleOf(head, 0), _classes.LargeClass, keyHash, slot, key))
         {
-            if (_evictor.IsPoor || !_evictor.TryGivePage())
+            if (Evictor.IsPoor || !Evictor.TryGivePage())
             {
                 return false;
             }
@@ -174,19 +169,19 @@ internal sealed class ShardEntries
     /// </summary>
     public void Grow()
     {
-        var hasBuckets = _index.TryGrow();
-        var hasCounters = _policy.TryResize(_index.Count);
-        WantsPage = !hasBuckets || (!hasCounters && _index.Count >= EntriesWorthCounting);
+        var hasBuckets = Index.TryGrow();
+        var hasCounters = Policy.TryResize(Index.Count);
+        WantsPage = !hasBuckets || (!hasCounters && Index.Count >= EntriesWorthCounting);
     }
 
     public void Remove(uint handle)
     {
         SettleUses();
-        _index.Remove(_index.HashOf(handle), handle);
+        Index.Remove(Index.HashOf(handle), handle);
         Unlink(handle);
-        if (_index.Count == 0)
+        if (Index.Count == 0)
         {
-            _policy.TryResize(0);
+            Policy.TryResize(0);
         }
     }
 
@@ -237,7 +232,7 @@ internal sealed class ShardEntries
 
         if (header.Segment != Segment.Pinned)
         {
-            _policy.Used(handle, sizeClass);
+            Policy.Used(handle, sizeClass);
         }
     }
 
@@ -272,7 +267,7 @@ internal sealed class ShardEntries
             return;
         }
 
-        _lists.Remove(handle, sizeClass);
+        Lists.Remove(handle, sizeClass);
         AddToList(handle, sizeClass, keyHash);
     }
 
@@ -292,10 +287,10 @@ internal sealed class ShardEntries
         var held = Find(keyHash, key);
         if (held != 0)
         {
-            _index.Replace(keyHash, held, handle);
+            Index.Replace(keyHash, held, handle);
             Unlink(held);
         }
-        else if (!_index.TryInsert(keyHash, slot, handle))
+        else if (!Index.TryInsert(keyHash, slot, handle))
         {
             return false;
         }
@@ -319,31 +314,31 @@ internal sealed class ShardEntries
     {
         ref var header = ref _memory.Header(handle);
         header.UsedAt = (uint)(_uses++ >> UsesPerTickShift);
-        if (!header.IsTombstone && EntryKey.IsPinned(_index.KeyOf(handle)))
+        if (!header.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
         {
-            _lists.AddNewest(handle, sizeClass, Segment.Pinned);
+            Lists.AddNewest(handle, sizeClass, Segment.Pinned);
             return;
         }
 
         if (!header.IsTombstone)
         {
-            _policy.Added(handle, sizeClass, keyHash);
+            Policy.Added(handle, sizeClass, keyHash);
             return;
         }
 
-        _lists.AddNewest(handle, sizeClass, Segment.Tombstones);
-        _evictor.DropTombstonesOverLimit();
+        Lists.AddNewest(handle, sizeClass, Segment.Tombstones);
+        Evictor.DropTombstonesOverLimit();
     }
 
     /// <summary>Removes the entry from lists and counters and frees its memory, or leaves that to its last reader.</summary>
     private void Unlink(uint handle)
     {
-        var sizeClass = _lists.SizeClassOf(handle);
+        var sizeClass = Lists.SizeClassOf(handle);
         Tally(handle, sizeClass, -1);
-        _lists.Remove(handle, sizeClass);
+        Lists.Remove(handle, sizeClass);
         if (sizeClass != _classes.LargeClass)
         {
-            _slabs.Free(handle);
+            Slabs.Free(handle);
             return;
         }
 
@@ -362,13 +357,12 @@ internal sealed class ShardEntries
     private void Tally(uint handle, int sizeClass, int sign)
     {
         ref var header = ref _memory.Header(handle);
-        _tier.CountEntries(sign);
         Interlocked.Add(ref _tier.SlotCounts[header.Slot.Number], sign);
-        Interlocked.Add(ref _tier.SlotDigests[header.Slot.Number], sign * (long)EntryDigest.Of(_index.KeyOf(handle), header.Version, header.IsTombstone));
+        Interlocked.Add(ref _tier.SlotDigests[header.Slot.Number], sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.IsTombstone));
         _counters.PayloadBytes += sign * (long)(header.KeyLength + header.ValueLength);
-        if (!header.IsTombstone && EntryKey.IsPinned(_index.KeyOf(handle)))
+        if (!header.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
         {
-            _tier.CountPinned(_index.KeyOf(handle), sign, header.TotalBytes);
+            _tier.CountPinned(Index.KeyOf(handle), sign, header.TotalBytes);
         }
 
         if (header.IsTombstone)

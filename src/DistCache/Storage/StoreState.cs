@@ -5,10 +5,9 @@ namespace DistCache.Storage;
 
 /// <summary>Settings for tests and simulations. Production uses the defaults.</summary>
 /// <param name="Shards">A power of two up to 64; 0 uses the automatic number.</param>
-/// <param name="EntryLimit">The largest number of entries, as if it were the budget; 0 for no limit.</param>
 /// <param name="HashSeed">Makes the hash of keys repeatable; null uses random secrets.</param>
 /// <param name="GranuleBytes">The unit in which memory is committed; 0 uses the system's page size.</param>
-internal readonly record struct StoreTestOptions(int Shards = 0, int EntryLimit = 0, ulong? HashSeed = null, int GranuleBytes = 0);
+internal readonly record struct StoreTestOptions(int Shards = 0, ulong? HashSeed = null, int GranuleBytes = 0);
 
 /// <summary>The state that all shards of a store share. Created at the first write.</summary>
 internal sealed class StoreState : IDisposable
@@ -45,7 +44,6 @@ internal sealed class StoreState : IDisposable
     private static readonly long LateSweeper = 2 * (long)EntryStore.SweepInterval.TotalMilliseconds;
 
     private readonly uint[] _confirmed;
-    private int _entryCount;
     private int _recordCount;
     private long _pinnedBytes;
     private long _ranAt;
@@ -57,7 +55,6 @@ internal sealed class StoreState : IDisposable
         SizeLimit = sizeLimit;
         TombstoneLifetime = tombstoneLifetime;
         _confirmed = new uint[tombstoneLifetime > 0 ? Slot.Count : 0];
-        EntryLimit = tuning.EntryLimit == 0 ? int.MaxValue : tuning.EntryLimit;
         var geometry = new PageGeometry(sizeLimit, tuning.GranuleBytes);
         var shardCount = tuning.Shards > 0 ? tuning.Shards : ShardsFor(sizeLimit);
         ShardCount = shardCount;
@@ -85,19 +82,6 @@ internal sealed class StoreState : IDisposable
     }
 
     public long SizeLimit { get; }
-
-    public int EntryLimit { get; }
-
-    /// <summary>The number of entries in all shards, counted only if there is an entry limit.</summary>
-    public int EntryCount => _entryCount;
-
-    public void CountEntries(int change)
-    {
-        if (EntryLimit != int.MaxValue)
-        {
-            Interlocked.Add(ref _entryCount, change);
-        }
-    }
 
     /// <summary>The bytes of locks and records in all shards.</summary>
     public long PinnedBytes => Volatile.Read(ref _pinnedBytes);

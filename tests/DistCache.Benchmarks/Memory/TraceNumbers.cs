@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.Text;
 using DistCache.Entries;
 using DistCache.Storage;
+using DistCache.Tests.Storage;
 
 namespace DistCache.Benchmarks.Memory;
 
@@ -69,12 +70,13 @@ internal static class TraceNumbers
 
     private static double HitRatio(List<byte[]> keys, int capacity, int shards, Eviction eviction)
     {
-        using var tier = new EntryStore(64 << 20, eviction, TimeProvider.System, null, new StoreTestOptions(shards, capacity));
+        using var tier = new EntryStore(64 << 20, eviction, TimeProvider.System, null, new StoreTestOptions(shards));
         var info = new EntryInfo(new EntryVersion(1, 1), Expiration.None, 0, EntryFlags.None);
         foreach (var key in keys)
         {
             if (tier.Read(key, [], true, out _, out _) == LookupOutcome.Miss)
             {
+                EntryLimit.MakeRoom(tier, key, capacity);
                 tier.Apply(key, info, ReadOnlySequence<byte>.Empty, out _);
             }
         }

@@ -69,7 +69,7 @@ internal sealed class EntryStoreModelTests
             _random = new Random(seed);
             _random.NextBytes(_bytes);
             (_budget, _keys) = (budget, keys);
-            _tier = new EntryStore(budget, eviction, _time, null, new StoreTestOptions(shards, 0, (ulong)seed, granuleBytes));
+            _tier = new EntryStore(budget, eviction, _time, null, new StoreTestOptions(shards, (ulong)seed, granuleBytes));
             var classes = new SizeClasses(new PageGeometry(budget, granuleBytes).PageBytes, unitBytes: 8);
             _sizes = [.. Enumerable.Range(0, classes.Count).Select(classes.ChunkBytes)];
         }

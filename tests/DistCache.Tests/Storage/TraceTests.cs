@@ -40,11 +40,12 @@ internal sealed class TraceTests
 
     private static double HitRatio(List<byte[]> keys, int capacity, int shards, Eviction eviction)
     {
-        using var tier = new EntryStore(64 << 20, eviction, new ManualTime(), null, new StoreTestOptions(shards, capacity, HashSeed: 42));
+        using var tier = new EntryStore(64 << 20, eviction, new ManualTime(), null, new StoreTestOptions(shards, HashSeed: 42));
         foreach (var key in keys)
         {
             if (tier.Read(key, [], true, out _, out _) == LookupOutcome.Miss)
             {
+                EntryLimit.MakeRoom(tier, key, capacity);
                 tier.Apply(key, TierFace.Info(1), ReadOnlySequence<byte>.Empty, out _);
             }
         }
