@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Runtime.CompilerServices;
+using DistCache.Entries;
 
 namespace DistCache.Storage;
 
@@ -45,21 +46,20 @@ internal sealed class BucketChains(PagePool pool, int shard)
     /// <summary>Adds an entry to a chain. False, without a change, if that needs a page and the pool has none.</summary>
     public bool TryAdd(int number, uint handle, byte hashTag, byte slotTag)
     {
-        ref var bucket = ref Primary(number);
-        while (bucket.IsFull)
+        ref var bucket = ref Last(ref Primary(number));
+        if (bucket.IsFull)
         {
-            if (bucket.Overflow == 0)
+            if (!TryReserve(number))
             {
-                var added = TakeOverflow();
-                if (added == 0)
-                {
-                    return false;
-                }
-
-                bucket.Overflow = added;
+                return false;
             }
 
-            bucket = ref Overflow(bucket.Overflow);
+            var added = _freeOverflow;
+            _freeOverflow = Overflow(added).Overflow;
+            _usedOverflow++;
+            Overflow(added) = default;
+            bucket.Overflow = added;
+            bucket = ref Overflow(added);
         }
 
         bucket.Put(bucket.Count, handle, hashTag, slotTag);
@@ -67,16 +67,7 @@ internal sealed class BucketChains(PagePool pool, int shard)
     }
 
     /// <summary>Ensures that the next <see cref="TryAdd"/> to this chain needs no page; false if the pool has none.</summary>
-    public bool TryReserve(int number)
-    {
-        ref var bucket = ref Primary(number);
-        while (bucket.Overflow != 0)
-        {
-            bucket = ref Overflow(bucket.Overflow);
-        }
-
-        return _freeOverflow != 0 || !bucket.IsFull || TryAddOverflowPage();
-    }
+    public bool TryReserve(int number) => _freeOverflow != 0 || !Last(ref Primary(number)).IsFull || TryAddOverflowPage();
 
     public ref Bucket Find(int number, uint handle, out int place)
     {
@@ -104,12 +95,7 @@ internal sealed class BucketChains(PagePool pool, int shard)
     public void Remove(int number, uint handle)
     {
         ref var hole = ref Find(number, handle, out var place);
-        ref var last = ref hole;
-        while (last.Overflow != 0)
-        {
-            last = ref Overflow(last.Overflow);
-        }
-
+        ref var last = ref Last(ref hole);
         var lastPlace = last.Count - 1;
         hole.Put(place, last.Handles[lastPlace], last.HashTags[lastPlace], last.SlotTags[lastPlace]);
         last.Put(lastPlace, 0, 0, 0);
@@ -119,21 +105,36 @@ internal sealed class BucketChains(PagePool pool, int shard)
         }
     }
 
-    /// <summary>Moves all entries of a chain to the buffer.</summary>
-    public void Empty(int number, ref HandleBuffer taken)
+    /// <summary>Adds to the list the entries of a chain that may belong to the slots, or with all for null. Reads none of the entries.</summary>
+    public void Read(int number, SlotSet? slots, List<uint> handles)
+    {
+        for (ref var bucket = ref Primary(number); ; bucket = ref Overflow(bucket.Overflow))
+        {
+            for (var i = 0; i < Bucket.Capacity && bucket.Handles[i] != 0; i++)
+            {
+                if (slots is null || slots.ContainsAnyOfBlock(bucket.SlotTags[i]))
+                {
+                    handles.Add(bucket.Handles[i]);
+                }
+            }
+
+            if (bucket.Overflow == 0)
+            {
+                return;
+            }
+        }
+    }
+
+    /// <summary>Removes all entries of a chain.</summary>
+    public void Empty(int number)
     {
         ref var bucket = ref Primary(number);
-        taken.Add(ref bucket);
-        var overflow = bucket.Overflow;
-        bucket = default;
-        while (overflow != 0)
+        while (bucket.Overflow != 0)
         {
-            ref var next = ref Overflow(overflow);
-            taken.Add(ref next);
-            var following = next.Overflow;
-            GiveOverflow(overflow);
-            overflow = following;
+            GiveOverflowOf(ref bucket);
         }
+
+        bucket = default;
     }
 
     public void GiveUnusedOverflowPages()
@@ -173,8 +174,7 @@ internal sealed class BucketChains(PagePool pool, int shard)
             ref var next = ref Overflow(bucket.Overflow);
             if (next.Handles[0] == 0)
             {
-                GiveOverflow(bucket.Overflow);
-                bucket.Overflow = 0;
+                GiveOverflowOf(ref bucket);
                 GiveUnusedOverflowPages();
                 return;
             }
@@ -212,26 +212,23 @@ internal sealed class BucketChains(PagePool pool, int shard)
         return true;
     }
 
-    private int TakeOverflow()
+    /// <summary>The end of a chain. All buckets before it are full.</summary>
+    private ref Bucket Last(ref Bucket bucket)
     {
-        if (_freeOverflow == 0 && !TryAddOverflowPage())
+        while (bucket.Overflow != 0)
         {
-            return 0;
+            bucket = ref Overflow(bucket.Overflow);
         }
 
-        var taken = _freeOverflow;
-        ref var bucket = ref Overflow(taken);
-        _freeOverflow = bucket.Overflow;
-        bucket = default;
-        _usedOverflow++;
-        return taken;
+        return ref bucket;
     }
 
-    private void GiveOverflow(int number)
+    /// <summary>Takes the next bucket out of the chain and frees it.</summary>
+    private void GiveOverflowOf(ref Bucket bucket)
     {
-        ref var bucket = ref Overflow(number);
-        bucket = default;
-        bucket.Overflow = _freeOverflow;
+        var number = bucket.Overflow;
+        bucket.Overflow = Overflow(number).Overflow;
+        Overflow(number) = new Bucket { Overflow = _freeOverflow };
         _freeOverflow = number;
         _usedOverflow--;
     }
@@ -272,30 +269,6 @@ internal sealed class BucketChains(PagePool pool, int shard)
             }
 
             _numbers = [];
-        }
-    }
-}
-
-/// <summary>The entries of a chain, on the stack unless the chain is very long.</summary>
-internal ref struct HandleBuffer(Span<uint> initial)
-{
-    private Span<uint> _handles = initial;
-    private int _count;
-
-    public readonly ReadOnlySpan<uint> Written => _handles[.._count];
-
-    public void Add(ref Bucket bucket)
-    {
-        if (_count + Bucket.Capacity > _handles.Length)
-        {
-            var larger = new uint[_handles.Length * 2];
-            _handles[.._count].CopyTo(larger);
-            _handles = larger;
-        }
-
-        for (var i = 0; i < Bucket.Capacity && bucket.Handles[i] != 0; i++)
-        {
-            _handles[_count++] = bucket.Handles[i];
         }
     }
 }

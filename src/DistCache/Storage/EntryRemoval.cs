@@ -17,8 +17,8 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     private readonly PageMemory _memory = tier.Pool.Memory;
     private readonly Queue<(byte[] Key, ulong KeyHash, Slot Slot, EntryVersion Version)> _unwritten = [];
 
-    /// <summary>True if the entry has expired, or is a tombstone that is no longer needed.</summary>
-    public bool IsDue(uint handle, long now)
+    /// <summary>Removes the entry if it has expired, or is a tombstone that is no longer needed; true if it did.</summary>
+    public bool ExpireIfDue(uint handle, long now)
     {
         ref var header = ref _memory.Header(handle);
         if (header.Expires && header.IsTombstone)
@@ -27,13 +27,9 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
             tier.NoticeStandstill(now);
         }
 
-        return header.Expires && GoesAt(handle) <= now;
-    }
-
-    /// <summary>Removes the entry if it is due; true if it was.</summary>
-    public bool ExpireIfDue(uint handle, long now)
-    {
-        if (!IsDue(handle, now))
+        // A tombstone that all owners hold does not need its full lifetime.
+        var unneeded = IsConfirmedTombstone(header) ? tier.TombstoneLifetime - StoreState.ConfirmedTombstoneLifetime : 0;
+        if (!header.Expires || store.InfoOf(handle).DueAt - unneeded > now)
         {
             return false;
         }
@@ -82,16 +78,6 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
                 counters.TombstonesDropped++;
             }
         }
-    }
-
-    /// <summary>When the entry is due, as far as is known now. A tombstone that all owners hold does not need its full lifetime.</summary>
-    private long GoesAt(uint handle)
-    {
-        ref var header = ref _memory.Header(handle);
-        var dueAt = store.InfoOf(handle).DueAt;
-        return IsConfirmedTombstone(header)
-            ? dueAt - tier.TombstoneLifetime + StoreState.ConfirmedTombstoneLifetime
-            : dueAt;
     }
 
     private void Depart(uint handle)

@@ -24,9 +24,7 @@ internal sealed class EntryStore : IDisposable
     /// <summary>How often expired entries are removed.</summary>
     public static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(5);
 
-    private const int CursorPositionBits = 32;
-    private const int CursorBaseBits = 8;
-    private const int ClearBatch = 64;
+    private const int CursorPositionBits = 40;
 
     /// <summary>Without eviction, entries leave this part of the budget to tombstones, tables, and pages that are not full.</summary>
     private const int PartForOthers = 6;
@@ -340,21 +338,19 @@ internal sealed class EntryStore : IDisposable
             return true;
         }
 
-        // The cursor is (shard, base bucket, position). An entry keeps its place in this order when the index grows.
-        var shard = (int)(cursor.Position >> (CursorPositionBits + CursorBaseBits));
-        var baseBucket = (int)(cursor.Position >> CursorPositionBits) & ((1 << CursorBaseBits) - 1);
-        ulong position = (uint)cursor.Position;
-        for (; shard < memory.Shards.Length; shard++, baseBucket = 0, position = 0)
+        // The cursor is the shard, followed by the position in its index.
+        for (var shard = cursor.Position >> CursorPositionBits; shard < (ulong)memory.Shards.Length; shard++)
         {
-            var isEnd = memory.Shards[shard].Visit(slots, ref baseBucket, ref position, visitor, Now);
-            if (!isEnd)
+            var position = cursor.Position - (shard << CursorPositionBits);
+            if (!memory.Shards[shard].Scan.Show(slots, ref position, visitor, Now))
             {
-                cursor = new ScanCursor((ulong)shard << (CursorPositionBits + CursorBaseBits) | (ulong)baseBucket << CursorPositionBits | position);
+                cursor = new ScanCursor((shard << CursorPositionBits) + position);
                 return false;
             }
+
+            cursor = new ScanCursor((shard + 1) << CursorPositionBits);
         }
 
-        cursor = new ScanCursor((ulong)shard << (CursorPositionBits + CursorBaseBits));
         return true;
     }
 
@@ -388,15 +384,7 @@ internal sealed class EntryStore : IDisposable
         memory.Hold();
         try
         {
-            foreach (var shard in memory.Shards)
-            {
-                for (var left = shard.Count; left > 0;)
-                {
-                    var removed = shard.RemoveSome(ClearBatch);
-                    left = removed == 0 ? 0 : left - removed;
-                }
-            }
-
+            memory.RemoveWhere(static (_, _) => true);
             memory.ForgetConfirmations();
             Journal?.ClearedAll();
 
@@ -479,16 +467,17 @@ internal sealed class EntryStore : IDisposable
         }
     }
 
-    private void RemoveCleared()
+    /// <summary>Removes what counts as removed since a prefix was cleared.</summary>
+    public void RemoveCleared() => _memory?.RemoveWhere((key, version) =>
     {
-        var (slots, cursor) = (HeldSlots(), default(ScanCursor));
-        for (var isEnd = false; !isEnd;)
+        var isCleared = _cleared.TryFind(key, out var cleared) && version < cleared;
+        if (isCleared)
         {
-            var collector = new ClearedCollector(_cleared);
-            isEnd = Visit(slots, ref cursor, collector);
-            collector.Found.ForEach(entry => Forget(entry.Key, entry.Version));
+            Journal?.Forgotten(key, version);
         }
-    }
+
+        return isCleared;
+    });
 
     /// <summary>For tests; null before the first write.</summary>
     internal StoreState? Memory => _memory;

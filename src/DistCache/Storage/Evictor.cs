@@ -120,20 +120,6 @@ internal sealed class Evictor(
         }
     }
 
-    /// <summary>Removes up to <paramref name="most"/> arbitrary entries and returns their number.</summary>
-    public int RemoveSome(int most)
-    {
-        store.SettleUses();
-        var removed = 0;
-        for (; removed < most && store.Count > 0; removed++)
-        {
-            var oldest = AnyClassWithValues();
-            store.Remove(oldest >= 0 ? policy.Eldest(oldest) : OldestTombstone() is var tombstone and not 0 ? tombstone : OldestOf(Segment.Pinned));
-        }
-
-        return removed;
-    }
-
     /// <summary>
     /// The class that should give up a page for this one: a class with enough free chunks, else the one with the oldest entries that are
     /// clearly older and worth less. If there is none, the next search waits for a page's worth of evictions.
@@ -196,17 +182,6 @@ internal sealed class Evictor(
         }
     }
 
-    private int AnyClassWithValues()
-    {
-        var sizeClass = _classes.LargeClass;
-        while (sizeClass >= 0 && policy.Eldest(sizeClass) == 0)
-        {
-            sizeClass--;
-        }
-
-        return sizeClass;
-    }
-
     /// <summary>
     /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there.
     /// </summary>
@@ -255,14 +230,12 @@ internal sealed class Evictor(
         slabs.Free(source);
     }
 
-    private uint OldestTombstone() => OldestOf(Segment.Tombstones);
-
-    private uint OldestOf(Segment segment)
+    private uint OldestTombstone()
     {
         var oldest = 0u;
         for (var sizeClass = 0; sizeClass <= _classes.LargeClass; sizeClass++)
         {
-            var handle = lists.Oldest(sizeClass, segment);
+            var handle = lists.Oldest(sizeClass, Segment.Tombstones);
             if (handle != 0 && (oldest == 0 || store.AgeOf(handle) > store.AgeOf(oldest)))
             {
                 oldest = handle;

@@ -23,11 +23,13 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
 
     private readonly PageMemory _memory = pool.Memory;
     private readonly BucketChains _chains = new(pool, shard);
+    private readonly List<uint> _moved = [];
     private LinearHash _layout = new(baseBuckets, 0, 0);
 
     public int Count { get; private set; }
 
-    public int BaseBuckets => baseBuckets;
+    /// <summary>The end of a scan. A position is the base bucket, followed by the 32 bits of <see cref="LinearHash.PositionOf"/>.</summary>
+    public ulong EndPosition => (ulong)baseBuckets << 32;
 
     /// <summary>The pages that the index takes.</summary>
     public int PageCount => _chains.PageCount;
@@ -143,7 +145,10 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
             return false;
         }
 
-        Split();
+        // The two chains never need more overflow buckets than the original had, so this needs no page.
+        _layout = _layout.Split(out var source, out var target);
+        _chains.Primary(target) = default;
+        Redistribute(source);
         _chains.GiveUnusedOverflowPages();
         return true;
     }
@@ -162,59 +167,28 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
     }
 
     /// <summary>
-    /// The bucket at (<paramref name="baseBucket"/>, <paramref name="position"/>) in scan order, and the end of its interval.
+    /// Finds the entries in the bucket at a position that may belong to the slots, or all for null. Returns the position of the next bucket.
     /// </summary>
-    public int BucketAt(int baseBucket, uint position, out ulong end) => _layout.BucketAt(baseBucket, position, out end);
-
-    /// <summary>Reads a chain, one bucket at a time.</summary>
-    public ChainReader Read(int bucketNumber) => new(this, bucketNumber);
-
-    /// <summary>For tests: compares every bucket with its entries, and calls <paramref name="seen"/> for each.</summary>
-    public void Verify(Action<uint> seen)
+    public ulong Read(ulong position, SlotSet? slots, List<uint> handles)
     {
-        var handles = new uint[Bucket.Capacity];
-        for (var number = 0; Count > 0 && number < _layout.BucketCount; number++)
+        handles.Clear();
+        if (Count == 0)
         {
-            var reader = Read(number);
-            while (reader.Next(SlotSet.All(), handles, out var count))
-            {
-                for (var i = 0; i < count; i++)
-                {
-                    VerifyPlace(number, handles[i]);
-                    seen(handles[i]);
-                }
-            }
+            return EndPosition;
         }
+
+        _chains.Read(_layout.BucketAt((int)(position >> 32), (uint)position, out var end), slots, handles);
+        return (position >> 32 << 32) + end;
     }
 
-    private void VerifyPlace(int number, uint handle)
+    /// <summary>The entry's place in a scan, which stays the same when the index grows or shrinks.</summary>
+    public ulong PositionOf(uint handle)
     {
         var keyHash = HashOf(handle);
-        ref var bucket = ref _chains.Find(_layout.BucketOf(keyHash), handle, out var place);
-        var slot = Slot.Of(KeyOf(handle));
-        if (_layout.BucketOf(keyHash) != number
-            || bucket.HashTags[place] != HashBits.Tag(keyHash)
-            || bucket.SlotTags[place] != SlotTag(slot)
-            || _memory.Header(handle).Slot != slot)
-        {
-            throw new InvalidOperationException($"Bucket {number} of shard {shard} has an entry that belongs to another bucket or has wrong tags.");
-        }
+        return ((ulong)HashBits.BaseBucket(keyHash, baseBuckets) << 32) | LinearHash.PositionOf(keyHash);
     }
 
     private static byte SlotTag(Slot slot) => (byte)(slot.Number >> 6);
-
-    /// <summary>
-    /// Splits one bucket in two. The two chains never need more overflow buckets than the original had, so this needs no page.
-    /// </summary>
-    private void Split()
-    {
-        Span<uint> handles = stackalloc uint[64];
-        var taken = new HandleBuffer(handles);
-        _layout = _layout.Split(out var source, out var target);
-        _chains.Empty(source, ref taken);
-        _chains.Primary(target) = default;
-        Refill(taken.Written);
-    }
 
     /// <summary>Joins two buckets if their entries fit into one. Clears the index when it is empty.</summary>
     private void Shrink()
@@ -239,59 +213,32 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
             return;
         }
 
-        Span<uint> handles = stackalloc uint[64];
-        var taken = new HandleBuffer(handles);
-        _chains.Empty(source, ref taken);
         _layout = joined;
-        Refill(taken.Written);
+        Redistribute(source);
         if (_layout.BucketCount <= _chains.Capacity - _chains.BucketsPerPage)
         {
             _chains.GiveLastPage();
         }
     }
 
-    private void Refill(ReadOnlySpan<uint> handles)
+    /// <summary>Puts the entries of a bucket where they belong after a split or join.</summary>
+    private void Redistribute(int number)
     {
-        Count -= handles.Length;
-        foreach (var handle in handles)
+        _moved.Clear();
+        _chains.Read(number, slots: null, _moved);
+        _chains.Empty(number);
+        Count -= _moved.Count;
+        foreach (var handle in _moved)
         {
             _memory.Prefetch(handle);
         }
 
-        foreach (var handle in handles)
+        foreach (var handle in _moved)
         {
             if (!TryInsert(HashOf(handle), _memory.Header(handle).Slot, handle))
             {
                 throw new InvalidOperationException("The entries of a bucket did not fit after a split or join.");
             }
-        }
-    }
-
-    /// <summary>Reads the buckets of a chain one by one, without reading their entries.</summary>
-    public ref struct ChainReader(KeyIndex index, int bucketNumber)
-    {
-        private int _overflow = -1;
-
-        /// <summary>Returns the next bucket's entries that may belong to the slots; false at the end.</summary>
-        public bool Next(SlotSet slots, scoped Span<uint> handles, out int count)
-        {
-            count = 0;
-            if (_overflow == 0 || index.Count == 0)
-            {
-                return false;
-            }
-
-            ref var bucket = ref _overflow < 0 ? ref index._chains.Primary(bucketNumber) : ref index._chains.Overflow(_overflow);
-            for (var i = 0; i < Bucket.Capacity && bucket.Handles[i] != 0; i++)
-            {
-                if (slots.ContainsAnyOfBlock(bucket.SlotTags[i]))
-                {
-                    handles[count++] = bucket.Handles[i];
-                }
-            }
-
-            _overflow = bucket.Overflow;
-            return true;
         }
     }
 }

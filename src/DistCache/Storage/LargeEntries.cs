@@ -70,22 +70,6 @@ internal static class LargeEntries
         }
     }
 
-    /// <summary>Copies the bytes from <paramref name="offset"/> of the first page on.</summary>
-    public static void CopyTo(PageMemory memory, int head, int offset, Span<byte> destination)
-    {
-        var page = head;
-        var source = memory.Page(page)[offset..];
-        while (destination.Length > source.Length)
-        {
-            ValueBufferPool.Copy(source, destination);
-            destination = destination[source.Length..];
-            page = memory.Info(page).Next;
-            source = memory.Page(page);
-        }
-
-        ValueBufferPool.Copy(source[..destination.Length], destination);
-    }
-
     /// <summary>Returns the pages to the pool, and returns how many bytes of the budget they took.</summary>
     public static long Free(PagePool pool, int head)
     {

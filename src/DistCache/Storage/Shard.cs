@@ -17,7 +17,6 @@ internal sealed class Shard
     private readonly ShardCounters _counters = new();
     private readonly OptimisticReader _glance;
     private readonly PagePins _pins;
-    private readonly StoreScan _visit;
     private readonly PageScan _sweep;
 
     public Shard(StoreState tier, int number, int baseBuckets, Eviction eviction)
@@ -27,7 +26,7 @@ internal sealed class Shard
         _store = new ShardEntries(tier, number, baseBuckets, eviction, _counters, _notes);
         _glance = new OptimisticReader(_lock, _store.Index, _notes, _memory);
         _pins = new PagePins(_lock, tier.Pool);
-        _visit = new StoreScan(_lock, _store, _pins, _memory);
+        Scan = new StoreScan(_lock, _store, _pins, _memory);
         _sweep = new PageScan(_store, _memory, number);
     }
 
@@ -41,16 +40,7 @@ internal sealed class Shard
     /// <summary>The bytes of the budget that the shard holds, as of recently.</summary>
     public long HeldBytes => _store.HeldBytes;
 
-    public int Count
-    {
-        get
-        {
-            using (_lock.Hold())
-            {
-                return _store.Count;
-            }
-        }
-    }
+    public StoreScan Scan { get; }
 
     public MemoryStatistics AddTo(in MemoryStatistics sum)
     {
@@ -181,10 +171,6 @@ internal sealed class Shard
         }
     }
 
-    /// <inheritdoc cref="Storage.StoreScan.Show"/>
-    public bool Visit(SlotSet slots, ref int baseBucket, ref ulong position, IScanVisitor visitor, long now) =>
-        _visit.Show(slots, ref baseBucket, ref position, visitor, now);
-
     /// <summary>Removes some expired entries of one page, if any may be due by <paramref name="until"/>; true if more may remain.</summary>
     public bool SweepPage(int page, long now, long until)
     {
@@ -234,79 +220,48 @@ internal sealed class Shard
         }
     }
 
-    /// <summary>Removes up to <paramref name="most"/> arbitrary entries and returns their number.</summary>
-    public int RemoveSome(int most)
-    {
-        using (_lock.Change())
-        {
-            return _store.Evictor.RemoveSome(most);
-        }
-    }
-
     /// <summary>Waits for the current operation and makes all later ones throw. Then the memory can be released.</summary>
     public void Close() => _lock.Close();
 
     private LookupOutcome ReadUnderLock(
         ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, long now, out EntryInfo info, out int valueLength)
     {
-        uint pinned;
-        int offset;
-        LookupOutcome outcome;
+        uint handle;
         using (_lock.Change())
         {
-            outcome = ReadLocked(keyHash, key, destination, renew, now, out info, out valueLength, out pinned, out offset);
-        }
+            // The state before this use: the caller compares it to decide whether to report the use to other nodes.
+            handle = FindLiveLocked(keyHash, key, now);
+            (info, valueLength) = (handle == 0 ? default : _store.InfoOf(handle), 0);
+            if (handle == 0 || info.IsTombstone)
+            {
+                _notes.NoteMiss();
+                return handle == 0 ? LookupOutcome.Miss : LookupOutcome.Tombstone;
+            }
 
-        if (pinned != 0)
-        {
-            LargeEntries.CopyTo(_memory, _memory.PageOf(pinned), offset, destination[..valueLength]);
-            _pins.Unpin(pinned);
-        }
+            if (renew)
+            {
+                _store.Use(handle, now);
+            }
 
-        return outcome;
-    }
+            valueLength = _memory.Header(handle).ValueLength;
+            if (valueLength > destination.Length)
+            {
+                return LookupOutcome.TooSmall;
+            }
 
-    private LookupOutcome ReadLocked(
-        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, long now,
-        out EntryInfo info, out int valueLength, out uint pinned, out int offset)
-    {
-        (info, valueLength, pinned, offset) = (default, 0, 0, 0);
-        var handle = FindLiveLocked(keyHash, key, now);
-        if (handle == 0)
-        {
-            _counters.Misses++;
-            return LookupOutcome.Miss;
-        }
+            _counters.Hits++;
+            if (!_store.IsLarge(handle))
+            {
+                _memory.Header(handle).ValueIn(_memory.Chunk(handle)).CopyTo(destination);
+                return LookupOutcome.Hit;
+            }
 
-        // The state before this use: the caller compares it to decide whether to report the use to other nodes.
-        info = _store.InfoOf(handle);
-        ref var header = ref _memory.Header(handle);
-        if (header.IsTombstone)
-        {
-            _counters.Misses++;
-            return LookupOutcome.Tombstone;
-        }
-
-        valueLength = header.ValueLength;
-        offset = header.ValueOffset;
-        var fits = valueLength <= destination.Length;
-        if (fits && _store.IsLarge(handle))
-        {
             _pins.PinLocked(handle);
-            pinned = handle;
-        }
-        else if (fits)
-        {
-            header.ValueIn(_memory.Chunk(handle)).CopyTo(destination);
         }
 
-        if (renew)
-        {
-            _store.Use(handle, now);
-        }
-
-        _counters.Hits += fits ? 1 : 0;
-        return fits ? LookupOutcome.Hit : LookupOutcome.TooSmall;
+        new StoredValue(_memory, handle).CopyTo(destination);
+        _pins.Unpin(handle);
+        return LookupOutcome.Hit;
     }
 
     /// <summary>

@@ -11,10 +11,8 @@ internal sealed class ShardCounters
     /// <summary>The bytes that tombstones take.</summary>
     public long TombstoneBytes { get; set; }
 
-    /// <summary>Hits under the lock. <see cref="StripedReadBuffer"/> counts the hits and misses of reads without it.</summary>
+    /// <summary>Hits under the lock. <see cref="StripedReadBuffer"/> counts the other hits, and all misses.</summary>
     public long Hits { get; set; }
-
-    public long Misses { get; set; }
 
     public long EvictedForSize { get; set; }
 
@@ -29,7 +27,6 @@ internal sealed class ShardCounters
         PayloadBytes = sum.PayloadBytes + PayloadBytes,
         TombstoneBytes = sum.TombstoneBytes + TombstoneBytes,
         Hits = sum.Hits + Hits,
-        Misses = sum.Misses + Misses,
         EvictedForSize = sum.EvictedForSize + EvictedForSize,
         Expired = sum.Expired + Expired,
         TombstonesDropped = sum.TombstonesDropped + TombstonesDropped,

@@ -14,64 +14,65 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     /// <summary>The lock is released after this many bytes of values, which a visitor copies in a few microseconds.</summary>
     private const int BatchBytes = 32 << 10;
 
+    // The bucket that is being read; valid for one hold of the lock.
+    private readonly List<uint> _handles = [];
+    private readonly List<(ulong Position, uint Handle)> _found = [];
+
     /// <summary>
-    /// Passes on the entries from <paramref name="position"/> of <paramref name="baseBucket"/> on. False if the visitor has no more room;
-    /// both then point to the entry that it refused.
+    /// Passes on the entries from <paramref name="position"/> on. False if the visitor has no more room; the position is then that of the
+    /// entry that it refused.
     /// </summary>
-    public bool Show(SlotSet slots, ref int baseBucket, ref ulong position, IScanVisitor visitor, long now)
+    public bool Show(SlotSet slots, ref ulong position, IScanVisitor visitor, long now)
     {
-        var found = new List<(ulong Position, uint Handle)>();
-        while (baseBucket < store.Index.BaseBuckets)
+        while (position < store.Index.EndPosition)
         {
             uint pinned;
             EntryInfo info;
             using (shardLock.Change())
             {
-                if (!ShowBucketsLocked(slots, ref baseBucket, ref position, visitor, now, found, out pinned, out info))
+                if (!ShowBucketsLocked(slots, ref position, visitor, now, out pinned, out info))
                 {
                     return false;
                 }
             }
 
-            if (pinned == 0)
-            {
-                continue;
-            }
-
-            if (!ShowPinned(pinned, info, visitor))
+            if (pinned != 0 && !ShowPinned(pinned, info, visitor))
             {
                 return false;
             }
 
-            Advance(ref baseBucket, ref position, position + 1);
+            position += pinned != 0 ? 1u : 0;
         }
 
         return true;
     }
 
-    private static void Advance(ref int baseBucket, ref ulong position, ulong next)
+    /// <summary>Removes the entries that match, without tombstones. The predicate runs under the lock, which is held for one bucket.</summary>
+    public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches)
     {
-        (baseBucket, position) = next > uint.MaxValue ? (baseBucket + 1, 0) : (baseBucket, next);
+        for (var position = 0UL; position < store.Index.EndPosition;)
+        {
+            using var change = shardLock.Change();
+            position = store.Index.Read(position, slots: null, _handles);
+            foreach (var handle in _handles)
+            {
+                if (matches(store.Index.KeyOf(handle), memory.Header(handle).Version))
+                {
+                    store.Remove(handle);
+                }
+            }
+        }
     }
 
     /// <summary>Reads a few buckets. Ends early after many bytes, and at a large entry, which it pins.</summary>
-    private bool ShowBucketsLocked(
-        SlotSet slots, ref int baseBucket, ref ulong position, IScanVisitor visitor, long now,
-        List<(ulong Position, uint Handle)> found, out uint pinned, out EntryInfo info)
+    private bool ShowBucketsLocked(SlotSet slots, ref ulong position, IScanVisitor visitor, long now, out uint pinned, out EntryInfo info)
     {
         (pinned, info) = (0, default);
         var shownBytes = 0;
-        for (var i = 0; i < Batch && baseBucket < store.Index.BaseBuckets; i++)
+        for (var i = 0; i < Batch && position < store.Index.EndPosition; i++)
         {
-            var bucket = store.Index.BucketAt(baseBucket, (uint)position, out var end);
-            if (!FindInBucketLocked(bucket, slots, position, now, found))
-            {
-                // A due entry was removed or replaced by a tombstone, which may have moved other entries: read this bucket again.
-                i--;
-                continue;
-            }
-
-            foreach (var (at, handle) in found)
+            var next = FindInBucketLocked(slots, position, now);
+            foreach (var (at, handle) in _found)
             {
                 if (shownBytes >= BatchBytes && at != position)
                 {
@@ -88,8 +89,8 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
                     return true;
                 }
 
-                var value = memory.Header(handle).ValueIn(memory.Chunk(handle));
-                if (!visitor.Visit(store.Index.KeyOf(handle), info, new StoredValue(value)))
+                var value = new StoredValue(memory, handle);
+                if (!visitor.Visit(store.Index.KeyOf(handle), info, value))
                 {
                     return false;
                 }
@@ -97,52 +98,41 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
                 shownBytes += value.Length;
             }
 
-            Advance(ref baseBucket, ref position, end);
+            position = next;
         }
 
         return true;
     }
 
-    /// <summary>
-    /// Finds the bucket's entries in the slots from the position on, sorted by position. False if one was due and was removed.
-    /// </summary>
-    private bool FindInBucketLocked(int bucket, SlotSet slots, ulong position, long now, List<(ulong Position, uint Handle)> found)
+    /// <summary>Finds a bucket's entries in the slots from the position on, sorted by position. Returns where the scan goes on after them.</summary>
+    private ulong FindInBucketLocked(SlotSet slots, ulong position, long now)
     {
-        var due = 0u;
-        found.Clear();
-        Span<uint> handles = stackalloc uint[Bucket.Capacity];
-        var reader = store.Index.Read(bucket);
-        while (reader.Next(slots, handles, out var count))
+        _found.Clear();
+        var next = store.Index.Read(position, slots, _handles);
+        foreach (var handle in _handles)
         {
-            foreach (var handle in handles[..count])
+            if (slots.Contains(memory.Header(handle).Slot) && store.Index.PositionOf(handle) is var at && at >= position)
             {
-                var at = (ulong)LinearHash.PositionOf(store.Index.HashOf(handle));
-                if (at >= position && slots.Contains(memory.Header(handle).Slot))
+                _found.Add((at, handle));
+                if (store.Departures.ExpireIfDue(handle, now))
                 {
-                    found.Add((at, handle));
-                    due = store.Departures.IsDue(handle, now) ? handle : due;
+                    // Its tombstone may move other entries: read this bucket again.
+                    store.Departures.LeaveTombstones(now);
+                    _found.Clear();
+                    return position;
                 }
             }
         }
 
-        if (due != 0)
-        {
-            store.Departures.ExpireIfDue(due, now);
-            store.Departures.LeaveTombstones(now);
-            return false;
-        }
-
-        found.Sort(static (left, right) => left.Position.CompareTo(right.Position));
-        return true;
+        _found.Sort();
+        return next;
     }
 
     private bool ShowPinned(uint handle, in EntryInfo info, IScanVisitor visitor)
     {
         try
         {
-            ref var header = ref memory.Header(handle);
-            var value = new StoredValue(memory, memory.PageOf(handle), header.ValueOffset, header.ValueLength);
-            return visitor.Visit(store.Index.KeyOf(handle), info, value);
+            return visitor.Visit(store.Index.KeyOf(handle), info, new StoredValue(memory, handle));
         }
         finally
         {

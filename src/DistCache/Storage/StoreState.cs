@@ -183,6 +183,9 @@ internal sealed class StoreState : IDisposable
 
     public Shard ShardOf(ulong keyHash) => Shards[HashBits.Shard(keyHash, Shards.Length)];
 
+    /// <inheritdoc cref="StoreScan.RemoveWhere"/>
+    public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches) => Array.ForEach(Shards, shard => shard.Scan.RemoveWhere(matches));
+
     public void Dispose()
     {
         foreach (var shard in Shards)

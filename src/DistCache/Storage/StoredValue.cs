@@ -1,40 +1,26 @@
+using DistCache.Protocol;
+
 namespace DistCache.Storage;
 
 /// <summary>A view of a stored value, which may span several pages. It is valid only during the call that provides it.</summary>
-internal readonly ref struct StoredValue
+internal readonly ref struct StoredValue(PageMemory memory, uint handle)
 {
-    private readonly ReadOnlySpan<byte> _whole;
-    private readonly PageMemory? _memory;
-    private readonly int _head;
-    private readonly int _offset;
-
-    public StoredValue(ReadOnlySpan<byte> whole)
-    {
-        _whole = whole;
-        Length = whole.Length;
-    }
-
-    public StoredValue(PageMemory memory, int head, int offset, int length)
-    {
-        _memory = memory;
-        _head = head;
-        _offset = offset;
-        Length = length;
-    }
-
-    public int Length { get; }
+    public int Length => memory.Header(handle).ValueLength;
 
     /// <summary>Copies the whole value.</summary>
     /// <param name="destination">A buffer of at least <see cref="Length"/> bytes.</param>
     public void CopyTo(Span<byte> destination)
     {
-        if (_memory is null)
+        var rest = destination[..Length];
+        var source = memory.Chunk(handle)[memory.Header(handle).ValueOffset..];
+        for (var page = memory.PageOf(handle); rest.Length > source.Length; source = memory.Page(page))
         {
-            _whole.CopyTo(destination);
-            return;
+            ValueBufferPool.Copy(source, rest);
+            rest = rest[source.Length..];
+            page = memory.Info(page).Next;
         }
 
-        LargeEntries.CopyTo(_memory, _head, _offset, destination[..Length]);
+        ValueBufferPool.Copy(source[..rest.Length], rest);
     }
 
     public byte[] ToArray()

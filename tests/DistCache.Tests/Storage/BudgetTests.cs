@@ -105,7 +105,8 @@ internal sealed class BudgetTests
         }
 
         Assert.That(shard.WantsPage, "the budget is used up");
-        Assert.That(memory.Shards[1].RemoveSome(int.MaxValue), Is.GreaterThan(1_000), "whose pages are idle now");
+        Assert.That(memory.Shards[1].Store.Count, Is.GreaterThan(1_000), "whose pages become idle");
+        memory.Shards[1].Scan.RemoveWhere(static (_, _) => true);
         var evicted = tier.Statistics.EvictedForSize;
         new MemoryReclaimer(memory).MakeForTablesOf(shard);
         Assert.That(tier.Statistics.EvictedForSize, Is.EqualTo(evicted));
@@ -126,7 +127,7 @@ internal sealed class BudgetTests
         Assert.That(tier.Get(late), Is.EqualTo(TierFace.Value(100)), "what was just written");
         FillShard(tier, 1, 2 * budget);
         Assert.That(tier.Memory.Shards[1].HeldBytes, Is.GreaterThan(tier.Memory.FairBytes * 9 / 10));
-        Assert.That(tier.Memory.Shards[1].Count, Is.GreaterThan(tier.Statistics.Entries / 3));
+        Assert.That(tier.Memory.Shards[1].Store.Count, Is.GreaterThan(tier.Statistics.Entries / 3));
         StoreConsistencyCheck.Verify(tier.Memory);
     }
 

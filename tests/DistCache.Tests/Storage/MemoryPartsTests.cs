@@ -231,9 +231,9 @@ internal sealed class MemoryPartsTests
         }
 
         var visitor = new HoldCounter(shardLock);
-        var (baseBucket, position) = (0, 0UL);
+        var position = 0UL;
         var visit = new StoreScan(shardLock, store, new PagePins(shardLock, memory.Pool), memory.Pool.Memory);
-        Assert.That(visit.Show(SlotSet.All(), ref baseBucket, ref position, visitor, 0));
+        Assert.That(visit.Show(SlotSet.All(), ref position, visitor, 0));
         Assert.That(visitor.EntriesOfHolds.Sum(), Is.EqualTo(1_000));
         Assert.That(visitor.EntriesOfHolds, Is.All.InRange(1, most));
     }

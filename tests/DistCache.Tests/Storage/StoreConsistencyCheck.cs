@@ -48,14 +48,34 @@ internal sealed class StoreConsistencyCheck
             Require(store.InfoOf(handle).DueAt >= _memory.Info(_memory.PageOf(handle)).EarliestDue, "A page has an entry that expires before the page's earliest due time.");
             CountEntry(handle, sizeClass, counted, store.Index);
         });
-        var indexed = new HashSet<uint>();
-        store.Index.Verify(handle => Require(indexed.Add(handle), "The index has an entry twice."));
+        var indexed = VerifyIndex(store.Index);
         Require(indexed.SetEquals(listed) && store.Count == listed.Count, "The index and the lists have different entries.");
         Require(
             (counted.PayloadBytes, counted.Tombstones, counted.TombstoneBytes)
                 == (shard.Counters.PayloadBytes, shard.Counters.Tombstones, shard.Counters.TombstoneBytes),
             "The shard's counters do not match its entries.");
         VerifyPages(shard, listed);
+    }
+
+    private HashSet<uint> VerifyIndex(KeyIndex index)
+    {
+        var (indexed, bucket, ofSlot, slots) = (new HashSet<uint>(), new List<uint>(), new List<uint>(), new SlotSet());
+        for (var position = 0UL; position < index.EndPosition;)
+        {
+            position = index.Read(position, slots: null, bucket);
+            foreach (var handle in bucket)
+            {
+                var slot = Slot.Of(index.KeyOf(handle));
+                slots.Add(slot);
+                index.Read(index.PositionOf(handle), slots, ofSlot);
+                slots.Remove(slot);
+                Require(indexed.Add(handle), "The index has an entry twice.");
+                Require(index.Find(index.HashOf(handle), index.KeyOf(handle)) == handle, "An entry is in the wrong bucket, or has the wrong tag.");
+                Require(ofSlot.Contains(handle) && _memory.Header(handle).Slot == slot, "A scan of its slot does not find an entry.");
+            }
+        }
+
+        return indexed;
     }
 
     private void CountEntry(uint handle, int sizeClass, ShardCounters counted, KeyIndex index)
