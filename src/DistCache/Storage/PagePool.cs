@@ -96,22 +96,6 @@ internal sealed class PagePool : IDisposable
 
     public void Dispose() => Memory.Handle.CloseMemory();
 
-    /// <summary>For tests: compares the charged bytes with the pages. Nothing else may run.</summary>
-    public void Verify(long fixedBytes)
-    {
-        long committed = fixedBytes;
-        committed += (long)Memory.RegionCount * _geometry.RegionInfoBytes;
-        for (var page = _geometry.FirstPage; page < Memory.PageCount; page++)
-        {
-            committed += Memory.Info(page).CommittedBytes;
-        }
-
-        if (committed != _charged || _charged > _limit)
-        {
-            throw new InvalidOperationException($"{_charged} bytes are charged, {committed} committed, {_limit} allowed.");
-        }
-    }
-
     private int IdleLocked => _small.Idle.Count + _large.Idle.Count;
 
     private bool TryTake(FreePages kind, int bytes, PageState use, int shard, out int page)

@@ -70,31 +70,7 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
         Connect(ref list, target, header.Older);
     }
 
-    /// <summary>For tests: checks the links and the length of every list, and calls <paramref name="seen"/> for each entry.</summary>
-    public void Verify(Action<uint, int, Segment> seen)
-    {
-        for (var i = 0; i < _lists.Length; i++)
-        {
-            var newer = 0u;
-            var count = 0;
-            for (var handle = _lists[i].Newest; handle != 0; newer = handle, handle = memory.Header(handle).Older)
-            {
-                if (memory.Header(handle).Newer != newer || ++count > _lists[i].Count)
-                {
-                    throw new InvalidOperationException($"List {i} has a broken link at entry {count} of {_lists[i].Count}.");
-                }
-
-                seen(handle, i / SegmentCount, (Segment)(i % SegmentCount));
-            }
-
-            if (newer != _lists[i].Oldest || count != _lists[i].Count)
-            {
-                throw new InvalidOperationException($"List {i} has {count} entries but counts {_lists[i].Count}, or its oldest entry is wrong.");
-            }
-        }
-    }
-
-    private ref Ends List(int sizeClass, Segment segment) => ref _lists[(sizeClass * SegmentCount) + (int)segment];
+    public ref Ends List(int sizeClass, Segment segment) => ref _lists[(sizeClass * SegmentCount) + (int)segment];
 
     private void Connect(ref Ends list, uint newer, uint older)
     {
@@ -117,7 +93,7 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
         }
     }
 
-    private struct Ends
+    public struct Ends
     {
         public uint Newest;
         public uint Oldest;

@@ -14,6 +14,8 @@ internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shar
     /// <summary>Pages that the shard holds for chunks. The budget is balanced between shards by this.</summary>
     public int PageCount { get; private set; }
 
+    public int FirstWithRoom(int sizeClass) => _classes[sizeClass].FirstWithRoom;
+
     public int FreeChunks(int sizeClass) => _classes[sizeClass].FreeChunks;
 
     /// <summary>True if the class has enough free chunks to take in the entries of one of its pages.</summary>
@@ -103,7 +105,7 @@ internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shar
     public int SparsestPage(int sizeClass)
     {
         var sparsest = 0;
-        var page = _classes[sizeClass].FirstWithRoom;
+        var page = FirstWithRoom(sizeClass);
         for (var looked = 0; page != 0 && looked < 16; looked++)
         {
             if (sparsest == 0 || _memory.Info(page).Live < _memory.Info(sparsest).Live)
@@ -158,26 +160,6 @@ internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shar
         Debug.Assert(_memory.Info(page).Live == 0);
         PageCount--;
         pool.Give(page);
-    }
-
-    /// <summary>For tests: compares the list and the counter of one class with the given numbers.</summary>
-    public void Verify(int sizeClass, int pages, int freeChunks, int pagesWithRoom)
-    {
-        var linked = 0;
-        for (var page = _classes[sizeClass].FirstWithRoom; page != 0; page = _memory.Info(page).Next, linked++)
-        {
-            ref var info = ref _memory.Info(page);
-            if (!info.IsUsed(PageState.Slab, shard) || info.SizeClass != sizeClass || linked > pages)
-            {
-                throw new InvalidOperationException($"Page {page} is in the list of shard {shard}, class {sizeClass}, but does not belong to them.");
-            }
-        }
-
-        if (linked != pagesWithRoom || freeChunks != _classes[sizeClass].FreeChunks)
-        {
-            throw new InvalidOperationException(
-                $"Class {sizeClass}: {linked} pages linked, {pagesWithRoom} have room; {_classes[sizeClass].FreeChunks} chunks counted, {freeChunks} free.");
-        }
     }
 
     private void Link(ref ClassState state, int page)

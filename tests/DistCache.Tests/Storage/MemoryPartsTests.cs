@@ -194,11 +194,11 @@ internal sealed class MemoryPartsTests
 
         own.SettleUses();
         var seen = new List<uint>();
-        own.Lists.Verify((handle, _, _) => seen.Add(handle));
+        StoreConsistencyCheck.VerifyLists(memory, own.Lists, (handle, _, _) => seen.Add(handle));
         Assert.That(seen, Is.EquivalentTo(new[] { kept, older, removed }));
         Assert.That(seen.IndexOf(kept), Is.LessThan(seen.IndexOf(older)), "the newest first");
         seen.Clear();
-        other.Lists.Verify((handle, _, _) => seen.Add(handle));
+        StoreConsistencyCheck.VerifyLists(memory, other.Lists, (handle, _, _) => seen.Add(handle));
         Assert.That(seen, Is.EqualTo(new[] { foreign }));
     }
 

@@ -31,9 +31,9 @@ internal sealed class PagePoolTests
             SpinWait.SpinUntil(() => TakeAll(pool, isLarge, taken) * (long)bytesEach >= least, Patience.Time);
             Assert.That(taken, Is.Unique);
             Assert.That(taken.Count * (long)bytesEach, Is.InRange(least, limit), $"round {round}");
-            pool.Verify(0);
+            StoreConsistencyCheck.VerifyPool(pool, 0, limit);
             taken.ForEach(pool.Give);
-            pool.Verify(0);
+            StoreConsistencyCheck.VerifyPool(pool, 0, limit);
         }
     }
     private static int TakeAll(PagePool pool, bool isLarge, List<int> taken)

@@ -22,7 +22,7 @@ internal sealed class StoreConsistencyCheck
 
     public static void Verify(StoreState tier)
     {
-        tier.Pool.Verify(tier.FixedBytes);
+        VerifyPool(tier.Pool, tier.FixedBytes, tier.SizeLimit);
         var check = new StoreConsistencyCheck(tier);
         foreach (var shard in tier.Shards)
         {
@@ -33,13 +33,41 @@ internal sealed class StoreConsistencyCheck
         Require(check._slotDigests.AsSpan().SequenceEqual(tier.SlotDigests), "The digests by slot do not match the entries.");
     }
 
+    public static void VerifyPool(PagePool pool, long fixedBytes, long limit)
+    {
+        var memory = pool.Memory;
+        var committed = fixedBytes + ((long)memory.RegionCount * memory.Geometry.RegionInfoBytes)
+            + Enumerable.Range(0, memory.PageCount).Skip(memory.Geometry.FirstPage).Sum(page => (long)memory.Info(page).CommittedBytes);
+        Require(committed == pool.ChargedBytes && committed <= limit, $"{pool.ChargedBytes} bytes are charged, {committed} committed, {limit} allowed.");
+    }
+
+    /// <summary>Checks the links and the length of every list, and calls <paramref name="seen"/> for each entry, the newest first.</summary>
+    public static void VerifyLists(StoreState tier, RecencyLists lists, Action<uint, int, Segment> seen)
+    {
+        var memory = tier.Pool.Memory;
+        foreach (var segment in Enum.GetValues<Segment>())
+        {
+            for (var sizeClass = 0; sizeClass <= tier.Classes.LargeClass; sizeClass++)
+            {
+                var (list, newer, count) = (lists.List(sizeClass, segment), 0u, 0);
+                for (var handle = list.Newest; handle != 0; newer = handle, handle = memory.Header(handle).Older)
+                {
+                    Require(memory.Header(handle).Newer == newer && ++count <= list.Count, "A list has a broken link.");
+                    seen(handle, sizeClass, segment);
+                }
+
+                Require(newer == list.Oldest && count == list.Count, "A list has the wrong length, or the wrong oldest entry.");
+            }
+        }
+    }
+
     private void VerifyShard(Shard shard)
     {
         var store = shard.Store;
         store.SettleUses();
         var listed = new HashSet<uint>();
         var counted = new ShardCounters();
-        store.Lists.Verify((handle, sizeClass, segment) =>
+        VerifyLists(_tier, store.Lists, (handle, sizeClass, segment) =>
         {
             ref var header = ref _memory.Header(handle);
             Require(listed.Add(handle), "An entry is in two lists.");
@@ -128,7 +156,8 @@ internal sealed class StoreConsistencyCheck
 
         for (var sizeClass = 0; sizeClass < classes.Count; sizeClass++)
         {
-            shard.Store.Slabs.Verify(sizeClass, pages[sizeClass], freeChunks[sizeClass], pagesWithRoom[sizeClass]);
+            Require(shard.Store.Slabs.FreeChunks(sizeClass) == freeChunks[sizeClass], "A size class counts its free chunks wrongly.");
+            VerifyPagesWithRoom(shard, sizeClass, pagesWithRoom[sizeClass]);
         }
 
         Require(entries == listed.Count, $"The pages have {entries} entries, the lists {listed.Count}.");
@@ -136,6 +165,18 @@ internal sealed class StoreConsistencyCheck
             shard.Store.HeldBytes == ((pages.Sum() + tables) * (long)_memory.Geometry.PageBytes) + largeBytes,
             "The shard's byte count does not match its pages.");
         Require(tables == shard.Store.TablePageCount, $"The shard has {tables} table pages but counts {shard.Store.TablePageCount}.");
+    }
+
+    private void VerifyPagesWithRoom(Shard shard, int sizeClass, int expected)
+    {
+        var linked = 0;
+        for (var page = shard.Store.Slabs.FirstWithRoom(sizeClass); page != 0; page = _memory.Info(page).Next)
+        {
+            ref var info = ref _memory.Info(page);
+            Require(info.IsUsed(PageState.Slab, shard.Number) && info.SizeClass == sizeClass && ++linked <= expected, "A page is in the wrong list.");
+        }
+
+        Require(linked == expected, "A page with room is in no list.");
     }
 
     private void VerifySlab(int page, HashSet<uint> listed)
