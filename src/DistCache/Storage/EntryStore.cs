@@ -41,9 +41,6 @@ internal sealed class EntryStore : IDisposable
     /// <summary>New records leave room for a take-over: if one of three nodes goes, the others hold half as much again.</summary>
     private const int NewRecordPercent = 5;
 
-    /// <summary>A longer time between two sweeps, in milliseconds, was a pause, in which no clear grows older.</summary>
-    private static readonly long LongestSweepGap = 2 * (long)SweepInterval.TotalMilliseconds;
-
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly StoreTestOptions _tuning;
@@ -54,11 +51,9 @@ internal sealed class EntryStore : IDisposable
     private readonly Lock _recordLock = new();
 
     private readonly LargeWriter _largeWriter;
-    private readonly ClearedPrefixes _cleared;
     private volatile StoreState? _memory;
     private ExpirationScanner? _scanner;
     private long _earlyMisses;
-    private long _clearsSweptAt = long.MaxValue;
     private volatile bool _isDisposed;
 
     /// <param name="sizeLimit">The memory budget in bytes, including all overhead.</param>
@@ -86,7 +81,7 @@ internal sealed class EntryStore : IDisposable
         _logger = logger ?? NullLogger.Instance;
         _tuning = tuning;
         _tombstoneLifetime = (long)tombstoneLifetime.TotalMilliseconds;
-        _cleared = new ClearedPrefixes(Math.Max(_tombstoneLifetime, LongestSweepGap));
+        Cleared = new ClearedPrefixes(Math.Max(_tombstoneLifetime, 2 * (long)SweepInterval.TotalMilliseconds));
     }
 
     public long SizeLimit { get; }
@@ -129,7 +124,7 @@ internal sealed class EntryStore : IDisposable
     public LookupOutcome Read(ReadOnlySpan<byte> key, Span<byte> destination, bool renew, out EntryInfo info, out int valueLength)
     {
         var outcome = ReadStored(key, destination, renew, out info, out valueLength);
-        if (!_cleared.TryFind(key, out var cleared) || info.Version >= cleared)
+        if (!Cleared.TryFind(key, out var cleared) || info.Version >= cleared)
         {
             return outcome;
         }
@@ -208,7 +203,7 @@ internal sealed class EntryStore : IDisposable
     private ApplyOutcome StoreIfItFits(
         ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, Admission admission, out EntryVersion held)
     {
-        if (_cleared.TryFind(key, out held) && info.Version < held)
+        if (Cleared.TryFind(key, out held) && info.Version < held)
         {
             return ApplyOutcome.Older;
         }
@@ -355,7 +350,7 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>The prefixes that were cleared lately.</summary>
-    public ClearedPrefixes Cleared => _cleared;
+    public ClearedPrefixes Cleared { get; }
 
     /// <summary>
     /// Removes the entries whose keys begin with a prefix and whose versions are lower. No read sees them from now on; their memory is free after the next
@@ -364,7 +359,7 @@ internal sealed class EntryStore : IDisposable
     public bool Clear(in PrefixClear clear)
     {
         GetOrCreateMemory();
-        if (!_cleared.Add(clear))
+        if (!Cleared.Add(clear))
         {
             return false;
         }
@@ -381,21 +376,14 @@ internal sealed class EntryStore : IDisposable
             return;
         }
 
-        memory.Hold();
-        try
-        {
-            memory.RemoveWhere(static (_, _) => true);
-            memory.ForgetConfirmations();
-            Journal?.ClearedAll();
+        using var pin = memory.Pool.Memory.Handle.Pin();
+        memory.RemoveWhere(static (_, _) => true);
+        memory.ForgetConfirmations();
+        Journal?.ClearedAll();
 
-            // The first call only finds out which pages are idle.
-            memory.Pool.Trim();
-            memory.Pool.Trim();
-        }
-        finally
-        {
-            memory.Unpin();
-        }
+        // The first call only finds out which pages are idle.
+        memory.Pool.Trim();
+        memory.Pool.Trim();
     }
 
     public void Dispose()
@@ -408,36 +396,8 @@ internal sealed class EntryStore : IDisposable
         }
     }
 
-    /// <summary>
-    /// Records that the process is running, so tombstones may age. Separate from the sweep, which may take longer than its interval.
-    /// </summary>
-    internal void RecordActivity() => _memory?.RecordActivity(Now);
-
     /// <summary>Runs one round of the <see cref="ExpirationScanner"/>.</summary>
-    internal void Sweep()
-    {
-        if (_isDisposed || _memory is not { } memory || !memory.TryHold())
-        {
-            return;
-        }
-
-        try
-        {
-            SweepCleared();
-            _scanner!.Run(memory);
-            var statistics = Statistics;
-            _scanner.Tell(statistics, SizeLimit);
-            _scanner.CheckSlots(memory, statistics.Entries);
-        }
-        catch (ObjectDisposedException)
-        {
-            // The store was disposed meanwhile, so nothing is left to sweep.
-        }
-        finally
-        {
-            memory.Unpin();
-        }
-    }
+    internal void Sweep() => _scanner?.Sweep();
 
     /// <summary>
     /// Applies a clear that was saved by an earlier run. A log may have more of them than a node remembers. Then those before it are applied for good: nothing that is older
@@ -445,32 +405,19 @@ internal sealed class EntryStore : IDisposable
     /// </summary>
     public void Restore(in PrefixClear clear)
     {
-        if (_cleared.IsFull)
+        if (Cleared.IsFull)
         {
             RemoveCleared();
-            _cleared.ForgetAll();
+            Cleared.ForgetAll();
         }
 
         Clear(clear);
     }
 
     /// <summary>Removes what counts as removed since a prefix was cleared.</summary>
-    private void SweepCleared()
-    {
-        var now = Now;
-        var passed = Math.Clamp(now - _clearsSweptAt, 0, LongestSweepGap);
-        _clearsSweptAt = now;
-        if (_cleared.Pass(passed))
-        {
-            RemoveCleared();
-            _cleared.ForgetOld();
-        }
-    }
-
-    /// <summary>Removes what counts as removed since a prefix was cleared.</summary>
     public void RemoveCleared() => _memory?.RemoveWhere((key, version) =>
     {
-        var isCleared = _cleared.TryFind(key, out var cleared) && version < cleared;
+        var isCleared = Cleared.TryFind(key, out var cleared) && version < cleared;
         if (isCleared)
         {
             Journal?.Forgotten(key, version);
@@ -503,11 +450,8 @@ internal sealed class EntryStore : IDisposable
             ObjectDisposedException.ThrowIf(_isDisposed, this);
             if (_memory is null)
             {
-                memory = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
-
-                // In this order: a thread that sees the memory may sweep it.
-                _scanner = new ExpirationScanner(this, _time, _logger);
-                _memory = memory;
+                _memory = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
+                _scanner = new ExpirationScanner(this, _memory, _time, _logger);
             }
 
             return _memory;

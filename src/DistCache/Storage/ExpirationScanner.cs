@@ -5,10 +5,14 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// Removes expired entries, sparse pages and idle memory every few seconds, so that none of them waits for a read, and reports what was removed.
-/// It refers to its store weakly: a store that is never disposed can be collected, and then the timer ends too.
+/// There is no timer wheel: it would need two more links per entry, and a move for each renewal of a sliding expiration. Expired entries
+/// are never returned, so until the next scan they only take memory.
 /// </summary>
-internal sealed class ExpirationScanner : IDisposable
+internal sealed class ExpirationScanner(EntryStore store, StoreState state, TimeProvider time, ILogger logger) : IDisposable
 {
+    /// <summary>Entries that are removed under one hold of a shard's lock.</summary>
+    private const int Batch = 32;
+
     /// <summary>Dropped tombstones are logged at most once in this time.</summary>
     private static readonly TimeSpan DroppedLogInterval = TimeSpan.FromMinutes(10);
 
@@ -23,137 +27,170 @@ internal sealed class ExpirationScanner : IDisposable
     /// <summary>A slot with more than this part of all entries is crowded. Keys without a common hash tag spread over thousands of slots.</summary>
     private const int CrowdedPart = 20;
 
-    private readonly WeakReference<EntryStore> _store;
-    private readonly TimeProvider _time;
-    private readonly ILogger _logger;
-    private readonly ITimer _timer;
-    private readonly PacedCount _dropped;
-    private readonly PacedCount _evicted;
-
-    private int _isSweeping;
+    private readonly PageMemory _memory = state.Pool.Memory;
+    private readonly LogThrottle _droppedLog = new(DroppedLogInterval, time);
+    private readonly LogThrottle _evictedLog = new(EvictedLogInterval, time);
+    private readonly ITimer _timer = StartTimer(new(store), time);
+    private bool _isSweeping;
     private long _sweptAt;
     private bool _hasWarnedOfSlot;
-    private MemoryStatistics _reported;
-
-    public ExpirationScanner(EntryStore store, TimeProvider time, ILogger logger)
-    {
-        (_store, _time, _logger) = (new WeakReference<EntryStore>(store), time, logger);
-        (_dropped, _evicted) = (new PacedCount(time, DroppedLogInterval), new PacedCount(time, EvictedLogInterval));
-
-        // Otherwise the timer would keep the async locals of the first writer.
-        using (ExecutionContext.SuppressFlow())
-        {
-            _timer = time.CreateTimer(static state => ((ExpirationScanner)state!).Tick(), this, EntryStore.SweepInterval, EntryStore.SweepInterval);
-        }
-    }
+    private MemoryStatistics _counted;
+    private long _loggedDropped;
+    private long _loggedEvicted;
 
     public void Dispose() => _timer.Dispose();
 
-    /// <summary>Removes expired entries, empties sparse pages, releases idle memory. Rounds must not overlap.</summary>
-    public void Run(StoreState memory)
+    /// <summary>Runs one round, unless the last one still runs: a sweep of very many entries may take longer than the interval.</summary>
+    public void Sweep()
     {
-        var now = _time.GetUtcNow().ToUnixTimeMilliseconds();
+        // In either case: tombstones age while the process runs.
+        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        state.RecordActivity(now);
+        if (Interlocked.Exchange(ref _isSweeping, true))
+        {
+            return;
+        }
+
+        try
+        {
+            using var pin = _memory.Handle.Pin();
+
+            // Clears age by rounds, so a pause of the process does not count.
+            if (store.Cleared.Pass((long)EntryStore.SweepInterval.TotalMilliseconds))
+            {
+                store.RemoveCleared();
+                store.Cleared.ForgetOld();
+            }
+
+            FreeMemory(now);
+            Report(store.Statistics);
+        }
+        catch (ObjectDisposedException)
+        {
+            // The store was disposed meanwhile, so nothing is left to sweep.
+        }
+        finally
+        {
+            Volatile.Write(ref _isSweeping, false);
+        }
+    }
+
+    /// <summary>Removes up to one batch if the page may have entries that expire by <paramref name="until"/>; true if more may remain.</summary>
+    public bool SweepPage(Shard shard, int page, long now, long until)
+    {
+        using var change = shard.Lock.Change();
+
+        // The page may belong to another shard by now. If it is still this shard's, it stays so while the lock is held.
+        var isMore = _memory.Info(page).MayBeDue(shard.Number, until) && SweepPageLocked(shard.Store.Departures, page, now);
+        shard.Store.Departures.LeaveTombstones(now);
+        return isMore;
+    }
+
+    /// <summary>The timer refers to the store weakly: one that is never disposed can be collected, and then the timer ends too.</summary>
+    private static ITimer StartTimer(WeakReference<EntryStore> store, TimeProvider time)
+    {
+        // Otherwise the timer would keep the async locals of the first writer.
+        using var flow = ExecutionContext.SuppressFlow();
+        ITimer? timer = null;
+        return timer = time.CreateTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
+
+        void Tick(object? _)
+        {
+            if (store.TryGetTarget(out var alive))
+            {
+                alive.Sweep();
+            }
+            else
+            {
+                timer?.Dispose();
+            }
+        }
+    }
+
+    private void FreeMemory(long now)
+    {
         // The pages' due times come from this clock. If it was set back, check every page that has expiring entries.
         var until = now < _sweptAt ? long.MaxValue - 1 : now;
         _sweptAt = now;
-        var pages = memory.Pool.PageCount;
-        for (var page = memory.Pool.Memory.Geometry.FirstPage; page < pages; page++)
+        var pages = state.Pool.PageCount;
+        for (var page = _memory.Geometry.FirstPage; page < pages; page++)
         {
-            if (memory.MayBeDue(page, until, out var shard))
-            {
-                while (memory.Shards[shard].SweepPage(page, now, until))
-                {
-                }
-            }
-        }
-
-        foreach (var shard in memory.Shards)
-        {
-            shard.LeaveTombstones(now);
-            while (shard.TryCompact())
+            var owner = _memory.Info(page).Shard;
+            while (_memory.Info(page).MayBeDue(owner, until) && SweepPage(state.Shards[owner], page, now, until))
             {
             }
         }
 
-        memory.Pool.Trim();
+        foreach (var shard in state.Shards)
+        {
+            using (shard.Lock.Change())
+            {
+                // Those of entries that were evicted to give memory to other shards.
+                shard.Store.Departures.LeaveTombstones(now);
+            }
+
+            for (var isMore = true; isMore;)
+            {
+                using var change = shard.Lock.Change();
+                isMore = shard.Store.Evictor.TryCompact();
+            }
+        }
+
+        state.Pool.Trim();
     }
 
-    public void Tell(in MemoryStatistics now, long sizeLimit)
+    private bool SweepPageLocked(EntryRemoval removal, int page, long now)
     {
-        var reported = _reported;
-        _reported = now;
-        var evicted = now.EvictedForSize - reported.EvictedForSize;
-        Metrics.EntriesRemoved(evicted, "size");
-        Metrics.EntriesRemoved(now.Expired - reported.Expired, "expired");
-        var dropped = now.TombstonesDropped - reported.TombstonesDropped;
-        Metrics.EntriesRemoved(dropped, "tombstone");
-        if (_dropped.IsDue(dropped, out var droppedInAll))
+        ref var info = ref _memory.Info(page);
+        var earliest = long.MaxValue;
+        var removed = 0;
+        for (var unit = 0; unit < info.FirstUnused; unit += info.ChunkUnits)
         {
-            Log.TombstonesDropped(_logger, droppedInAll, sizeLimit / StoreState.TombstoneShare);
+            var handle = _memory.HandleOf(page, unit);
+            if (_memory.Header(handle).Shape is { IsFree: true } or { Expires: false })
+            {
+                continue;
+            }
+
+            var isLast = info.Live == 1;
+            if (!removal.ExpireIfDue(handle, now))
+            {
+                earliest = Math.Min(earliest, removal.LookedAtAgain(handle, now));
+            }
+            else if (isLast || ++removed == Batch)
+            {
+                // With its last entry the page has returned to the pool. Another shard may use it already.
+                return !isLast;
+            }
         }
 
-        if (_evicted.IsDue(evicted, out var evictedInAll))
-        {
-            Log.EntriesEvicted(_logger, evictedInAll, sizeLimit, now.Entries);
-        }
+        info.EarliestDue = earliest;
+        return false;
     }
 
-    /// <summary>Explains hash tags once if many entries are in one slot: they cannot be spread over the nodes.</summary>
-    public void CheckSlots(StoreState memory, long entries)
+    private void Report(in MemoryStatistics now)
     {
-        if (_hasWarnedOfSlot || entries < EntriesForSlotCheck || memory.TombstoneLifetime == 0)
+        Metrics.EntriesRemoved(now.EvictedForSize - _counted.EvictedForSize, "size");
+        Metrics.EntriesRemoved(now.Expired - _counted.Expired, "expired");
+        Metrics.EntriesRemoved(now.TombstonesDropped - _counted.TombstonesDropped, "tombstone");
+        _counted = now;
+        if (now.TombstonesDropped > _loggedDropped && _droppedLog.TryPass())
         {
-            return;
+            Log.TombstonesDropped(logger, now.TombstonesDropped - _loggedDropped, state.SizeLimit / StoreState.TombstoneShare);
+            _loggedDropped = now.TombstonesDropped;
         }
 
-        var largest = memory.SlotCounts.Max();
-        if (largest > entries / CrowdedPart)
+        if (now.EvictedForSize > _loggedEvicted && _evictedLog.TryPass())
+        {
+            Log.EntriesEvicted(logger, now.EvictedForSize - _loggedEvicted, state.SizeLimit, now.Entries);
+            _loggedEvicted = now.EvictedForSize;
+        }
+
+        // Explains hash tags once if many entries are in one slot: they cannot be spread over the nodes.
+        if (!_hasWarnedOfSlot && now.Entries >= EntriesForSlotCheck && store.KeepsTombstones && state.SlotCounts.Max() > now.Entries / CrowdedPart)
         {
             _hasWarnedOfSlot = true;
-            Log.SlotCrowded(_logger, largest, entries);
-        }
-    }
-
-    private void Tick()
-    {
-        if (!_store.TryGetTarget(out var store))
-        {
-            Dispose();
-            return;
-        }
-
-        store.RecordActivity();
-
-        // A sweep of very many entries may take longer than the interval.
-        if (Interlocked.Exchange(ref _isSweeping, 1) == 0)
-        {
-            try
-            {
-                store.Sweep();
-            }
-            finally
-            {
-                Volatile.Write(ref _isSweeping, 0);
-            }
-        }
-    }
-
-    /// <summary>Adds up a frequent event, so that it is logged once in an interval.</summary>
-    private sealed class PacedCount(TimeProvider time, TimeSpan interval)
-    {
-        private long _unreported;
-        private long? _reportedAt;
-
-        public bool IsDue(long more, out long unreported)
-        {
-            unreported = _unreported += more;
-            if (_unreported == 0 || (_reportedAt is { } reportedAt && time.GetElapsedTime(reportedAt) < interval))
-            {
-                return false;
-            }
-
-            (_unreported, _reportedAt) = (0, time.GetTimestamp());
-            return true;
+            Log.SlotCrowded(logger, state.SlotCounts.Max(), now.Entries);
         }
     }
 }

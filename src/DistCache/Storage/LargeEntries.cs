@@ -31,6 +31,8 @@ internal static class LargeEntries
             {
                 memory.Info(page).SizeClass = (byte)largeClass;
                 memory.Info(page).ChunkUnits = (ushort)(memory.Geometry.PageBytes >> memory.Geometry.UnitShift);
+                memory.Info(page).FirstUnused = memory.Info(page).ChunkUnits;
+                memory.Info(page).Live = 1;
                 chain.Head = page;
             }
             else

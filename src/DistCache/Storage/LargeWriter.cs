@@ -29,7 +29,7 @@ internal sealed class LargeWriter(TimeProvider time)
             return outcome;
         }
 
-        memory.Hold();
+        using var pin = memory.Pool.Memory.Handle.Pin();
         var chain = default(PageChain);
         var isLinked = false;
         try
@@ -70,7 +70,6 @@ internal sealed class LargeWriter(TimeProvider time)
             }
 
             LetOthersGather();
-            memory.Unpin();
         }
     }
 

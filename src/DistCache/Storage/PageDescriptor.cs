@@ -13,7 +13,7 @@ internal enum PageState : byte
     /// <summary>Divided into chunks of one size class.</summary>
     Slab,
 
-    /// <summary>The first page of a large entry.</summary>
+    /// <summary>The first page of a large entry. A sweep sees it as a slab with one chunk.</summary>
     LargeHead,
 
     /// <summary>A further page of a large entry.</summary>
@@ -77,6 +77,9 @@ internal struct PageDescriptor
     /// of the new owner with the number of the old one.
     /// </summary>
     public readonly bool IsUsed(PageState state, int shard) => Volatile.Read(in _use) == Use(state, shard);
+
+    /// <summary>Whether the shard may have entries in the page that are due by this time. Without the shard's lock it is only a hint.</summary>
+    public readonly bool MayBeDue(int shard, long until) => (IsUsed(PageState.Slab, shard) || IsUsed(PageState.LargeHead, shard)) && EarliestDue <= until && !IsLeaving;
 
     /// <summary>Call this last when taking a page: a reader that sees the page in use then sees the other fields too.</summary>
     public void SetUse(PageState state, int shard) => Volatile.Write(ref _use, Use(state, shard));

@@ -10,43 +10,40 @@ namespace DistCache.Storage;
 /// </summary>
 internal sealed class Shard
 {
-    private readonly SequenceLock _lock = new();
     private readonly PageMemory _memory;
-    private readonly ShardEntries _store;
     private readonly StripedReadBuffer _notes = new();
-    private readonly ShardCounters _counters = new();
     private readonly OptimisticReader _glance;
     private readonly PagePins _pins;
-    private readonly PageScan _sweep;
 
     public Shard(StoreState tier, int number, int baseBuckets, Eviction eviction)
     {
         Number = number;
         _memory = tier.Pool.Memory;
-        _store = new ShardEntries(tier, number, baseBuckets, eviction, _counters, _notes);
-        _glance = new OptimisticReader(_lock, _store.Index, _notes, _memory);
-        _pins = new PagePins(_lock, tier.Pool);
-        Scan = new StoreScan(_lock, _store, _pins, _memory);
-        _sweep = new PageScan(_store, _memory, number);
+        Store = new ShardEntries(tier, number, baseBuckets, eviction, Counters, _notes);
+        _glance = new OptimisticReader(Lock, Store.Index, _notes, _memory);
+        _pins = new PagePins(Lock, tier.Pool);
+        Scan = new StoreScan(Lock, Store, _pins, _memory);
     }
 
     public int Number { get; }
 
-    /// <summary>For tests, while nothing else runs.</summary>
-    public ShardEntries Store => _store;
+    /// <summary>Guards <see cref="Store"/> and <see cref="Counters"/>.</summary>
+    public SequenceLock Lock { get; } = new();
 
-    public ShardCounters Counters => _counters;
+    public ShardEntries Store { get; }
+
+    public ShardCounters Counters { get; } = new();
 
     /// <summary>The bytes of the budget that the shard holds, as of recently.</summary>
-    public long HeldBytes => _store.HeldBytes;
+    public long HeldBytes => Store.HeldBytes;
 
     public StoreScan Scan { get; }
 
     public MemoryStatistics AddTo(in MemoryStatistics sum)
     {
-        using (_lock.Hold())
+        using (Lock.Hold())
         {
-            return _notes.AddTo(_counters.AddTo(sum, _store.Count));
+            return _notes.AddTo(Counters.AddTo(sum, Store.Count));
         }
     }
 
@@ -72,7 +69,7 @@ internal sealed class Shard
         ulong keyHash, ReadOnlySpan<byte> key, Slot slot, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, long now,
         out ApplyOutcome outcome, out EntryVersion held)
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
             if (IsSupersededLocked(keyHash, key, info, condition, now, out var handle, out outcome, out held))
             {
@@ -80,12 +77,12 @@ internal sealed class Shard
             }
 
             held = info.Version;
-            if (!_store.TryPut(keyHash, key, slot, info, value, handle))
+            if (!Store.TryPut(keyHash, key, slot, info, value, handle))
             {
                 return false;
             }
 
-            _store.Departures.LeaveTombstones(now);
+            Store.Departures.LeaveTombstones(now);
             return true;
         }
     }
@@ -94,7 +91,7 @@ internal sealed class Shard
     public bool IsSuperseded(
         ulong keyHash, ReadOnlySpan<byte> key, in EntryInfo info, in ReplaceCondition condition, long now, out ApplyOutcome outcome, out EntryVersion held)
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
             return IsSupersededLocked(keyHash, key, info, condition, now, out _, out outcome, out held);
         }
@@ -107,7 +104,7 @@ internal sealed class Shard
         ulong keyHash, ReadOnlySpan<byte> key, Slot slot, in EntryInfo info, in PageChain chain, in ReplaceCondition condition, long now,
         out ApplyOutcome outcome, out EntryVersion held, out bool linked)
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
             linked = false;
             if (IsSupersededLocked(keyHash, key, info, condition, now, out _, out outcome, out held))
@@ -116,10 +113,10 @@ internal sealed class Shard
             }
 
             held = info.Version;
-            linked = _store.TryLinkLarge(keyHash, key, slot, chain.Head, LargeEntries.CommittedBytes(_memory, chain.Head));
+            linked = Store.TryLinkLarge(keyHash, key, slot, chain.Head, LargeEntries.CommittedBytes(_memory, chain.Head));
             if (linked)
             {
-                _store.Departures.LeaveTombstones(now);
+                Store.Departures.LeaveTombstones(now);
             }
 
             return linked;
@@ -129,22 +126,22 @@ internal sealed class Shard
     /// <summary>Removes the entry if it is a large one that an entry with this version may replace.</summary>
     public bool TryDropLarge(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, in ReplaceCondition condition)
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
-            var handle = _store.Find(keyHash, key);
-            if (handle == 0 || !_store.IsLarge(handle) || _memory.Header(handle).Version is var held && (held >= version || !condition.Allows(held)))
+            var handle = Store.Find(keyHash, key);
+            if (handle == 0 || !Store.IsLarge(handle) || _memory.Header(handle).Version is var held && (held >= version || !condition.Allows(held)))
             {
                 return false;
             }
 
-            _store.Remove(handle);
+            Store.Remove(handle);
             return true;
         }
     }
 
     public bool Renew(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, long now)
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
             var handle = FindLiveLocked(keyHash, key, now);
             if (handle == 0 || _memory.Header(handle).Version != version)
@@ -152,86 +149,57 @@ internal sealed class Shard
                 return false;
             }
 
-            _store.Use(handle, lastAccess);
+            Store.Use(handle, lastAccess);
             return true;
         }
     }
 
     public bool Forget(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version)
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
             var handle = FindVersionLocked(keyHash, key, version);
             if (handle != 0)
             {
-                _store.Remove(handle);
+                Store.Remove(handle);
             }
 
             return handle != 0;
         }
     }
 
-    /// <summary>Removes some expired entries of one page, if any may be due by <paramref name="until"/>; true if more may remain.</summary>
-    public bool SweepPage(int page, long now, long until)
-    {
-        using (_lock.Change())
-        {
-            var isMore = _sweep.Sweep(page, now, until);
-            _store.Departures.LeaveTombstones(now);
-            return isMore;
-        }
-    }
-
-    /// <summary>Writes the tombstones of entries that were evicted to give memory to other shards.</summary>
-    public void LeaveTombstones(long now)
-    {
-        using (_lock.Change())
-        {
-            _store.Departures.LeaveTombstones(now);
-        }
-    }
-
-    /// <summary>Empties one sparse page; true if there may be more.</summary>
-    public bool TryCompact()
-    {
-        using (_lock.Change())
-        {
-            return _store.Evictor.TryCompact();
-        }
-    }
-
     /// <summary>The shard's tables need a page, as of recently: free one and call <see cref="Grow"/>.</summary>
-    public bool WantsPage => _store.WantsPage;
+    public bool WantsPage => Store.WantsPage;
 
     public void Grow()
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
-            _store.Grow();
+            Store.Grow();
         }
     }
 
     /// <summary>Returns a page to the pool and evicts entries for it if necessary; false if there is nothing to evict.</summary>
     public bool TryGivePage()
     {
-        using (_lock.Change())
+        using (Lock.Change())
         {
-            return _store.Evictor.TryGivePage();
+            return Store.Evictor.TryGivePage();
         }
     }
 
     /// <summary>Waits for the current operation and makes all later ones throw. Then the memory can be released.</summary>
-    public void Close() => _lock.Close();
+    public void Close() => Lock.Close();
 
     private LookupOutcome ReadUnderLock(
         ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, long now, out EntryInfo info, out int valueLength)
     {
         uint handle;
-        using (_lock.Change())
+        using (Lock.Change())
         {
             // The state before this use: the caller compares it to decide whether to report the use to other nodes.
             handle = FindLiveLocked(keyHash, key, now);
-            (info, valueLength) = (handle == 0 ? default : _store.InfoOf(handle), 0);
+            (info, valueLength) = (handle == 0 ? default : Store.InfoOf(handle), 0);
             if (handle == 0 || info.IsTombstone)
             {
                 _notes.NoteMiss();
@@ -240,7 +208,7 @@ internal sealed class Shard
 
             if (renew)
             {
-                _store.Use(handle, now);
+                Store.Use(handle, now);
             }
 
             valueLength = _memory.Header(handle).ValueLength;
@@ -249,8 +217,8 @@ internal sealed class Shard
                 return LookupOutcome.TooSmall;
             }
 
-            _counters.Hits++;
-            if (!_store.IsLarge(handle))
+            Counters.Hits++;
+            if (!Store.IsLarge(handle))
             {
                 _memory.Header(handle).ValueIn(_memory.Chunk(handle)).CopyTo(destination);
                 return LookupOutcome.Hit;
@@ -269,13 +237,13 @@ internal sealed class Shard
     /// </summary>
     private void TrySettle(int stripe)
     {
-        if (_lock.TryHold(out var scope))
+        if (Lock.TryHold(out var scope))
         {
             using (scope)
             {
-                if (!_lock.IsClosedLocked)
+                if (!Lock.IsClosedLocked)
                 {
-                    _store.SettleUses(stripe);
+                    Store.SettleUses(stripe);
                 }
             }
         }
@@ -313,26 +281,26 @@ internal sealed class Shard
             return info.IsTombstone;
         }
 
-        _store.Use(handle, info.LastAccess);
+        Store.Use(handle, info.LastAccess);
         return true;
     }
 
     /// <summary>Finds the entry. If it has expired, it is removed, and its tombstone is returned if it leaves one.</summary>
     private uint FindLiveLocked(ulong keyHash, ReadOnlySpan<byte> key, long now)
     {
-        var handle = _store.Find(keyHash, key);
-        if (handle == 0 || !_store.Departures.ExpireIfDue(handle, now))
+        var handle = Store.Find(keyHash, key);
+        if (handle == 0 || !Store.Departures.ExpireIfDue(handle, now))
         {
             return handle;
         }
 
-        _store.Departures.LeaveTombstones(now);
-        return _store.Find(keyHash, key);
+        Store.Departures.LeaveTombstones(now);
+        return Store.Find(keyHash, key);
     }
 
     private uint FindVersionLocked(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version)
     {
-        var handle = _store.Find(keyHash, key);
+        var handle = Store.Find(keyHash, key);
         return handle != 0 && _memory.Header(handle).Version == version ? handle : 0;
     }
 }

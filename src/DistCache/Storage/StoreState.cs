@@ -196,24 +196,6 @@ internal sealed class StoreState : IDisposable
         Pool.Dispose();
     }
 
-    /// <summary>Keeps the memory until <see cref="Unpin"/>, even if the store is disposed.</summary>
-    public void Hold() => ObjectDisposedException.ThrowIf(!TryHold(), typeof(EntryStore));
-
-    public bool TryHold() => Pool.Memory.Handle.TryPin();
-
-    public void Unpin() => Pool.Memory.Handle.Unpin();
-
-    /// <summary>
-    /// Whether the page may have entries that are due by <paramref name="until"/>. It reads without a lock, so the caller must check again
-    /// under the shard's lock.
-    /// </summary>
-    public bool MayBeDue(int page, long until, out int shard)
-    {
-        ref var info = ref Pool.Memory.Info(page);
-        shard = info.Shard;
-        return info.State is PageState.Slab or PageState.LargeHead && info.EarliestDue <= until;
-    }
-
     private static int ShardsFor(long sizeLimit)
     {
         var byCores = (int)BitOperations.RoundUpToPowerOf2((uint)Environment.ProcessorCount * 2);

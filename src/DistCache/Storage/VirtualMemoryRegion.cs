@@ -51,6 +51,9 @@ internal sealed class VirtualMemoryRegion : SafeHandle
         return false;
     }
 
+    /// <summary>Keeps the memory until the result is disposed, even if the store is disposed before.</summary>
+    public Pinned Pin() => TryPin() ? new Pinned(this) : throw new ObjectDisposedException(typeof(EntryStore).FullName);
+
     public void Unpin()
     {
         if (Interlocked.Decrement(ref _pins) == ClosedBit)
@@ -74,5 +77,10 @@ internal sealed class VirtualMemoryRegion : SafeHandle
     {
         VirtualMemory.Decommit(handle, _bytes);
         IsGivenBack = true;
+    }
+
+    public readonly ref struct Pinned(VirtualMemoryRegion region)
+    {
+        public void Dispose() => region.Unpin();
     }
 }

@@ -1,5 +1,6 @@
 using DistCache.Entries;
 using DistCache.Storage;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Storage;
 
@@ -33,9 +34,9 @@ internal sealed class PageScanTests
     {
         Put("a", valueBytes);
         var page = DuePage(out var owner);
-        Assert.That(_tier.Memory!.Shards[1 - owner].SweepPage(page, Due, Due), Is.False);
+        Assert.That(Sweep(1 - owner, page), Is.False);
         Assert.That((_tier.Statistics.Expired, _tier.Statistics.Entries), Is.EqualTo((0L, 1L)));
-        Assert.That(_tier.Memory.Shards[owner].SweepPage(page, Due, Due), Is.False, "nothing is left in it");
+        Assert.That(Sweep(owner, page), Is.False, "nothing is left in it");
         Assert.That((_tier.Statistics.Expired, _tier.Statistics.Entries), Is.EqualTo((1L, 0L)));
     }
 
@@ -45,7 +46,7 @@ internal sealed class PageScanTests
         Put("a", 100);
         var page = DuePage(out var owner);
         ref var info = ref _tier.Memory!.Pool.Memory.Info(page);
-        _tier.Memory.Shards[owner].SweepPage(page, Due, Due);
+        Sweep(owner, page);
         Assert.That((info.State, info.EarliestDue), Is.EqualTo((PageState.Free, Due)), "whoever takes it next says what is due in it");
     }
 
@@ -64,8 +65,14 @@ internal sealed class PageScanTests
     private int DuePage(out int shard)
     {
         var memory = _tier.Memory!;
-        var page = Enumerable.Range(0, memory.Pool.PageCount).Single(page => memory.MayBeDue(page, Due, out _));
-        memory.MayBeDue(page, Due, out shard);
+        var page = Enumerable.Range(0, memory.Pool.PageCount).Single(page => memory.Shards.Any(shard => memory.Pool.Memory.Info(page).MayBeDue(shard.Number, Due)));
+        shard = memory.Pool.Memory.Info(page).Shard;
         return page;
+    }
+
+    private bool Sweep(int shard, int page)
+    {
+        using var scanner = new ExpirationScanner(_tier, _tier.Memory!, new ManualTime(), NullLogger.Instance);
+        return scanner.SweepPage(_tier.Memory!.Shards[shard], page, Due, Due);
     }
 }
