@@ -15,7 +15,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     private const int MaximumUnwritten = 4_096;
 
     private readonly PageMemory _memory = tier.Pool.Memory;
-    private readonly Queue<(byte[] Key, ulong KeyHash, Slot Slot, EntryVersion Version)> _unwritten = [];
+    private readonly Queue<(byte[] Key, EntryVersion Version)> _unwritten = [];
 
     /// <summary>Removes the entry if it has expired, or is a tombstone that is no longer needed; true if it did.</summary>
     public bool ExpireIfDue(uint handle, long now)
@@ -68,12 +68,13 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     {
         for (var left = _unwritten.Count; left > 0; left--)
         {
-            var (key, keyHash, slot, version) = _unwritten.Dequeue();
+            var (key, version) = _unwritten.Dequeue();
             var info = new EntryInfo(version, new Expiration(now + tier.TombstoneLifetime, 0), 0, EntryFlags.Tombstone);
-            var held = store.Find(keyHash, key);
+            var write = new EntryWrite(tier.Hash.Compute(key), key, info, default, ReplaceCondition.None);
+            var held = store.Find(write.KeyHash, key);
             var isSuperseded = held != 0 && _memory.Header(held).Version >= version;
-            var fits = EntryHeader.Bytes + StoredExpiration.BytesOf(info.Expiration) + key.Length <= tier.Classes.LargestChunkBytes;
-            if (!isSuperseded && !(fits && store.TryPut(keyHash, key, slot, info, default, held)))
+            var fits = write.TotalBytes <= tier.Classes.LargestChunkBytes;
+            if (!isSuperseded && !(fits && store.TryPut(write, held)))
             {
                 counters.TombstonesDropped++;
             }
@@ -87,7 +88,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
         {
             if (_unwritten.Count < MaximumUnwritten)
             {
-                _unwritten.Enqueue((store.Index.KeyOf(handle).ToArray(), store.Index.HashOf(handle), header.Slot, header.Version));
+                _unwritten.Enqueue((store.Index.KeyOf(handle).ToArray(), header.Version));
             }
             else
             {

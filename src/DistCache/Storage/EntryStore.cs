@@ -26,32 +26,13 @@ internal sealed class EntryStore : IDisposable
 
     private const int CursorPositionBits = 40;
 
-    /// <summary>Without eviction, entries leave this part of the budget to tombstones, tables, and pages that are not full.</summary>
-    private const int PartForOthers = 6;
-
-    /// <summary>The same for copies of what another node has accepted.</summary>
-    private const int PartForOthersBesideCopies = 8;
-
-    /// <summary>Locks and records are not evicted, so together they take no more of the budget.</summary>
-    private const int PinnedPercent = 10;
-
-    /// <summary>Records leave room for the locks under which they are saved.</summary>
-    private const int RecordPercent = 9;
-
-    /// <summary>New records leave room for a take-over: if one of three nodes goes, the others hold half as much again.</summary>
-    private const int NewRecordPercent = 5;
-
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly StoreTestOptions _tuning;
     private readonly long _tombstoneLifetime;
     private readonly Lock _startLock = new();
-
-    /// <summary>Records that are stored at once must not pass their limit together. Taken before all locks of writers and shards.</summary>
-    private readonly Lock _recordLock = new();
-
-    private readonly LargeWriter _largeWriter;
     private volatile StoreState? _memory;
+    private EntryWriter? _writer;
     private ExpirationScanner? _scanner;
     private long _earlyMisses;
     private volatile bool _isDisposed;
@@ -77,7 +58,6 @@ internal sealed class EntryStore : IDisposable
         SizeLimit = sizeLimit;
         Eviction = eviction;
         _time = time;
-        _largeWriter = new LargeWriter(time);
         _logger = logger ?? NullLogger.Instance;
         _tuning = tuning;
         _tombstoneLifetime = (long)tombstoneLifetime.TotalMilliseconds;
@@ -189,69 +169,16 @@ internal sealed class EntryStore : IDisposable
     private ApplyOutcome Store(
         ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, Admission admission, out EntryVersion held)
     {
-        if (info.IsTombstone || !EntryKey.IsRecord(key))
-        {
-            return StoreIfItFits(key, info, value, condition, admission, out held);
-        }
-
-        lock (_recordLock)
-        {
-            return StoreIfItFits(key, info, value, condition, admission, out held);
-        }
-    }
-
-    private ApplyOutcome StoreIfItFits(
-        ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, Admission admission, out EntryVersion held)
-    {
         if (Cleared.TryFind(key, out held) && info.Version < held)
         {
             return ApplyOutcome.Older;
         }
 
         var memory = GetOrCreateMemory();
-        var keyHash = memory.Hash.Compute(key);
-        var shard = memory.ShardOf(keyHash);
-        var totalBytes = EntryHeader.Bytes + StoredExpiration.BytesOf(info.Expiration) + key.Length + value.Length;
-        if (totalBytes > memory.MaximumEntryBytes || (!IsEvictable(key) && !info.IsTombstone && !Fits(memory, key, totalBytes, value.Length, admission)))
-        {
-            return shard.IsSuperseded(keyHash, key, info, condition, Now, out var superseded, out held) ? superseded : ApplyOutcome.TooLarge;
-        }
-
-        var slot = Slot.Of(key);
-        if (totalBytes > memory.Classes.LargestChunkBytes)
-        {
-            return _largeWriter.Apply(memory, shard, keyHash, key, slot, info, value, condition, totalBytes, out held);
-        }
-
-        ApplyOutcome outcome;
-        var room = new MemoryReclaimer(memory);
-        while (!shard.TryApply(keyHash, key, slot, info, value, condition, Now, out outcome, out held))
-        {
-            room.Make();
-        }
-
-        room.MakeForTablesOf(shard);
+        var write = new EntryWrite(memory.Hash.Compute(key), key, info, value, condition);
+        var outcome = _writer!.Apply(ref write, admission);
+        held = write.Held;
         return outcome;
-    }
-
-    /// <summary>Whether there is room for an entry that is not evicted. One that replaces another needs only what it is longer.</summary>
-    private bool Fits(StoreState memory, ReadOnlySpan<byte> key, long totalBytes, long valueLength, Admission admission)
-    {
-        var room = long.MaxValue;
-        if (EntryKey.IsPinned(key))
-        {
-            var percent = !EntryKey.IsRecord(key) ? PinnedPercent : admission == Admission.New ? NewRecordPercent : RecordPercent;
-            room = (SizeLimit * percent / 100) - memory.PinnedBytes;
-        }
-
-        // Without its lock a record would never be saved, and so never make room.
-        if (Eviction == Eviction.None && admission != Admission.Restored && !EntryKey.IsRecordLock(key))
-        {
-            room = Math.Min(room, SizeLimit - (SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies)) - memory.Pool.ChargedBytes);
-        }
-
-        return totalBytes <= room
-            || (ReadStored(key, [], renew: false, out _, out var held) is LookupOutcome.Hit or LookupOutcome.TooSmall && valueLength - held <= Math.Max(0, room));
     }
 
     /// <summary>Applies a use that another node reported; false if this exact version is not stored.</summary>
@@ -450,8 +377,12 @@ internal sealed class EntryStore : IDisposable
             ObjectDisposedException.ThrowIf(_isDisposed, this);
             if (_memory is null)
             {
-                _memory = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
-                _scanner = new ExpirationScanner(this, _memory, _time, _logger);
+                memory = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
+
+                // In this order: a thread that sees the memory may write to it and sweep it.
+                _writer = new EntryWriter(memory, Eviction, _time);
+                _scanner = new ExpirationScanner(this, memory, _time, _logger);
+                _memory = memory;
             }
 
             return _memory;

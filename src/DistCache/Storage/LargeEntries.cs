@@ -1,5 +1,3 @@
-using System.Buffers;
-using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Storage;
@@ -12,51 +10,11 @@ namespace DistCache.Storage;
 /// </summary>
 internal static class LargeEntries
 {
-    /// <summary>
-    /// Takes pages until the chain holds <paramref name="totalBytes"/>. False if the pool has no more: free some memory and call again.
-    /// </summary>
-    public static bool TryExtend(PagePool pool, ref PageChain chain, long totalBytes, int shard, int largeClass)
+    public static void Write(PageMemory memory, in EntryWrite write)
     {
-        var memory = pool.Memory;
-        while (chain.Bytes < totalBytes)
-        {
-            var bytes = (int)Math.Min(memory.Geometry.PageBytes, totalBytes - chain.Bytes);
-            var state = chain.Head == 0 ? PageState.LargeHead : PageState.LargeTail;
-            if (!pool.TryTakeLarge(bytes, state, shard, out var page))
-            {
-                return false;
-            }
-
-            if (chain.Head == 0)
-            {
-                memory.Info(page).SizeClass = (byte)largeClass;
-                memory.Info(page).ChunkUnits = (ushort)(memory.Geometry.PageBytes >> memory.Geometry.UnitShift);
-                memory.Info(page).FirstUnused = memory.Info(page).ChunkUnits;
-                memory.Info(page).Live = 1;
-                chain.Head = page;
-            }
-            else
-            {
-                memory.Info(chain.Tail).Next = page;
-            }
-
-            chain.Tail = page;
-            chain.Bytes += bytes;
-        }
-
-        return true;
-    }
-
-    public static void Write(PageMemory memory, int head, in EntryHeader header, in EntryInfo info, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value)
-    {
-        var handle = memory.HandleOf(head, 0);
-        memory.Header(handle) = header;
-        var chunk = memory.Chunk(handle);
-        StoredExpiration.Write(chunk, info);
-        key.CopyTo(chunk[header.KeyOffset..]);
-        var page = head;
-        var room = chunk[header.ValueOffset..];
-        foreach (var segment in value)
+        var page = write.Head;
+        var room = write.WriteHead(memory, memory.HandleOf(page, 0));
+        foreach (var segment in write.Value)
         {
             var rest = segment.Span;
             while (rest.Length > room.Length)
@@ -72,20 +30,15 @@ internal static class LargeEntries
         }
     }
 
-    /// <summary>Returns the pages to the pool, and returns how many bytes of the budget they took.</summary>
-    public static long Free(PagePool pool, int head)
+    /// <summary>Returns the pages to the pool.</summary>
+    public static void Free(PagePool pool, int head)
     {
-        var bytes = 0L;
         for (var page = head; page != 0;)
         {
-            ref var info = ref pool.Memory.Info(page);
-            var next = info.Next;
-            bytes += info.CommittedBytes;
+            var next = pool.Memory.Info(page).Next;
             pool.Give(page);
             page = next;
         }
-
-        return bytes;
     }
 
     public static long CommittedBytes(PageMemory memory, int head)
@@ -98,12 +51,4 @@ internal static class LargeEntries
 
         return bytes;
     }
-}
-
-/// <summary>The pages of one large entry.</summary>
-internal struct PageChain
-{
-    public int Head;
-    public int Tail;
-    public long Bytes;
 }

@@ -11,14 +11,6 @@ internal struct MemoryReclaimer(StoreState memory)
     private SpinWait _spin;
     private long _startedWaiting;
 
-    public void Make()
-    {
-        if (!TryMake())
-        {
-            Wait();
-        }
-    }
-
     /// <summary>Waits briefly for operations that hold memory and cannot release it yet.</summary>
     /// <exception cref="InsufficientMemoryException">This operation has waited for more than ten seconds.</exception>
     public void Wait()
@@ -58,19 +50,6 @@ internal struct MemoryReclaimer(StoreState memory)
             richest = shard.HeldBytes > richest.HeldBytes ? shard : richest;
         }
 
-        if (richest.TryGivePage())
-        {
-            return true;
-        }
-
-        foreach (var shard in memory.Shards)
-        {
-            if (shard.TryGivePage())
-            {
-                return true;
-            }
-        }
-
-        return false;
+        return richest.TryGivePage() || Array.Exists(memory.Shards, static shard => shard.TryGivePage());
     }
 }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using DistCache.Entries;
 
 namespace DistCache.Storage;
@@ -65,71 +64,43 @@ internal sealed class Shard
     }
 
     /// <summary>False if there is no memory for the entry: free some and call again.</summary>
-    public bool TryApply(
-        ulong keyHash, ReadOnlySpan<byte> key, Slot slot, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, long now,
-        out ApplyOutcome outcome, out EntryVersion held)
+    public bool TryApply(ref EntryWrite write, long now)
     {
         using (Lock.Change())
         {
-            if (IsSupersededLocked(keyHash, key, info, condition, now, out var handle, out outcome, out held))
+            if (IsSupersededLocked(ref write, now, out var handle))
             {
                 return true;
             }
 
-            held = info.Version;
-            if (!Store.TryPut(keyHash, key, slot, info, value, handle))
+            if (!Store.TryPut(write, handle))
             {
                 return false;
             }
 
+            // The pages of a large entry belong to the shard from here on.
+            (write.Held, write.Head) = (write.Info.Version, 0);
             Store.Departures.LeaveTombstones(now);
             return true;
         }
     }
 
     /// <summary>True if this version or a higher one is stored already, so that nothing is left to do.</summary>
-    public bool IsSuperseded(
-        ulong keyHash, ReadOnlySpan<byte> key, in EntryInfo info, in ReplaceCondition condition, long now, out ApplyOutcome outcome, out EntryVersion held)
+    public bool IsSuperseded(ref EntryWrite write, long now)
     {
         using (Lock.Change())
         {
-            return IsSupersededLocked(keyHash, key, info, condition, now, out _, out outcome, out held);
+            return IsSupersededLocked(ref write, now, out _);
         }
     }
 
-    /// <summary>
-    /// Like <see cref="TryApply"/>, for an entry in pages of its own. The shard takes over the pages if <paramref name="linked"/> is true.
-    /// </summary>
-    public bool TryApplyLarge(
-        ulong keyHash, ReadOnlySpan<byte> key, Slot slot, in EntryInfo info, in PageChain chain, in ReplaceCondition condition, long now,
-        out ApplyOutcome outcome, out EntryVersion held, out bool linked)
+    /// <summary>Removes the stored entry if it is a large one that this write is about to replace.</summary>
+    public bool TryDropLarge(in EntryWrite write)
     {
         using (Lock.Change())
         {
-            linked = false;
-            if (IsSupersededLocked(keyHash, key, info, condition, now, out _, out outcome, out held))
-            {
-                return true;
-            }
-
-            held = info.Version;
-            linked = Store.TryLinkLarge(keyHash, key, slot, chain.Head, LargeEntries.CommittedBytes(_memory, chain.Head));
-            if (linked)
-            {
-                Store.Departures.LeaveTombstones(now);
-            }
-
-            return linked;
-        }
-    }
-
-    /// <summary>Removes the entry if it is a large one that an entry with this version may replace.</summary>
-    public bool TryDropLarge(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, in ReplaceCondition condition)
-    {
-        using (Lock.Change())
-        {
-            var handle = Store.Find(keyHash, key);
-            if (handle == 0 || !Store.IsLarge(handle) || _memory.Header(handle).Version is var held && (held >= version || !condition.Allows(held)))
+            var handle = Store.Find(write.KeyHash, write.Key);
+            if (handle == 0 || !Store.IsLarge(handle) || !write.Replaces(_memory.Header(handle).Version))
             {
                 return false;
             }
@@ -158,13 +129,14 @@ internal sealed class Shard
     {
         using (Lock.Change())
         {
-            var handle = FindVersionLocked(keyHash, key, version);
-            if (handle != 0)
+            var handle = Store.Find(keyHash, key);
+            if (handle == 0 || _memory.Header(handle).Version != version)
             {
-                Store.Remove(handle);
+                return false;
             }
 
-            return handle != 0;
+            Store.Remove(handle);
+            return true;
         }
     }
 
@@ -253,35 +225,26 @@ internal sealed class Shard
     /// Whether this version or a higher one is stored already. For equal versions with a sliding expiration the later use counts: the entry
     /// may have expired here only because this node had not heard of its uses.
     /// </summary>
-    private bool IsSupersededLocked(
-        ulong keyHash, ReadOnlySpan<byte> key, in EntryInfo info, in ReplaceCondition condition, long now, out uint handle, out ApplyOutcome outcome, out EntryVersion held)
+    private bool IsSupersededLocked(ref EntryWrite write, long now, out uint handle)
     {
-        handle = FindLiveLocked(keyHash, key, now);
-        held = handle == 0 ? default : _memory.Header(handle).Version;
-        outcome = handle != 0 && held > info.Version ? ApplyOutcome.Older : ApplyOutcome.Applied;
-        if (handle == 0)
+        handle = FindLiveLocked(write.KeyHash, write.Key, now);
+        write.Held = handle == 0 ? default : _memory.Header(handle).Version;
+        if (handle == 0 || write.Replaces(write.Held))
         {
             return false;
         }
 
-        if (held < info.Version)
-        {
-            var mayReplace = condition.Allows(held);
-            outcome = mayReplace ? ApplyOutcome.Applied : ApplyOutcome.Older;
-            return !mayReplace;
-        }
-
-        if (held > info.Version || info.Expiration.Window == 0)
+        if (write.Held != write.Info.Version || write.Info.Expiration.Window == 0)
         {
             return true;
         }
 
         if (_memory.Header(handle).IsTombstone)
         {
-            return info.IsTombstone;
+            return write.Info.IsTombstone;
         }
 
-        Store.Use(handle, info.LastAccess);
+        Store.Use(handle, write.Info.LastAccess);
         return true;
     }
 
@@ -296,11 +259,5 @@ internal sealed class Shard
 
         Store.Departures.LeaveTombstones(now);
         return Store.Find(keyHash, key);
-    }
-
-    private uint FindVersionLocked(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version)
-    {
-        var handle = Store.Find(keyHash, key);
-        return handle != 0 && _memory.Header(handle).Version == version ? handle : 0;
     }
 }

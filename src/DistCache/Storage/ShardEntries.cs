@@ -100,22 +100,21 @@ internal sealed class ShardEntries
         }
     }
 
-    /// <summary>Writes an entry of at most half a page. It replaces <paramref name="held"/>, or is new if that is 0.</summary>
-    public bool TryPut(ulong keyHash, ReadOnlySpan<byte> key, Slot slot, in EntryInfo info, in ReadOnlySequence<byte> value, uint held)
+    /// <summary>Stores an entry; a large one is in its pages already. It replaces <paramref name="held"/>, or is new if that is 0.</summary>
+    public bool TryPut(in EntryWrite write, uint held)
     {
         SettleUses();
-        var header = new EntryHeader(info, key.Length, (int)value.Length, slot);
-        var sizeClass = _classes.ClassOf(header.TotalBytes);
-        if (held != 0 && Lists.SizeClassOf(held) == sizeClass)
+        var sizeClass = _classes.ClassOf(write.TotalBytes);
+        if (write.Head == 0 && held != 0 && Lists.SizeClassOf(held) == sizeClass)
         {
-            Overwrite(held, keyHash, sizeClass, header, info, key, value);
+            Overwrite(held, sizeClass, write);
             return true;
         }
 
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             // Reserve the place in the index first: while a chunk is taken but not linked yet, no page may be emptied.
-            if (!Index.TryReserve(keyHash))
+            if (!Index.TryReserve(write.KeyHash))
             {
                 if (Evictor.IsPoor || !Evictor.TryGivePage())
                 {
@@ -125,17 +124,20 @@ internal sealed class ShardEntries
                 continue;
             }
 
+            if (write.Head != 0)
+            {
+                return TryLink(_memory.HandleOf(write.Head, 0), sizeClass, write);
+            }
+
             var target = Evictor.Allocate(sizeClass);
             if (target == 0)
             {
                 return false;
             }
 
-            _memory.Header(target) = header;
-            WriteChunk(target, info, key, value);
-            if (TryLink(target, sizeClass, keyHash, slot, key))
+            write.Value.CopyTo(write.WriteHead(_memory, target));
+            if (TryLink(target, sizeClass, write))
             {
-                Grow();
                 return true;
             }
 
@@ -143,23 +145,6 @@ internal sealed class ShardEntries
         }
 
         return false;
-    }
-
-    /// <summary>Links a chain of pages that holds a whole entry; false if the index has no memory for it now.</summary>
-    public bool TryLinkLarge(ulong keyHash, ReadOnlySpan<byte> key, Slot slot, int head, long committedBytes)
-    {
-        SettleUses();
-        while (!TryLink(_memory.HandleOf(head, 0), _classes.LargeClass, keyHash, slot, key))
-        {
-            if (Evictor.IsPoor || !Evictor.TryGivePage())
-            {
-                return false;
-            }
-        }
-
-        _largeBytes += committedBytes;
-        Grow();
-        return true;
     }
 
     /// <summary>
@@ -249,65 +234,43 @@ internal sealed class ShardEntries
             && _memory.Header(handle).Shape is { IsFree: false, IsTombstone: false };
     }
 
-    private void Overwrite(
-        uint handle, ulong keyHash, int sizeClass, in EntryHeader replacement, in EntryInfo info, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value)
+    private void Overwrite(uint handle, int sizeClass, in EntryWrite write)
     {
         ref var header = ref _memory.Header(handle);
         Tally(handle, sizeClass, -1);
-        var wasTombstone = header.IsTombstone;
         var (newer, older, segment) = (header.Newer, header.Older, header.Segment);
-        header = replacement;
+        write.Value.CopyTo(write.WriteHead(_memory, handle));
         (header.Newer, header.Older, header.Segment) = (newer, older, segment);
-        WriteChunk(handle, info, key, value);
         Tally(handle, sizeClass, 1);
-        NoteDue(handle);
-        if (wasTombstone == replacement.IsTombstone && !wasTombstone)
+        if (segment != Segment.Tombstones && !write.Info.IsTombstone)
         {
             SettleUse(handle, sizeClass);
             return;
         }
 
         Lists.Remove(handle, sizeClass);
-        AddToList(handle, sizeClass, keyHash);
-    }
-
-    private void WriteChunk(uint handle, in EntryInfo info, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value)
-    {
-        ref var header = ref _memory.Header(handle);
-        var chunk = _memory.Chunk(handle);
-        StoredExpiration.Write(chunk, info);
-        key.CopyTo(chunk[header.KeyOffset..]);
-        value.CopyTo(chunk[header.ValueOffset..]);
+        AddToList(handle, sizeClass, write.KeyHash);
     }
 
     /// <summary>Adds a written entry to the index and the lists, and replaces the previous entry of the same key.</summary>
-    private bool TryLink(uint handle, int sizeClass, ulong keyHash, Slot slot, ReadOnlySpan<byte> key)
+    private bool TryLink(uint handle, int sizeClass, in EntryWrite write)
     {
         // Find it again: freeing memory may have evicted or moved it.
-        var held = Find(keyHash, key);
+        var held = Find(write.KeyHash, write.Key);
         if (held != 0)
         {
-            Index.Replace(keyHash, held, handle);
+            Index.Replace(write.KeyHash, held, handle);
             Unlink(held);
         }
-        else if (!Index.TryInsert(keyHash, slot, handle))
+        else if (!Index.TryInsert(write.KeyHash, write.Slot, handle))
         {
             return false;
         }
 
         Tally(handle, sizeClass, 1);
-        NoteDue(handle);
-        AddToList(handle, sizeClass, keyHash);
+        AddToList(handle, sizeClass, write.KeyHash);
+        Grow();
         return true;
-    }
-
-    private void NoteDue(uint handle)
-    {
-        if (_memory.Header(handle).Expires)
-        {
-            ref var info = ref _memory.Info(_memory.PageOf(handle));
-            info.EarliestDue = Math.Min(info.EarliestDue, Departures.LookedAtAgain(handle, now: 0));
-        }
     }
 
     private void AddToList(uint handle, int sizeClass, ulong keyHash)
@@ -343,7 +306,6 @@ internal sealed class ShardEntries
         }
 
         var head = _memory.PageOf(handle);
-        _largeBytes -= LargeEntries.CommittedBytes(_memory, head);
         ref var info = ref _memory.Info(head);
         if (info.Previous > 0)
         {
@@ -360,6 +322,17 @@ internal sealed class ShardEntries
         Interlocked.Add(ref _tier.SlotCounts[header.Slot.Number], sign);
         Interlocked.Add(ref _tier.SlotDigests[header.Slot.Number], sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.IsTombstone));
         _counters.PayloadBytes += sign * (long)(header.KeyLength + header.ValueLength);
+        if (sizeClass == _classes.LargeClass)
+        {
+            _largeBytes += sign * LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle));
+        }
+
+        if (sign > 0 && header.Expires)
+        {
+            ref var page = ref _memory.Info(_memory.PageOf(handle));
+            page.EarliestDue = Math.Min(page.EarliestDue, Departures.LookedAtAgain(handle, now: 0));
+        }
+
         if (!header.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
         {
             _tier.CountPinned(Index.KeyOf(handle), sign, header.TotalBytes);

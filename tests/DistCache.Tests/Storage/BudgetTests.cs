@@ -101,7 +101,8 @@ internal sealed class BudgetTests
         foreach (var key in KeysOf(tier, 0).Take(100_000).TakeWhile(_ => !shard.WantsPage))
         {
             var bytes = TierFace.Key(key);
-            shard.TryApply(memory.Hash.Compute(bytes), bytes, Slot.Of(bytes), TierFace.Info(1), value, ReplaceCondition.None, 0, out _, out _);
+            var write = new EntryWrite(memory.Hash.Compute(bytes), bytes, TierFace.Info(1), value, ReplaceCondition.None);
+            shard.TryApply(ref write, 0);
         }
 
         Assert.That(shard.WantsPage, "the budget is used up");

@@ -255,7 +255,7 @@ internal sealed class MemoryPartsTests
     {
         var bytes = TierFace.Key(key);
         var keyHash = memory.Hash.Compute(bytes);
-        Assert.That(store.TryPut(keyHash, bytes, Slot.Of(bytes), TierFace.Info(1, flags: flags), new ReadOnlySequence<byte>(value ?? []), held: 0));
+        Assert.That(store.TryPut(new EntryWrite(keyHash, bytes, TierFace.Info(1, flags: flags), new ReadOnlySequence<byte>(value ?? []), ReplaceCondition.None), held: 0));
         return store.Find(keyHash, bytes);
     }
 

@@ -1,0 +1,171 @@
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>Writes entries into their shards: refuses those that have no room, and frees memory for the others. Thread-safe.</summary>
+internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvider time)
+{
+    /// <summary>Without eviction, entries leave this part of the budget to tombstones, tables, and pages that are not full.</summary>
+    private const int PartForOthers = 6;
+
+    /// <summary>The same for copies of what another node has accepted.</summary>
+    private const int PartForOthersBesideCopies = 8;
+
+    /// <summary>Locks and records are not evicted, so together they take no more of the budget.</summary>
+    private const int PinnedPercent = 10;
+
+    /// <summary>Records leave room for the locks under which they are saved.</summary>
+    private const int RecordPercent = 9;
+
+    /// <summary>New records leave room for a take-over: if one of three nodes goes, the others hold half as much again.</summary>
+    private const int NewRecordPercent = 5;
+
+    /// <summary>Records that are stored at once must not pass their limit together. Taken before all locks of writers and shards.</summary>
+    private readonly Lock _recordLock = new();
+
+    /// <summary>
+    /// Only one writer at a time takes pages for a large entry, because two half-finished ones could starve each other. Lock order: this
+    /// lock, a shard's lock, the pool's lock.
+    /// </summary>
+    private readonly Lock _gatherLock = new();
+
+    private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>Writes the entry unless this version or a later one is stored.</summary>
+    /// <exception cref="InsufficientMemoryException">No memory could be freed within ten seconds.</exception>
+    public ApplyOutcome Apply(ref EntryWrite write, Admission admission)
+    {
+        if (write.Info.IsTombstone || !EntryKey.IsRecord(write.Key))
+        {
+            return ApplyIfItFits(ref write, admission);
+        }
+
+        lock (_recordLock)
+        {
+            return ApplyIfItFits(ref write, admission);
+        }
+    }
+
+    private ApplyOutcome ApplyIfItFits(ref EntryWrite write, Admission admission)
+    {
+        var shard = state.ShardOf(write.KeyHash);
+        if (write.TotalBytes > state.MaximumEntryBytes || (!write.Info.IsTombstone && !Fits(shard, write, admission)))
+        {
+            return shard.IsSuperseded(ref write, Now) ? write.Outcome : ApplyOutcome.TooLarge;
+        }
+
+        var room = new MemoryReclaimer(state);
+        if (write.TotalBytes <= state.Classes.LargestChunkBytes)
+        {
+            while (!TryApply(shard, ref write, room))
+            {
+                room.Wait();
+            }
+        }
+        else if (!shard.IsSuperseded(ref write, Now))
+        {
+            // Other large writes may hold all the pages. After a failure write alone until the entry is linked: otherwise two writers
+            // could keep taking pages from each other in lockstep.
+            for (var isDone = TryApplyLarge(shard, ref write, room); !isDone;)
+            {
+                room.Wait();
+                lock (_gatherLock)
+                {
+                    isDone = TryApplyLarge(shard, ref write, room);
+                }
+            }
+        }
+
+        return write.Outcome;
+    }
+
+    /// <summary>Whether there is room for a value. That limits those that are not evicted; one that replaces another needs only what it is longer.</summary>
+    private bool Fits(Shard shard, in EntryWrite write, Admission admission)
+    {
+        var room = long.MaxValue;
+        if (EntryKey.IsPinned(write.Key))
+        {
+            var percent = !EntryKey.IsRecord(write.Key) ? PinnedPercent : admission == Admission.New ? NewRecordPercent : RecordPercent;
+            room = (state.SizeLimit * percent / 100) - state.PinnedBytes;
+        }
+
+        // Without its lock a record would never be saved, and so never make room.
+        if (eviction == Eviction.None && admission != Admission.Restored && !EntryKey.IsRecordLock(write.Key))
+        {
+            room = Math.Min(room, state.SizeLimit - (state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies)) - state.Pool.ChargedBytes);
+        }
+
+        return write.TotalBytes <= room
+            || (shard.Read(write.KeyHash, write.Key, [], renew: false, time, out _, out var held) is LookupOutcome.Hit or LookupOutcome.TooSmall && write.Value.Length - held <= Math.Max(0, room));
+    }
+
+    /// <summary>False if the shard needs memory, and nothing can be evicted now.</summary>
+    private bool TryApply(Shard shard, ref EntryWrite write, in MemoryReclaimer room)
+    {
+        while (!shard.TryApply(ref write, Now))
+        {
+            if (!room.TryMake())
+            {
+                return false;
+            }
+        }
+
+        room.MakeForTablesOf(shard);
+        return true;
+    }
+
+    /// <summary>Takes all pages, fills them without a shard's lock, and then links the entry, which makes it visible.</summary>
+    private bool TryApplyLarge(Shard shard, ref EntryWrite write, in MemoryReclaimer room)
+    {
+        using var pin = state.Pool.Memory.Handle.Pin();
+        try
+        {
+            if (!TryGather(shard, ref write, room))
+            {
+                return false;
+            }
+
+            LargeEntries.Write(state.Pool.Memory, write);
+            return TryApply(shard, ref write, room);
+        }
+        finally
+        {
+            // Pages that were not linked return before any wait: another large write may need just one more.
+            LargeEntries.Free(state.Pool, write.Head);
+            write.Head = 0;
+        }
+    }
+
+    /// <summary>Takes the pages for a large entry and evicts other entries for them; false if nothing can be evicted now.</summary>
+    private bool TryGather(Shard shard, ref EntryWrite write, in MemoryReclaimer room)
+    {
+        var memory = state.Pool.Memory;
+        var pageBytes = memory.Geometry.PageBytes;
+        lock (_gatherLock)
+        {
+            ref var link = ref write.Head;
+            for (var left = write.TotalBytes; left > 0; left -= pageBytes)
+            {
+                int page;
+                while (!state.Pool.TryTakeLarge((int)Math.Min(pageBytes, left), write.Head == 0 ? PageState.LargeHead : PageState.LargeTail, shard.Number, out page))
+                {
+                    // If the old and the new value do not both fit, remove the old one before other keys are evicted: it is about to be
+                    // replaced. Not a record: a read that misses it would get an older value from the database.
+                    if ((EntryKey.IsRecord(write.Key) || !shard.TryDropLarge(write)) && !room.TryMake())
+                    {
+                        return false;
+                    }
+                }
+
+                link = page;
+                link = ref memory.Info(page).Next;
+            }
+        }
+
+        ref var head = ref memory.Info(write.Head);
+        head.SizeClass = (byte)state.Classes.LargeClass;
+        head.FirstUnused = head.ChunkUnits = (ushort)(pageBytes >> memory.Geometry.UnitShift);
+        head.Live = 1;
+        return true;
+    }
+}
