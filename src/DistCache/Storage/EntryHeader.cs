@@ -41,39 +41,11 @@ internal struct EntryHeader
 
     public readonly EntryVersion Version => new(Clock, Origin);
 
-    public readonly int KeyLength => Shape.KeyLength;
-
-    public readonly int ValueLength => Shape.ValueLength;
-
-    public readonly Slot Slot => Shape.Slot;
-
-    public readonly bool IsTombstone => Shape.IsTombstone;
-
-    public readonly bool HasAbsolute => Shape.HasAbsolute;
-
-    public readonly bool HasWindow => Shape.HasWindow;
-
-    public readonly bool Expires => Shape.Expires;
-
-    public readonly bool IsFree => Shape.IsFree;
-
-    public readonly int KeyOffset => Shape.KeyOffset;
-
-    public readonly int ValueOffset => Shape.ValueOffset;
-
-    public readonly int TotalBytes => Shape.TotalBytes;
-
-    public readonly ReadOnlySpan<byte> KeyIn(ReadOnlySpan<byte> chunk) => Shape.KeyIn(chunk);
-
-    public readonly ReadOnlySpan<byte> ValueIn(ReadOnlySpan<byte> chunk) => Shape.ValueIn(chunk);
-
     public Segment Segment
     {
         readonly get => Shape.Segment;
         set => Shape = Shape.In(value);
     }
-
-    public void MarkFree() => Shape = EntryLayout.Free;
 }
 
 /// <summary>The last 8 bytes of a header: the kind of the entry, and the lengths that give the offsets of its parts.</summary>

@@ -21,7 +21,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     public bool ExpireIfDue(uint handle, long now)
     {
         ref var header = ref _memory.Header(handle);
-        if (header.Expires && header.IsTombstone)
+        if (header.Shape.Expires && header.Shape.IsTombstone)
         {
             // Check for a pause of the process first, even if another thread is doing the same: tombstones live longer after a pause.
             tier.NoticeStandstill(now);
@@ -29,7 +29,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
 
         // A tombstone that all owners hold does not need its full lifetime.
         var unneeded = IsConfirmedTombstone(header) ? tier.TombstoneLifetime - StoreState.ConfirmedTombstoneLifetime : 0;
-        if (!header.Expires || store.InfoOf(handle).DueAt - unneeded > now)
+        if (!header.Shape.Expires || store.InfoOf(handle).DueAt - unneeded > now)
         {
             return false;
         }
@@ -43,8 +43,8 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     public void Evict(uint handle)
     {
         ref var header = ref _memory.Header(handle);
-        counters.EvictedForSize += header.IsTombstone ? 0 : 1;
-        counters.TombstonesDropped += header.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
+        counters.EvictedForSize += header.Shape.IsTombstone ? 0 : 1;
+        counters.TombstonesDropped += header.Shape.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
         Depart(handle);
     }
 
@@ -55,7 +55,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     public long LookedAtAgain(uint handle, long now)
     {
         var dueAt = store.InfoOf(handle).DueAt;
-        return _memory.Header(handle).IsTombstone && tier.TombstoneLifetime > 0
+        return _memory.Header(handle).Shape.IsTombstone && tier.TombstoneLifetime > 0
             ? Math.Min(dueAt, Math.Max(dueAt - tier.TombstoneLifetime, now) + StoreState.ConfirmedTombstoneLifetime)
             : dueAt;
     }
@@ -84,7 +84,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
     private void Depart(uint handle)
     {
         ref var header = ref _memory.Header(handle);
-        if (!tier.IsConfirmed(header.Slot, header.Clock) && !header.IsTombstone)
+        if (!tier.IsConfirmed(header.Shape.Slot, header.Clock) && !header.Shape.IsTombstone)
         {
             if (_unwritten.Count < MaximumUnwritten)
             {
@@ -99,5 +99,5 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
         store.Remove(handle);
     }
 
-    private bool IsConfirmedTombstone(in EntryHeader header) => header.IsTombstone && tier.TombstoneLifetime > 0 && tier.IsConfirmed(header.Slot, header.Clock);
+    private bool IsConfirmedTombstone(in EntryHeader header) => header.Shape.IsTombstone && tier.TombstoneLifetime > 0 && tier.IsConfirmed(header.Shape.Slot, header.Clock);
 }

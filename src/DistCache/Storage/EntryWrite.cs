@@ -32,7 +32,7 @@ internal ref struct EntryWrite(ulong keyHash, ReadOnlySpan<byte> key, scoped in 
         header = new EntryHeader(Info, Key.Length, (int)Value.Length, Slot);
         var chunk = memory.Chunk(handle);
         StoredExpiration.Write(chunk, Info);
-        Key.CopyTo(chunk[header.KeyOffset..]);
-        return chunk[header.ValueOffset..];
+        Key.CopyTo(chunk[header.Shape.KeyOffset..]);
+        return chunk[header.Shape.ValueOffset..];
     }
 }

@@ -210,7 +210,7 @@ internal sealed class Evictor(
         for (var unit = info.FirstUnused - info.ChunkUnits; unit >= 0; unit -= info.ChunkUnits)
         {
             var handle = _memory.HandleOf(page, unit);
-            if (!_memory.Header(handle).IsFree)
+            if (!_memory.Header(handle).Shape.IsFree)
             {
                 Move(handle, sizeClass);
             }
@@ -222,7 +222,7 @@ internal sealed class Evictor(
     private void Move(uint source, int sizeClass)
     {
         var target = slabs.TryAllocate(sizeClass);
-        _memory.Chunk(source)[.._memory.Header(source).TotalBytes].CopyTo(_memory.Chunk(target));
+        _memory.Chunk(source)[.._memory.Header(source).Shape.TotalBytes].CopyTo(_memory.Chunk(target));
         lists.Relocate(target, sizeClass);
         index.Replace(index.HashOf(target), source, target);
         ref var info = ref _memory.Info(_memory.PageOf(target));

@@ -111,7 +111,7 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
         return false;
     }
 
-    public ReadOnlySpan<byte> KeyOf(uint handle) => _memory.Header(handle).KeyIn(_memory.Chunk(handle));
+    public ReadOnlySpan<byte> KeyOf(uint handle) => _memory.Header(handle).Shape.KeyIn(_memory.Chunk(handle));
 
     public ulong HashOf(uint handle) => hash.Compute(KeyOf(handle));
 
@@ -235,7 +235,7 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
 
         foreach (var handle in _moved)
         {
-            if (!TryInsert(HashOf(handle), _memory.Header(handle).Slot, handle))
+            if (!TryInsert(HashOf(handle), _memory.Header(handle).Shape.Slot, handle))
             {
                 throw new InvalidOperationException("The entries of a bucket did not fit after a split or join.");
             }

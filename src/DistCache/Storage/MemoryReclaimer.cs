@@ -28,14 +28,14 @@ internal struct MemoryReclaimer(StoreState memory)
     /// <summary>Frees a page for the tables of a shard that needs one. The shard works without it, so this does not wait.</summary>
     public readonly void MakeForTablesOf(Shard shard)
     {
-        if (!shard.WantsPage)
+        if (!shard.Store.WantsPage)
         {
             return;
         }
 
         // There may be an idle page by now: try that before anything is evicted.
         shard.Grow();
-        if (shard.WantsPage && TryMake())
+        if (shard.Store.WantsPage && TryMake())
         {
             shard.Grow();
         }
@@ -47,7 +47,7 @@ internal struct MemoryReclaimer(StoreState memory)
         var richest = memory.Shards[0];
         foreach (var shard in memory.Shards)
         {
-            richest = shard.HeldBytes > richest.HeldBytes ? shard : richest;
+            richest = shard.Store.HeldBytes > richest.Store.HeldBytes ? shard : richest;
         }
 
         return richest.TryGivePage() || Array.Exists(memory.Shards, static shard => shard.TryGivePage());

@@ -36,17 +36,11 @@ internal sealed class SequenceLock
         return new Scope(this, isChange: false);
     }
 
-    /// <summary>Like <see cref="Hold"/>, but returns false instead of waiting.</summary>
+    /// <summary>Like <see cref="Hold"/>, but returns false instead of waiting; then the scope must not be disposed.</summary>
     public bool TryHold(out Scope scope)
     {
-        scope = default;
-        if (!_lock.TryEnter())
-        {
-            return false;
-        }
-
         scope = new Scope(this, isChange: false);
-        return true;
+        return _lock.TryEnter();
     }
 
     /// <summary>Takes the lock to change anything that a read without the lock can see.</summary>
@@ -57,7 +51,7 @@ internal sealed class SequenceLock
         if (_isClosed)
         {
             _lock.Exit();
-            ThrowIfClosedLocked();
+            throw new ObjectDisposedException(typeof(EntryStore).FullName);
         }
 
         _sequence.Number++;
@@ -90,8 +84,6 @@ internal sealed class SequenceLock
     }
 
     public bool IsClosedLocked => _isClosed;
-
-    public void ThrowIfClosedLocked() => ObjectDisposedException.ThrowIf(_isClosed, typeof(EntryStore));
 
     /// <summary>
     /// Every reader reads the number, so it has a cache line of its own. Otherwise each write to the lock, or to a neighbour on the heap,

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using DistCache.Entries;
 
 namespace DistCache.Storage;
@@ -11,7 +12,7 @@ internal sealed class Shard
 {
     private readonly PageMemory _memory;
     private readonly StripedReadBuffer _notes = new();
-    private readonly OptimisticReader _glance;
+    private readonly KeyIndex _index;
     private readonly PagePins _pins;
 
     public Shard(StoreState tier, int number, int baseBuckets, Eviction eviction)
@@ -19,7 +20,7 @@ internal sealed class Shard
         Number = number;
         _memory = tier.Pool.Memory;
         Store = new ShardEntries(tier, number, baseBuckets, eviction, Counters, _notes);
-        _glance = new OptimisticReader(Lock, Store.Index, _notes, _memory);
+        _index = Store.Index;
         _pins = new PagePins(Lock, tier.Pool);
         Scan = new StoreScan(Lock, Store, _pins, _memory);
     }
@@ -32,9 +33,6 @@ internal sealed class Shard
     public ShardEntries Store { get; }
 
     public ShardCounters Counters { get; } = new();
-
-    /// <summary>The bytes of the budget that the shard holds, as of recently.</summary>
-    public long HeldBytes => Store.HeldBytes;
 
     public StoreScan Scan { get; }
 
@@ -49,18 +47,9 @@ internal sealed class Shard
     public LookupOutcome Read(
         ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, TimeProvider time, out EntryInfo info, out int valueLength)
     {
-        if (!VirtualMemory.CanReadReleased
-            || !_glance.TryRead(keyHash, key, destination, renew, time, out var outcome, out info, out valueLength, out var toSettle))
-        {
-            return ReadUnderLock(keyHash, key, destination, renew, time.GetUtcNow().ToUnixTimeMilliseconds(), out info, out valueLength);
-        }
-
-        if (toSettle != OptimisticReader.NothingToSettle)
-        {
-            TrySettle(toSettle);
-        }
-
-        return outcome;
+        return VirtualMemory.CanReadReleased && TryReadWithoutLock(keyHash, key, destination, renew, time, out var outcome, out info, out valueLength)
+            ? outcome
+            : ReadUnderLock(keyHash, key, destination, renew, time.GetUtcNow().ToUnixTimeMilliseconds(), out info, out valueLength);
     }
 
     /// <summary>False if there is no memory for the entry: free some and call again.</summary>
@@ -140,9 +129,6 @@ internal sealed class Shard
         }
     }
 
-    /// <summary>The shard's tables need a page, as of recently: free one and call <see cref="Grow"/>.</summary>
-    public bool WantsPage => Store.WantsPage;
-
     public void Grow()
     {
         using (Lock.Change())
@@ -160,8 +146,72 @@ internal sealed class Shard
         }
     }
 
-    /// <summary>Waits for the current operation and makes all later ones throw. Then the memory can be released.</summary>
-    public void Close() => Lock.Close();
+    /// <summary>
+    /// Reads without the shard's lock: copies the entry, then checks that nothing has changed meanwhile. Concurrent reads write to no shared
+    /// cache line. It tries once and leaves all special cases to the read under the lock: a change in progress, a large, expired or removed
+    /// entry, a sliding expiration to renew, a destination that is too short. Then it returns false and has counted nothing.
+    /// </summary>
+    /// <remarks>
+    /// Why a copy of freed memory is never returned:
+    /// 1. The reader reads the sequence number.
+    /// 2. A writer raises the number and frees the entry. Its page goes to the pool, to another shard or back to the system.
+    /// 3. The reader copies what is there now, finds another number and discards the copy.
+    /// Where this method is used, memory that was released to the system reads as zeros.
+    /// </remarks>
+    private bool TryReadWithoutLock(
+        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, TimeProvider time, out LookupOutcome outcome, out EntryInfo info, out int valueLength)
+    {
+        (outcome, info, valueLength) = (LookupOutcome.Miss, default, 0);
+        if (!Lock.TryLook(out var sequence) || !_index.TryGlance(keyHash, key, out var handle, out var shape, out var entry))
+        {
+            return false;
+        }
+
+        if (handle == 0)
+        {
+            if (!Lock.IsUnchanged(sequence))
+            {
+                return false;
+            }
+
+            _notes.NoteMiss();
+            return true;
+        }
+
+        if (shape.IsTombstone || shape.ValueLength > destination.Length || (renew && shape.HasWindow))
+        {
+            return false;
+        }
+
+        info = shape.InfoIn(entry);
+        if (shape.Expires && info.DueAt <= time.GetUtcNow().ToUnixTimeMilliseconds())
+        {
+            return false;
+        }
+
+        shape.ValueIn(entry).CopyTo(destination);
+        if (!Lock.IsUnchanged(sequence))
+        {
+            return false;
+        }
+
+        valueLength = shape.ValueLength;
+        outcome = LookupOutcome.Hit;
+        if (renew)
+        {
+            // Settling this use writes to both neighbours in the recency list: fetch them early.
+            ref readonly var header = ref MemoryMarshal.AsRef<EntryHeader>(entry);
+            _memory.Prefetch(header.Newer);
+            _memory.Prefetch(header.Older);
+        }
+
+        if (_notes.NoteHit(renew ? handle : 0, out var stripe))
+        {
+            TrySettle(stripe);
+        }
+
+        return true;
+    }
 
     private LookupOutcome ReadUnderLock(
         ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, long now, out EntryInfo info, out int valueLength)
@@ -183,7 +233,7 @@ internal sealed class Shard
                 Store.Use(handle, now);
             }
 
-            valueLength = _memory.Header(handle).ValueLength;
+            valueLength = _memory.Header(handle).Shape.ValueLength;
             if (valueLength > destination.Length)
             {
                 return LookupOutcome.TooSmall;
@@ -192,7 +242,7 @@ internal sealed class Shard
             Counters.Hits++;
             if (!Store.IsLarge(handle))
             {
-                _memory.Header(handle).ValueIn(_memory.Chunk(handle)).CopyTo(destination);
+                _memory.Header(handle).Shape.ValueIn(_memory.Chunk(handle)).CopyTo(destination);
                 return LookupOutcome.Hit;
             }
 
@@ -239,7 +289,7 @@ internal sealed class Shard
             return true;
         }
 
-        if (_memory.Header(handle).IsTombstone)
+        if (_memory.Header(handle).Shape.IsTombstone)
         {
             return write.Info.IsTombstone;
         }

@@ -88,12 +88,12 @@ internal sealed class ShardEntries
     public void Use(uint handle, long lastAccess)
     {
         ref var header = ref _memory.Header(handle);
-        if (header.HasWindow)
+        if (header.Shape.HasWindow)
         {
             StoredExpiration.Renew(_memory.Chunk(handle), header, lastAccess);
         }
 
-        if (!header.IsTombstone)
+        if (!header.Shape.IsTombstone)
         {
             SettleUses();
             SettleUse(handle, Lists.SizeClassOf(handle));
@@ -277,13 +277,13 @@ internal sealed class ShardEntries
     {
         ref var header = ref _memory.Header(handle);
         header.UsedAt = (uint)(_uses++ >> UsesPerTickShift);
-        if (!header.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
+        if (!header.Shape.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
         {
             Lists.AddNewest(handle, sizeClass, Segment.Pinned);
             return;
         }
 
-        if (!header.IsTombstone)
+        if (!header.Shape.IsTombstone)
         {
             Policy.Added(handle, sizeClass, keyHash);
             return;
@@ -319,29 +319,29 @@ internal sealed class ShardEntries
     private void Tally(uint handle, int sizeClass, int sign)
     {
         ref var header = ref _memory.Header(handle);
-        Interlocked.Add(ref _tier.SlotCounts[header.Slot.Number], sign);
-        Interlocked.Add(ref _tier.SlotDigests[header.Slot.Number], sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.IsTombstone));
-        _counters.PayloadBytes += sign * (long)(header.KeyLength + header.ValueLength);
+        Interlocked.Add(ref _tier.SlotCounts[header.Shape.Slot.Number], sign);
+        Interlocked.Add(ref _tier.SlotDigests[header.Shape.Slot.Number], sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.Shape.IsTombstone));
+        _counters.PayloadBytes += sign * (long)(header.Shape.KeyLength + header.Shape.ValueLength);
         if (sizeClass == _classes.LargeClass)
         {
             _largeBytes += sign * LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle));
         }
 
-        if (sign > 0 && header.Expires)
+        if (sign > 0 && header.Shape.Expires)
         {
             ref var page = ref _memory.Info(_memory.PageOf(handle));
             page.EarliestDue = Math.Min(page.EarliestDue, Departures.LookedAtAgain(handle, now: 0));
         }
 
-        if (!header.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
+        if (!header.Shape.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
         {
-            _tier.CountPinned(Index.KeyOf(handle), sign, header.TotalBytes);
+            _tier.CountPinned(Index.KeyOf(handle), sign, header.Shape.TotalBytes);
         }
 
-        if (header.IsTombstone)
+        if (header.Shape.IsTombstone)
         {
             _counters.Tombstones += sign;
-            _counters.TombstoneBytes += sign * (long)(sizeClass == _classes.LargeClass ? header.TotalBytes : _classes.ChunkBytes(sizeClass));
+            _counters.TombstoneBytes += sign * (long)(sizeClass == _classes.LargeClass ? header.Shape.TotalBytes : _classes.ChunkBytes(sizeClass));
         }
     }
 

@@ -75,12 +75,12 @@ internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shar
     {
         var page = _memory.PageOf(handle);
         ref var info = ref _memory.Info(page);
-        Debug.Assert(info.State == PageState.Slab && !_memory.Header(handle).IsFree, "The chunk was already free.");
+        Debug.Assert(info.State == PageState.Slab && !_memory.Header(handle).Shape.IsFree, "The chunk was already free.");
         ref var state = ref _classes[info.SizeClass];
         _memory.PoisonChunk(handle);
         ref var header = ref _memory.Header(handle);
         header.Newer = info.FirstFreed;
-        header.MarkFree();
+        header.Shape = EntryLayout.Free;
         info.FirstFreed = (ushort)(_memory.UnitOf(handle) + 1);
         info.Live--;
         if (info.IsLeaving)

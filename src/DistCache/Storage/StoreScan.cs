@@ -111,7 +111,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         var next = store.Index.Read(position, slots, _handles);
         foreach (var handle in _handles)
         {
-            if (slots.Contains(memory.Header(handle).Slot) && store.Index.PositionOf(handle) is var at && at >= position)
+            if (slots.Contains(memory.Header(handle).Shape.Slot) && store.Index.PositionOf(handle) is var at && at >= position)
             {
                 _found.Add((at, handle));
                 if (store.Departures.ExpireIfDue(handle, now))

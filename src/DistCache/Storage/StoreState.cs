@@ -190,7 +190,7 @@ internal sealed class StoreState : IDisposable
     {
         foreach (var shard in Shards)
         {
-            shard.Close();
+            shard.Lock.Close();
         }
 
         Pool.Dispose();

@@ -52,7 +52,7 @@ internal static class StoredExpiration
     /// <summary>Moves the last use forward, never back. Only for entries with a sliding expiration.</summary>
     public static void Renew(Span<byte> chunk, in EntryHeader header, long lastAccess)
     {
-        var place = chunk[(header.KeyOffset - 6)..];
+        var place = chunk[(header.Shape.KeyOffset - 6)..];
         if (lastAccess > Read48(place))
         {
             Write48(place, lastAccess);

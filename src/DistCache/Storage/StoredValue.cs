@@ -5,14 +5,14 @@ namespace DistCache.Storage;
 /// <summary>A view of a stored value, which may span several pages. It is valid only during the call that provides it.</summary>
 internal readonly ref struct StoredValue(PageMemory memory, uint handle)
 {
-    public int Length => memory.Header(handle).ValueLength;
+    public int Length => memory.Header(handle).Shape.ValueLength;
 
     /// <summary>Copies the whole value.</summary>
     /// <param name="destination">A buffer of at least <see cref="Length"/> bytes.</param>
     public void CopyTo(Span<byte> destination)
     {
         var rest = destination[..Length];
-        var source = memory.Chunk(handle)[memory.Header(handle).ValueOffset..];
+        var source = memory.Chunk(handle)[memory.Header(handle).Shape.ValueOffset..];
         for (var page = memory.PageOf(handle); rest.Length > source.Length; source = memory.Page(page))
         {
             ValueBufferPool.Copy(source, rest);

@@ -98,20 +98,20 @@ internal sealed class BudgetTests
         var memory = tier.Memory!;
         var shard = memory.Shards[0];
         var value = new ReadOnlySequence<byte>([1]);
-        foreach (var key in KeysOf(tier, 0).Take(100_000).TakeWhile(_ => !shard.WantsPage))
+        foreach (var key in KeysOf(tier, 0).Take(100_000).TakeWhile(_ => !shard.Store.WantsPage))
         {
             var bytes = TierFace.Key(key);
             var write = new EntryWrite(memory.Hash.Compute(bytes), bytes, TierFace.Info(1), value, ReplaceCondition.None);
             shard.TryApply(ref write, 0);
         }
 
-        Assert.That(shard.WantsPage, "the budget is used up");
+        Assert.That(shard.Store.WantsPage, "the budget is used up");
         Assert.That(memory.Shards[1].Store.Count, Is.GreaterThan(1_000), "whose pages become idle");
         memory.Shards[1].Scan.RemoveWhere(static (_, _) => true);
         var evicted = tier.Statistics.EvictedForSize;
         new MemoryReclaimer(memory).MakeForTablesOf(shard);
         Assert.That(tier.Statistics.EvictedForSize, Is.EqualTo(evicted));
-        Assert.That(shard.WantsPage, Is.False);
+        Assert.That(shard.Store.WantsPage, Is.False);
         StoreConsistencyCheck.Verify(memory);
     }
 
@@ -122,12 +122,12 @@ internal sealed class BudgetTests
         using var tier = new EntryStore(budget, eviction, _time, null, new StoreTestOptions(2, HashSeed: 1));
         tier.Put("first", 1, [1]);
         FillShard(tier, 0, 2 * budget);
-        Assert.That(tier.Memory!.Shards[1].HeldBytes, Is.LessThan(budget / 100));
+        Assert.That(tier.Memory!.Shards[1].Store.HeldBytes, Is.LessThan(budget / 100));
         var late = KeysOf(tier, 1).First();
         tier.Put(late, 1, TierFace.Value(100));
         Assert.That(tier.Get(late), Is.EqualTo(TierFace.Value(100)), "what was just written");
         FillShard(tier, 1, 2 * budget);
-        Assert.That(tier.Memory.Shards[1].HeldBytes, Is.GreaterThan(tier.Memory.FairBytes * 9 / 10));
+        Assert.That(tier.Memory.Shards[1].Store.HeldBytes, Is.GreaterThan(tier.Memory.FairBytes * 9 / 10));
         Assert.That(tier.Memory.Shards[1].Store.Count, Is.GreaterThan(tier.Statistics.Entries / 3));
         StoreConsistencyCheck.Verify(tier.Memory);
     }

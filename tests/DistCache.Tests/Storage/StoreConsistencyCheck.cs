@@ -71,8 +71,8 @@ internal sealed class StoreConsistencyCheck
         {
             ref var header = ref _memory.Header(handle);
             Require(listed.Add(handle), "An entry is in two lists.");
-            Require(!header.IsFree && header.Segment == segment && store.Lists.SizeClassOf(handle) == sizeClass, "An entry is in the wrong list.");
-            Require(header.IsTombstone == (segment == Segment.Tombstones), "A tombstone is in a list of values, or a value in a list of tombstones.");
+            Require(!header.Shape.IsFree && header.Segment == segment && store.Lists.SizeClassOf(handle) == sizeClass, "An entry is in the wrong list.");
+            Require(header.Shape.IsTombstone == (segment == Segment.Tombstones), "A tombstone is in a list of values, or a value in a list of tombstones.");
             Require(store.InfoOf(handle).DueAt >= _memory.Info(_memory.PageOf(handle)).EarliestDue, "A page has an entry that expires before the page's earliest due time.");
             CountEntry(handle, sizeClass, counted, store.Index);
         });
@@ -99,7 +99,7 @@ internal sealed class StoreConsistencyCheck
                 slots.Remove(slot);
                 Require(indexed.Add(handle), "The index has an entry twice.");
                 Require(index.Find(index.HashOf(handle), index.KeyOf(handle)) == handle, "An entry is in the wrong bucket, or has the wrong tag.");
-                Require(ofSlot.Contains(handle) && _memory.Header(handle).Slot == slot, "A scan of its slot does not find an entry.");
+                Require(ofSlot.Contains(handle) && _memory.Header(handle).Shape.Slot == slot, "A scan of its slot does not find an entry.");
             }
         }
 
@@ -109,12 +109,12 @@ internal sealed class StoreConsistencyCheck
     private void CountEntry(uint handle, int sizeClass, ShardCounters counted, KeyIndex index)
     {
         ref var header = ref _memory.Header(handle);
-        _slotCounts[header.Slot.Number]++;
-        _slotDigests[header.Slot.Number] += (long)EntryDigest.Of(index.KeyOf(handle), header.Version, header.IsTombstone);
-        counted.PayloadBytes += header.KeyLength + header.ValueLength;
-        counted.Tombstones += header.IsTombstone ? 1 : 0;
-        counted.TombstoneBytes += !header.IsTombstone ? 0
-            : sizeClass == _tier.Classes.LargeClass ? header.TotalBytes : _tier.Classes.ChunkBytes(sizeClass);
+        _slotCounts[header.Shape.Slot.Number]++;
+        _slotDigests[header.Shape.Slot.Number] += (long)EntryDigest.Of(index.KeyOf(handle), header.Version, header.Shape.IsTombstone);
+        counted.PayloadBytes += header.Shape.KeyLength + header.Shape.ValueLength;
+        counted.Tombstones += header.Shape.IsTombstone ? 1 : 0;
+        counted.TombstoneBytes += !header.Shape.IsTombstone ? 0
+            : sizeClass == _tier.Classes.LargeClass ? header.Shape.TotalBytes : _tier.Classes.ChunkBytes(sizeClass);
     }
 
     private void VerifyPages(Shard shard, HashSet<uint> listed)
@@ -185,14 +185,14 @@ internal sealed class StoreConsistencyCheck
         var (used, freed) = (info.FirstUnused / info.ChunkUnits, 0);
         for (int unit = info.FirstFreed; unit != 0; unit = (int)_memory.Header(_memory.HandleOf(page, unit - 1)).Newer)
         {
-            Require(_memory.Header(_memory.HandleOf(page, unit - 1)).IsFree && ++freed <= used, "A page's free list has a broken link.");
+            Require(_memory.Header(_memory.HandleOf(page, unit - 1)).Shape.IsFree && ++freed <= used, "A page's free list has a broken link.");
         }
 
         Require(used - freed == info.Live && info.Live > 0 && !info.IsLeaving, "A page's count of entries is wrong.");
         for (var unit = 0; unit < info.FirstUnused; unit += info.ChunkUnits)
         {
             var handle = _memory.HandleOf(page, unit);
-            Require(_memory.Header(handle).IsFree != listed.Contains(handle), "A chunk is neither free nor in a list, or it is both.");
+            Require(_memory.Header(handle).Shape.IsFree != listed.Contains(handle), "A chunk is neither free nor in a list, or it is both.");
         }
     }
 
