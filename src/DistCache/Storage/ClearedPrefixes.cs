@@ -15,7 +15,10 @@ internal sealed class ClearedPrefixes(long lifetime)
     public const int Maximum = 10_000;
 
     private readonly Lock _lock = new();
-    private volatile Table[] _tables = [];
+    private readonly ConcurrentDictionary<byte[], Clear> _clears = new(new Bytes());
+
+    /// <summary>The lengths that prefixes have. A key is looked up once for each.</summary>
+    private volatile int[] _lengths = [];
     private int _count;
     private long _now;
     private bool _isChanged;
@@ -48,13 +51,7 @@ internal sealed class ClearedPrefixes(long lifetime)
                 return false;
             }
 
-            var table = Array.Find(_tables, table => table.PrefixBytes == prefix.Length);
-            if (table is null)
-            {
-                _tables = [.. _tables, table = new Table(prefix.Length)];
-            }
-
-            if (!table.Clears.ContainsKey(prefix))
+            if (!_clears.ContainsKey(prefix))
             {
                 if (_count >= Maximum)
                 {
@@ -65,7 +62,8 @@ internal sealed class ClearedPrefixes(long lifetime)
                 _count++;
             }
 
-            table.Clears[prefix] = new Clear(clear.Version, ++LastNumber, _now + lifetime);
+            _lengths = [.. _lengths.Union([prefix.Length])];
+            _clears[prefix] = new Clear(clear.Version, ++LastNumber, _now + lifetime);
             return _isChanged = true;
         }
     }
@@ -79,9 +77,10 @@ internal sealed class ClearedPrefixes(long lifetime)
             return false;
         }
 
-        foreach (var table in _tables)
+        var byPrefix = _clears.GetAlternateLookup<ReadOnlySpan<byte>>();
+        foreach (var length in _lengths)
         {
-            if (key.Length >= table.PrefixBytes && table.ByKey.TryGetValue(key[..table.PrefixBytes], out var found) && found.Version > version)
+            if (key.Length >= length && byPrefix.TryGetValue(key[..length], out var found) && found.Version > version)
             {
                 version = found.Version;
             }
@@ -97,7 +96,7 @@ internal sealed class ClearedPrefixes(long lifetime)
         {
             return number >= LastNumber ? [] :
             [
-                .. _tables.SelectMany(static table => table.Clears).Where(clear => clear.Value.Number > number)
+                .. _clears.Where(clear => clear.Value.Number > number)
                     .Select(static clear => (clear.Value.Number, Clear: new PrefixClear(clear.Key, clear.Value.Version)))
                     .Concat(Tags.Since(number)).OrderBy(static clear => clear.Number),
             ];
@@ -110,55 +109,31 @@ internal sealed class ClearedPrefixes(long lifetime)
         lock (_lock)
         {
             _now += milliseconds;
-            var isDue = _isChanged || FindOld().Any();
+            var isDue = _isChanged || _clears.Any(clear => clear.Value.ForgetAt <= _now);
             _isChanged = false;
             return isDue;
         }
     }
 
-    /// <summary>Forgets the clears whose time is over. Before that their entries must have been removed, also those that came in just when the clear did.</summary>
-    public void ForgetOld()
+    /// <summary>Forgets the clears whose time is over, or all. Before that their entries must have been removed, also those that came in just when the clear did.</summary>
+    public void Forget(bool all)
     {
         lock (_lock)
         {
-            foreach (var (table, prefix) in FindOld().ToArray())
+            foreach (var (prefix, _) in _clears.Where(clear => all || clear.Value.ForgetAt <= _now))
             {
-                table.Clears.TryRemove(prefix, out _);
+                _clears.TryRemove(prefix, out _);
                 _count--;
             }
 
-            _tables = Array.FindAll(_tables, static table => !table.Clears.IsEmpty);
+            _lengths = [.. _clears.Select(static clear => clear.Key.Length).Distinct()];
         }
     }
-
-    /// <summary>Forgets all clears, whose entries must have been removed.</summary>
-    public void ForgetAll()
-    {
-        lock (_lock)
-        {
-            (_tables, _count) = ([], 0);
-        }
-    }
-
-    private IEnumerable<(Table Table, byte[] Prefix)> FindOld() =>
-        _tables.SelectMany(table => table.Clears.Where(clear => clear.Value.ForgetAt <= _now).Select(clear => (table, clear.Key)));
 
     private sealed record Clear(EntryVersion Version, long Number, long ForgetAt);
 
-    /// <summary>The prefixes of one length.</summary>
-    private sealed class Table(int prefixBytes)
-    {
-        public int PrefixBytes { get; } = prefixBytes;
-
-        public ConcurrentDictionary<byte[], Clear> Clears { get; } = new(Bytes.Comparer);
-
-        public ConcurrentDictionary<byte[], Clear>.AlternateLookup<ReadOnlySpan<byte>> ByKey => Clears.GetAlternateLookup<ReadOnlySpan<byte>>();
-    }
-
     private sealed class Bytes : IEqualityComparer<byte[]>, IAlternateEqualityComparer<ReadOnlySpan<byte>, byte[]>
     {
-        public static readonly Bytes Comparer = new();
-
         public bool Equals(byte[]? x, byte[]? y) => x.AsSpan().SequenceEqual(y);
 
         public bool Equals(ReadOnlySpan<byte> alternate, byte[] other) => alternate.SequenceEqual(other);

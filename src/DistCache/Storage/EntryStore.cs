@@ -335,7 +335,7 @@ internal sealed class EntryStore : IDisposable
         if (Cleared.IsFull)
         {
             RemoveCleared();
-            Cleared.ForgetAll();
+            Cleared.Forget(all: true);
         }
 
         Clear(clear);

@@ -59,7 +59,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             if (store.Cleared.Pass((long)EntryStore.SweepInterval.TotalMilliseconds))
             {
                 store.RemoveCleared();
-                store.Cleared.ForgetOld();
+                store.Cleared.Forget(all: false);
             }
 
             FreeMemory(now);
