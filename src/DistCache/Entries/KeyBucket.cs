@@ -1,6 +1,3 @@
-using System.Buffers.Binary;
-using System.Numerics;
-
 namespace DistCache.Entries;
 
 /// <summary>
@@ -12,19 +9,5 @@ internal static class KeyBucket
     public const int Count = 1 << 16;
 
     /// <summary>The low 16 bits of the key's CRC-32C, which processors compute eight bytes at a time: each write and each read of a copy needs it.</summary>
-    public static ushort Of(ReadOnlySpan<byte> key)
-    {
-        var crc = uint.MaxValue;
-        for (; key.Length >= sizeof(ulong); key = key[sizeof(ulong)..])
-        {
-            crc = BitOperations.Crc32C(crc, BinaryPrimitives.ReadUInt64LittleEndian(key));
-        }
-
-        foreach (var part in key)
-        {
-            crc = BitOperations.Crc32C(crc, part);
-        }
-
-        return (ushort)~crc;
-    }
+    public static ushort Of(ReadOnlySpan<byte> key) => (ushort)Crc32C.Of(key);
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using DistCache.Entries;
 
 namespace DistCache.Persistence;
 
@@ -55,16 +56,16 @@ internal static class BlockFormat
     public static byte[] Head(uint salt, IReadOnlyList<ReadOnlyMemory<byte>> records)
     {
         var head = new byte[HeadBytes];
-        var (length, crc) = (0, Crc32C.Begin);
+        var (length, crc) = (0, 0u);
         foreach (var piece in records)
         {
             length = checked(length + piece.Length);
-            crc = Crc32C.Add(crc, piece.Span);
+            crc = Crc32C.Of(piece.Span, crc);
         }
 
         BinaryPrimitives.WriteUInt32LittleEndian(head, ~salt);
         BinaryPrimitives.WriteInt32LittleEndian(head.AsSpan(4), length);
-        BinaryPrimitives.WriteUInt32LittleEndian(head.AsSpan(8), Crc32C.End(crc));
+        BinaryPrimitives.WriteUInt32LittleEndian(head.AsSpan(8), crc);
         BinaryPrimitives.WriteUInt32LittleEndian(head.AsSpan(12), Crc32C.Of(head.AsSpan(0, 12)));
         return head;
     }

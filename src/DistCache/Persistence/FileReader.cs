@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using DistCache.Entries;
 
 namespace DistCache.Persistence;
 

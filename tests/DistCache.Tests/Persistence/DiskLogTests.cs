@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Persistence;
 using DistCache.Tests.Membership;
 
