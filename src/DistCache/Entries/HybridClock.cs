@@ -35,26 +35,14 @@ internal sealed class HybridClock(TimeProvider time)
     /// <summary>Advances the clock so that <see cref="Next"/> is above <paramref name="remote"/>. False, without a change, if that is too far ahead.</summary>
     public bool TryMerge(ulong remote)
     {
-        var last = Volatile.Read(ref _last);
-        if (remote <= last)
+        for (var last = Volatile.Read(ref _last); remote > last; last = Volatile.Read(ref _last))
         {
-            return true;
-        }
-
-        if (IsTooFarAhead(remote))
-        {
-            return false;
-        }
-
-        while (remote > last)
-        {
-            var seen = Interlocked.CompareExchange(ref _last, remote, last);
-            if (seen == last)
+            if (IsTooFarAhead(remote))
             {
-                break;
+                return false;
             }
 
-            last = seen;
+            Interlocked.CompareExchange(ref _last, remote, last);
         }
 
         return true;

@@ -34,19 +34,7 @@ internal sealed class SlotSet
         return set;
     }
 
-    public int Count
-    {
-        get
-        {
-            var count = 0;
-            foreach (var word in _words)
-            {
-                count += BitOperations.PopCount(word);
-            }
-
-            return count;
-        }
-    }
+    public int Count => _words.Sum(BitOperations.PopCount);
 
     public bool IsEmpty => !_words.AsSpan().ContainsAnyExcept(0UL);
 
@@ -99,29 +87,14 @@ internal sealed class SlotSet
         }
     }
 
-    public Enumerator GetEnumerator() => new(_words);
-
-    public struct Enumerator(ulong[] words)
+    public IEnumerator<Slot> GetEnumerator()
     {
-        private int _index = -1;
-        private ulong _word;
-
-        public readonly Slot Current => new((_index << 6) + BitOperations.TrailingZeroCount(_word));
-
-        public bool MoveNext()
+        for (var i = 0; i < _words.Length; i++)
         {
-            _word &= _word - 1;
-            while (_word == 0)
+            for (var word = _words[i]; word != 0; word &= word - 1)
             {
-                if (++_index == words.Length)
-                {
-                    return false;
-                }
-
-                _word = words[_index];
+                yield return new Slot((i << 6) + BitOperations.TrailingZeroCount(word));
             }
-
-            return true;
         }
     }
 }
