@@ -34,22 +34,22 @@ internal static class BlockFormat
 
     /// <summary>Returns the salt.</summary>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
-    public static uint ReadFileHead(ReadOnlySpan<byte> head)
+    public static uint ReadFileHead(ReadOnlySpan<byte> head, string name)
     {
         if (!head.StartsWith(Magic))
         {
-            throw new InvalidDataException("it does not begin as a file of DistCache does");
+            throw new InvalidDataException($"{name} cannot be read: it does not begin as a file of DistCache does");
         }
 
         var version = BinaryPrimitives.ReadInt32LittleEndian(head[8..]);
         if (version is <= 0 or > Version)
         {
-            throw new InvalidDataException($"it has format version {version}, and this release reads versions up to {Version}");
+            throw new InvalidDataException($"{name} cannot be read: it has format version {version}, and this release reads versions up to {Version}");
         }
 
         return BinaryPrimitives.ReadUInt32LittleEndian(head[16..]) == Crc32C.Of(head[..16])
             ? BinaryPrimitives.ReadUInt32LittleEndian(head[12..])
-            : throw new InvalidDataException("its head is damaged");
+            : throw new InvalidDataException($"{name} cannot be read: its head is damaged");
     }
 
     /// <summary>The head of a block with these records.</summary>
@@ -70,13 +70,13 @@ internal static class BlockFormat
         return head;
     }
 
-    /// <summary>False if these 16 bytes are not the head of a block of this file.</summary>
-    public static bool TryReadHead(ReadOnlySpan<byte> head, uint salt, out int length, out uint checksum)
+    /// <summary>False if these 16 bytes are not the head of a block of this file, or the rest of the file is too short for the block.</summary>
+    public static bool TryReadHead(ReadOnlySpan<byte> head, uint salt, long restBytes, out int length, out uint checksum)
     {
         length = BinaryPrimitives.ReadInt32LittleEndian(head[4..]);
         checksum = BinaryPrimitives.ReadUInt32LittleEndian(head[8..]);
         return BinaryPrimitives.ReadUInt32LittleEndian(head) == ~salt
             && BinaryPrimitives.ReadUInt32LittleEndian(head[12..]) == Crc32C.Of(head[..12])
-            && length >= 0;
+            && length >= 0 && length <= restBytes - HeadBytes;
     }
 }

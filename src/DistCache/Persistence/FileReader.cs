@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using DistCache.Entries;
 
 namespace DistCache.Persistence;
@@ -12,106 +11,78 @@ internal enum FileEnd
     /// <summary>In the middle of a block that was being written: nothing readable follows.</summary>
     CutOff,
 
-    /// <summary>A damaged block is followed by a sound one. A block is written after the one before it was synced, so synced changes are lost.</summary>
+    /// <summary>A damaged block is followed by another one. A block is written after the one before it was synced, so synced changes are lost.</summary>
     Damaged,
 }
 
 /// <summary>Reads the blocks of a file in order, and checks them.</summary>
-internal sealed class FileReader : IDisposable
+internal static class FileReader
 {
     private const int SearchBytes = 1 << 20;
 
-    private readonly IDiskFile _file;
-    private readonly uint _salt;
-    private readonly byte[] _head = new byte[BlockFormat.HeadBytes];
-    private byte[] _block = new byte[64 << 10];
-
-    private FileReader(IDiskFile file, uint salt) => (_file, _salt) = (file, salt);
-
-    /// <summary>Where the next block begins.</summary>
-    public long Position { get; private set; } = BlockFormat.FileHeadBytes;
-
-    /// <summary>How the file ends; valid when <see cref="ReadAsync"/> has returned null.</summary>
-    public FileEnd End { get; private set; }
-
-    /// <summary>Opens a file. Null if the process ended while it created the file.</summary>
+    /// <summary>Passes each record to <paramref name="visit"/>. Returns the length that could be read, and what follows it.</summary>
+    /// <param name="disk">The folder.</param>
+    /// <param name="name">The file.</param>
+    /// <param name="visit">Gets memory that is valid during the call.</param>
+    /// <param name="progress">Gets the bytes of each block, after its records.</param>
+    /// <param name="limit">No block is read from this position on.</param>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
-    [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The reader disposes the file.")]
-    public static async ValueTask<FileReader?> OpenAsync(IDisk disk, string name)
+    public static async Task<(long Length, FileEnd End)> ReadAsync(
+        IDisk disk, string name, Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<int> progress, long limit = long.MaxValue)
     {
-        var file = await disk.ReadAsync(name).ConfigureAwait(false);
-        try
+        using var file = await disk.ReadAsync(name).ConfigureAwait(false);
+        var buffer = new byte[64 << 10];
+        await file.ReadAsync(0, buffer.AsMemory(0, BlockFormat.FileHeadBytes)).ConfigureAwait(false);
+        if (file.Length <= BlockFormat.FileHeadBytes)
         {
-            var head = new byte[BlockFormat.FileHeadBytes];
-            await file.ReadAsync(0, head).ConfigureAwait(false);
-            return file.Length <= head.Length ? Close(file) : new FileReader(file, BlockFormat.ReadFileHead(head));
+            // The process ended while it created the file.
+            return (0, FileEnd.CutOff);
         }
-        catch (InvalidDataException exception)
+
+        var salt = BlockFormat.ReadFileHead(buffer, name);
+        long position = BlockFormat.FileHeadBytes;
+        while (position < Math.Min(file.Length, limit))
         {
-            file.Dispose();
-            throw new InvalidDataException($"{name} cannot be read: {exception.Message}", exception);
+            if (await ReadBlockAsync().ConfigureAwait(false) is not { } length)
+            {
+                return (position, await FindBlockAsync(file, salt, position + 1).ConfigureAwait(false) ? FileEnd.Damaged : FileEnd.CutOff);
+            }
+
+            for (ReadOnlyMemory<byte> rest = buffer.AsMemory(0, length); rest.Length > 0;)
+            {
+                visit(RecordFormat.ReadNext(ref rest, out var body), body);
+            }
+
+            position += BlockFormat.HeadBytes + length;
+            progress(BlockFormat.HeadBytes + length);
         }
-        catch
+
+        return (position, FileEnd.Whole);
+
+        // Reads the next block's records into the buffer. Returns their length; null if the block is not sound.
+        async ValueTask<int?> ReadBlockAsync()
         {
-            file.Dispose();
-            throw;
+            if (await file.ReadAsync(position, buffer.AsMemory(0, BlockFormat.HeadBytes)).ConfigureAwait(false) < BlockFormat.HeadBytes
+                || !BlockFormat.TryReadHead(buffer, salt, file.Length - position, out var length, out var checksum))
+            {
+                return null;
+            }
+
+            buffer = buffer.Length < length ? GC.AllocateUninitializedArray<byte>(length) : buffer;
+            var records = buffer.AsMemory(0, length);
+            return await file.ReadAsync(position + BlockFormat.HeadBytes, records).ConfigureAwait(false) == length && Crc32C.Of(records.Span) == checksum ? length : null;
         }
     }
 
-    /// <summary>The records of the next block, valid until the next call; null at the end of what can be read.</summary>
-    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync()
-    {
-        if (Position >= _file.Length)
-        {
-            End = FileEnd.Whole;
-            return null;
-        }
-
-        if (await ReadBlockAsync(Position).ConfigureAwait(false) is { } records)
-        {
-            Position += BlockFormat.HeadBytes + records.Length;
-            return records;
-        }
-
-        End = await FindBlockAsync(Position + 1).ConfigureAwait(false) ? FileEnd.Damaged : FileEnd.CutOff;
-        return null;
-    }
-
-    public void Dispose() => _file.Dispose();
-
-    private static FileReader? Close(IDiskFile file)
-    {
-        file.Dispose();
-        return null;
-    }
-
-    private async ValueTask<ReadOnlyMemory<byte>?> ReadBlockAsync(long position)
-    {
-        if (await _file.ReadAsync(position, _head).ConfigureAwait(false) < _head.Length
-            || !BlockFormat.TryReadHead(_head, _salt, out var length, out var checksum)
-            || length > _file.Length - position - BlockFormat.HeadBytes)
-        {
-            return null;
-        }
-
-        if (_block.Length < length)
-        {
-            _block = GC.AllocateUninitializedArray<byte>(length);
-        }
-
-        var records = _block.AsMemory(0, length);
-        return await _file.ReadAsync(position + BlockFormat.HeadBytes, records).ConfigureAwait(false) == length && Crc32C.Of(records.Span) == checksum ? records : null;
-    }
-
-    private async ValueTask<bool> FindBlockAsync(long from)
+    private static async ValueTask<bool> FindBlockAsync(IDiskFile file, uint salt, long from)
     {
         var window = new byte[SearchBytes];
-        for (var start = from; start + BlockFormat.HeadBytes <= _file.Length; start += SearchBytes - BlockFormat.HeadBytes + 1)
+        for (var start = from; start + BlockFormat.HeadBytes <= file.Length; start += SearchBytes - BlockFormat.HeadBytes + 1)
         {
-            var count = await _file.ReadAsync(start, window).ConfigureAwait(false);
+            var count = await file.ReadAsync(start, window).ConfigureAwait(false);
             for (var i = 0; i + BlockFormat.HeadBytes <= count; i++)
             {
-                if (BlockFormat.TryReadHead(window.AsSpan(i, BlockFormat.HeadBytes), _salt, out _, out _) && await ReadBlockAsync(start + i).ConfigureAwait(false) is not null)
+                if (BlockFormat.TryReadHead(window.AsSpan(i, BlockFormat.HeadBytes), salt, file.Length - start - i, out _, out _))
                 {
                     return true;
                 }

@@ -65,22 +65,14 @@ internal sealed record SavedFiles(
     /// <summary>Passes each record to <paramref name="visit"/>, the oldest first. The memory is valid during the call.</summary>
     public async Task ReadAsync(IDisk disk, Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<long> progress)
     {
-        var before = 0L;
+        var done = 0L;
         foreach (var (name, length) in Files)
         {
-            using var reader = await FileReader.OpenAsync(disk, name).ConfigureAwait(false);
-            while (reader is not null && reader.Position < length)
+            var read = await FileReader.ReadAsync(disk, name, visit, bytes => progress(done += bytes), length).ConfigureAwait(false);
+            if (read.Length < length)
             {
-                var rest = await reader.ReadAsync().ConfigureAwait(false) ?? throw new InvalidDataException($"{name} has changed since it was checked");
-                while (rest.Length > 0)
-                {
-                    visit(RecordFormat.ReadNext(ref rest, out var body), body);
-                }
-
-                progress(before + reader.Position);
+                throw new InvalidDataException($"{name} has changed since it was checked");
             }
-
-            before += length;
         }
     }
 
@@ -106,18 +98,15 @@ internal sealed record SavedFiles(
 
         public async Task<bool> IsCompleteAsync(string name)
         {
-            using var reader = await FileReader.OpenAsync(disk, name).ConfigureAwait(false);
             var last = default(RecordKind);
-            await ReadAsync(name, reader, (kind, _) => last = kind).ConfigureAwait(false);
-            _snapshotLength = reader?.Position ?? 0;
-            return last == RecordKind.End && reader!.End == FileEnd.Whole;
+            (_snapshotLength, var end) = await ReadAsync(name, (kind, _) => last = kind).ConfigureAwait(false);
+            return last == RecordKind.End && end == FileEnd.Whole;
         }
 
         public async Task AddLogAsync(string name, bool isFirst)
         {
-            using var reader = await FileReader.OpenAsync(disk, name).ConfigureAwait(false);
             LogOrigin? origin = null;
-            await ReadAsync(name, reader, (kind, body) =>
+            var (length, end) = await ReadAsync(name, (kind, body) =>
             {
                 switch (kind)
                 {
@@ -135,10 +124,9 @@ internal sealed record SavedFiles(
                 }
             }).ConfigureAwait(false);
 
-            var end = reader?.End ?? FileEnd.CutOff;
             if (end == FileEnd.Damaged)
             {
-                throw new InvalidDataException($"{name} is damaged at byte {reader!.Position}");
+                throw new InvalidDataException($"{name} is damaged at byte {length}");
             }
 
             // The head of a log is synced before anything is written to it, so a log without one is the last of its run.
@@ -153,30 +141,25 @@ internal sealed record SavedFiles(
             }
 
             _last = (name, end);
-            _logs.Add((name, reader?.Position ?? 0));
+            _logs.Add((name, length));
         }
 
         public SavedFiles? ToSaved(string snapshot) => _alive is { } alive
             ? new SavedFiles(alive.Self, alive.Members, alive.Time, [(snapshot, _snapshotLength), .. _logs], _lastUses)
             : null;
 
-        private async Task ReadAsync(string name, FileReader? reader, Action<RecordKind, ReadOnlyMemory<byte>> visit)
+        private Task<(long Length, FileEnd End)> ReadAsync(string name, Action<RecordKind, ReadOnlyMemory<byte>> visit)
         {
-            while (reader is not null && await reader.ReadAsync().ConfigureAwait(false) is { } rest)
-            {
-                var bytes = BlockFormat.HeadBytes + rest.Length;
-                while (rest.Length > 0)
-                {
-                    var kind = RecordFormat.ReadNext(ref rest, out var body);
-                    if (kind == RecordKind.File && RecordFormat.ReadFile(body) is var file && file.Cluster != cluster)
-                    {
-                        throw new FolderTakenException($"{name} belongs to the cluster {file.Cluster} of the application {file.Application}");
-                    }
+            return FileReader.ReadAsync(disk, name, VisitOwn, progress);
 
-                    visit(kind, body);
+            void VisitOwn(RecordKind kind, ReadOnlyMemory<byte> body)
+            {
+                if (kind == RecordKind.File && RecordFormat.ReadFile(body) is var file && file.Cluster != cluster)
+                {
+                    throw new FolderTakenException($"{name} belongs to the cluster {file.Cluster} of the application {file.Application}");
                 }
 
-                progress(bytes);
+                visit(kind, body);
             }
         }
     }
