@@ -24,7 +24,7 @@ internal sealed class ChangeBuffer : IEntryJournal
     private byte[] _chunk = new byte[ChunkBytes];
     private int _used;
     private long _bytes;
-    private bool _hasGap;
+    private volatile bool _hasGap;
     private bool _isClosed;
 
     public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
@@ -82,16 +82,7 @@ internal sealed class ChangeBuffer : IEntryJournal
     }
 
     /// <summary>Changes were dropped, and none are recorded until <see cref="EndGap"/>.</summary>
-    public bool HasGap
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _hasGap;
-            }
-        }
-    }
+    public bool HasGap => _hasGap;
 
     /// <summary>Records changes again. A snapshot that begins after this call has all earlier ones.</summary>
     public void EndGap()

@@ -38,9 +38,6 @@ internal sealed class DiskLog(
     /// <summary>A longer log than this, and than two snapshots, is replaced at once.</summary>
     private const long LargeLogBytes = 64 << 20;
 
-    /// <summary>A block is read as a whole, and all but the last one of a log was synced before the next one was written.</summary>
-    private const int MaximumBlockBytes = 8 << 20;
-
     private const string StartedEmpty = ". This node started without the entries that may be there";
 
     private const string DidNotRespond = "the disk did not respond while this node stopped";
@@ -59,9 +56,7 @@ internal sealed class DiskLog(
     private long _snapshotAt = time.GetTimestamp();
     private long _aliveAt;
     private long _lastWanted;
-    private long _lastBegun;
     private long _lastWritten;
-    private volatile bool _lacksSnapshot;
     private volatile bool _isClosed;
     private volatile bool _isDiscarding;
     private string? _discardReason;
@@ -123,19 +118,8 @@ internal sealed class DiskLog(
 
     /// <summary>Passes each saved record to <paramref name="visit"/>, the oldest first. Returns false after an error of the disk: see <see cref="Problem"/>.</summary>
     /// <exception cref="InvalidDataException">The files have changed since they were checked.</exception>
-    public async Task<bool> ReadAsync(Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<long> progress)
-    {
-        var isRead = false;
-        await RunForStartAsync(async () =>
-        {
-            if (Saved is { } saved)
-            {
-                await saved.ReadAsync(_disk, visit, progress).ConfigureAwait(false);
-                isRead = true;
-            }
-        }).ConfigureAwait(false);
-        return isRead;
-    }
+    public async Task<bool> ReadAsync(Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<long> progress) =>
+        Saved is { } saved && await RunForStartAsync(() => saved.ReadAsync(_disk, visit, progress)).ConfigureAwait(false);
 
     /// <summary>This node has finished its start. From now on its files count for a later one.</summary>
     /// <param name="alive">The name of this node, and the live members with this node.</param>
@@ -204,37 +188,36 @@ internal sealed class DiskLog(
 
     private async Task CloseCoreAsync(bool isHandedOver)
     {
-        if (_log is null && Problem is null)
+        // There is no log if the node stopped during the check.
+        if (_log is not null)
         {
-            // Stopped during the check.
-            _changes.Close();
-            _disk.Dispose();
-            return;
+            await RunAsync(() => WriteLastAsync(isHandedOver)).ConfigureAwait(false);
         }
 
-        await RunRoundAsync().ConfigureAwait(false);
-        await RunAsync(async () =>
-        {
-            if (_changes.HasGap && !isHandedOver)
-            {
-                // The disk had fallen behind, so the log lacks changes.
-                await RotateAsync().ConfigureAwait(false);
-                await _snapshot.ConfigureAwait(false);
-            }
-
-            // A damaged last block looks as if it had been cut off. So the last one has nothing that would be missed.
-            await WriteBlockAsync([_lastAlive]).ConfigureAwait(false);
-            if (isHandedOver)
-            {
-                _number++;
-                (await CreateLogAsync(LogOrigin.Rotation).ConfigureAwait(false)).Dispose();
-                await ForgetEarlierAsync().ConfigureAwait(false);
-            }
-        }).ConfigureAwait(false);
         await DeleteLeftoversAsync().ConfigureAwait(false);
         _changes.Close();
         _log?.Dispose();
         _disk.Dispose();
+    }
+
+    private async Task WriteLastAsync(bool isHandedOver)
+    {
+        await WriteRoundAsync().ConfigureAwait(false);
+        if (_changes.HasGap && !isHandedOver)
+        {
+            // The disk had fallen behind, so the log lacks changes.
+            await RotateAsync().ConfigureAwait(false);
+            await _snapshot.ConfigureAwait(false);
+        }
+
+        // A damaged last block looks as if it had been cut off. So the last one has nothing that would be missed.
+        await _log!.CommitAsync([_lastAlive]).ConfigureAwait(false);
+        if (isHandedOver)
+        {
+            _number++;
+            (await CreateLogAsync(LogOrigin.Rotation).ConfigureAwait(false)).Dispose();
+            await ForgetEarlierAsync().ConfigureAwait(false);
+        }
     }
 
     /// <summary>Sets <see cref="Saved"/>, unless the files are discarded or the node stops meanwhile.</summary>
@@ -301,24 +284,18 @@ internal sealed class DiskLog(
     private async Task ForgetEarlierAsync()
     {
         _earlierLogBytes = 0;
-        using (var file = await CreateSnapshotAsync(_number).ConfigureAwait(false))
-        {
-            await file.AppendAsync([RecordFormat.End(0)]).ConfigureAwait(false);
-            await file.SyncAsync().ConfigureAwait(false);
-        }
-
-        await DeleteBeforeAsync(_number).ConfigureAwait(false);
+        await WriteSnapshotAsync(_number, [], isNeeded: true).ConfigureAwait(false);
         _isDiscarding = false;
     }
 
     private Task RunRoundAsync() => Problem is null ? RunAsync(WriteRoundAsync) : DeleteLeftoversAsync();
 
-    private async Task RunForStartAsync(Func<Task> work)
+    private async Task<bool> RunForStartAsync(Func<Task> work)
     {
         _disk.IsStartWaiting = true;
         try
         {
-            await RunAsync(work, StartedEmpty).ConfigureAwait(false);
+            return await RunAsync(work, StartedEmpty).ConfigureAwait(false);
         }
         finally
         {
@@ -326,16 +303,19 @@ internal sealed class DiskLog(
         }
     }
 
-    /// <summary>Does nothing after the first error, and ends the writing at one.</summary>
-    private async Task RunAsync(Func<Task> work, string consequence = "")
+    /// <summary>Does nothing after the first error, and ends the writing at one. True if the work was done.</summary>
+    private async Task<bool> RunAsync(Func<Task> work, string consequence = "")
     {
         try
         {
-            await (Problem is null ? work() : Task.CompletedTask).ConfigureAwait(false);
+            var isOn = Problem is null;
+            await (isOn ? work() : Task.CompletedTask).ConfigureAwait(false);
+            return isOn;
         }
         catch (Exception exception) when (IsOfDisk(exception))
         {
             TurnOff(exception, consequence);
+            return false;
         }
     }
 
@@ -361,7 +341,7 @@ internal sealed class DiskLog(
     private bool IsSnapshotDue()
     {
         var logBytes = _earlierLogBytes + _log!.Length;
-        return Volatile.Read(ref _lastWanted) > _lastBegun
+        return Volatile.Read(ref _lastWanted) > Volatile.Read(ref _lastWritten)
             || logBytes > LargeLogBytes + (2 * _snapshotBytes)
             || (logBytes > SmallLogBytes + (_snapshotBytes / 2) && time.GetElapsedTime(_snapshotAt) > SnapshotInterval);
     }
@@ -369,7 +349,7 @@ internal sealed class DiskLog(
     /// <summary>Begins a new log, and with it a snapshot.</summary>
     private async Task RotateAsync()
     {
-        _lastBegun = Volatile.Read(ref _lastWanted);
+        var wanted = Volatile.Read(ref _lastWanted);
         await FlushAsync().ConfigureAwait(false);
 
         // Asked after the flush: what it could not write is missing in the old log.
@@ -380,23 +360,24 @@ internal sealed class DiskLog(
         (_log, _earlierLogBytes, _snapshotAt) = (next, 0, time.GetTimestamp());
         if (hasGap)
         {
-            _lacksSnapshot = true;
             _changes.EndGap();
         }
 
-        _snapshot = WriteSnapshotAsync(_number, _lastBegun);
+        _snapshot = WriteSnapshotAsync(_number, snapshot(), isNeeded: hasGap, wanted);
     }
 
     /// <param name="number">The number of its file.</param>
+    /// <param name="pieces">The records.</param>
+    /// <param name="isNeeded">The logs lack changes, so it is finished even if the node stops.</param>
     /// <param name="wanted">The last call of <see cref="SaveAsync"/> for which it counts.</param>
-    private async Task WriteSnapshotAsync(long number, long wanted)
+    private async Task WriteSnapshotAsync(long number, IEnumerable<ReadOnlyMemory<byte>> pieces, bool isNeeded, long wanted = 0)
     {
-        using (var file = await CreateSnapshotAsync(number).ConfigureAwait(false))
+        using (var file = await CreateAsync(SavedFiles.SnapshotName(number), RecordFormat.File(LogOrigin.Rotation, cluster, application)).ConfigureAwait(false))
         {
             var length = 0L;
-            foreach (var records in snapshot())
+            foreach (var records in pieces)
             {
-                if (_isClosed && !_lacksSnapshot)
+                if (_isClosed && !isNeeded)
                 {
                     // The log has everything: the next start reads that, and the snapshot before it.
                     return;
@@ -406,14 +387,12 @@ internal sealed class DiskLog(
                 length += records.Length;
             }
 
-            await file.AppendAsync([RecordFormat.End(length)]).ConfigureAwait(false);
-            await file.SyncAsync().ConfigureAwait(false);
+            await file.CommitAsync([RecordFormat.End(length)]).ConfigureAwait(false);
             _snapshotBytes = file.Length;
         }
 
-        _lacksSnapshot = false;
-        await DeleteBeforeAsync(number).ConfigureAwait(false);
-        Volatile.Write(ref _lastWritten, wanted);
+        await SavedFiles.DeleteBeforeAsync(_disk, number).ConfigureAwait(false);
+        Volatile.Write(ref _lastWritten, Math.Max(_lastWritten, wanted));
     }
 
     private async Task FlushAsync()
@@ -425,61 +404,25 @@ internal sealed class DiskLog(
             return;
         }
 
-        List<ReadOnlyMemory<byte>> block = [];
-        var length = 0L;
-        foreach (var piece in changes)
-        {
-            if (length > 0 && length + piece.Length > MaximumBlockBytes)
-            {
-                await WriteBlockAsync(block).ConfigureAwait(false);
-                (block, length) = ([], 0);
-            }
-
-            block.Add(piece);
-            length += piece.Length;
-        }
-
         // In this order: files are discarded before this node says that it is alive.
+        var records = changes;
         if (_alive is { } alive && !_isDiscarding && (changes.Count > 0 || _aliveAt == 0 || time.GetElapsedTime(_aliveAt) > AliveInterval))
         {
             var (self, members) = alive();
             _lastAlive = RecordFormat.Alive(now, self, members);
-            block.Add(_lastAlive);
+            records = [.. changes, _lastAlive];
             _aliveAt = time.GetTimestamp();
         }
 
-        if (block.Count > 0)
-        {
-            await WriteBlockAsync(block).ConfigureAwait(false);
-        }
-
+        await _log!.CommitAsync(records).ConfigureAwait(false);
         _changes.Return(changes);
-    }
-
-    private async ValueTask WriteBlockAsync(List<ReadOnlyMemory<byte>> records)
-    {
-        await _log!.AppendAsync(records).ConfigureAwait(false);
-        await _log.SyncAsync().ConfigureAwait(false);
     }
 
     /// <summary>Begins with the last time and members, because the logs before this one may be deleted before the next round.</summary>
     private ValueTask<FileWriter> CreateLogAsync(LogOrigin origin) =>
         CreateAsync(SavedFiles.LogName(_number), [.. RecordFormat.File(origin, cluster, application), .. _lastAlive]);
 
-    private ValueTask<FileWriter> CreateSnapshotAsync(long number) =>
-        CreateAsync(SavedFiles.SnapshotName(number), RecordFormat.File(LogOrigin.Rotation, cluster, application));
-
     private ValueTask<FileWriter> CreateAsync(string name, byte[] first) => FileWriter.CreateAsync(_disk, name, (uint)random.NextInt64(uint.MaxValue), first);
-
-    /// <summary>Snapshots go first: a snapshot without its logs would be an older state.</summary>
-    private async Task DeleteBeforeAsync(long number)
-    {
-        var names = await _disk.OpenAsync().ConfigureAwait(false);
-        foreach (var name in names.Where(name => SavedFiles.NumberOf(name) < number).OrderByDescending(static name => name.EndsWith("t", StringComparison.Ordinal)).ThenBy(static name => name))
-        {
-            await _disk.DeleteAsync(name).ConfigureAwait(false);
-        }
-    }
 
     private void TurnOff(Exception exception, string consequence)
     {
@@ -514,7 +457,7 @@ internal sealed class DiskLog(
                     _isChecked = true;
                 }
 
-                await DeleteBeforeAsync(long.MaxValue).ConfigureAwait(false);
+                await SavedFiles.DeleteBeforeAsync(_disk, long.MaxValue).ConfigureAwait(false);
                 _hasLeftovers = false;
             }
         }

@@ -3,6 +3,9 @@ namespace DistCache.Persistence;
 /// <summary>Writes a log or a snapshot, block by block.</summary>
 internal sealed class FileWriter : IDisposable
 {
+    /// <summary>A block is read as a whole, and all but the last one of a log was synced before the next one was written.</summary>
+    private const int MaximumBlockBytes = 8 << 20;
+
     private readonly IDiskFile _file;
     private readonly uint _salt;
 
@@ -17,9 +20,8 @@ internal sealed class FileWriter : IDisposable
         try
         {
             await writer._file.AppendAsync([BlockFormat.FileHead(salt)]).ConfigureAwait(false);
-            await writer.SyncAsync().ConfigureAwait(false);
-            await writer.AppendAsync([first]).ConfigureAwait(false);
-            await writer.SyncAsync().ConfigureAwait(false);
+            await writer._file.SyncAsync().ConfigureAwait(false);
+            await writer.CommitAsync([first]).ConfigureAwait(false);
             return writer;
         }
         catch
@@ -31,7 +33,22 @@ internal sealed class FileWriter : IDisposable
 
     public ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> records) => _file.AppendAsync([BlockFormat.Head(_salt, records), .. records]);
 
-    public ValueTask SyncAsync() => _file.SyncAsync();
+    /// <summary>Writes the records in as few blocks as possible, and syncs each.</summary>
+    public async ValueTask CommitAsync(IReadOnlyList<ReadOnlyMemory<byte>> pieces)
+    {
+        for (var next = 0; next < pieces.Count;)
+        {
+            List<ReadOnlyMemory<byte>> block = [];
+            for (var length = 0L; next < pieces.Count && (length == 0 || length + pieces[next].Length <= MaximumBlockBytes); next++)
+            {
+                block.Add(pieces[next]);
+                length += pieces[next].Length;
+            }
+
+            await AppendAsync(block).ConfigureAwait(false);
+            await _file.SyncAsync().ConfigureAwait(false);
+        }
+    }
 
     public void Dispose() => _file.Dispose();
 }

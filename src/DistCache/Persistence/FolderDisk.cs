@@ -41,11 +41,7 @@ internal sealed class FolderDisk(string path) : IDisk
     public ValueTask<IDiskFile> ReadAsync(string name) =>
         Run<IDiskFile>(() => new DiskFile(File.OpenHandle(Path.Combine(path, name), options: FileOptions.SequentialScan)));
 
-    public async ValueTask DeleteAsync(string name) => await Run(() =>
-    {
-        File.Delete(Path.Combine(path, name));
-        return true;
-    }).ConfigureAwait(false);
+    public ValueTask DeleteAsync(string name) => new(Task.Run(() => File.Delete(Path.Combine(path, name))));
 
     public void Dispose() => _lock?.Dispose();
 
@@ -61,11 +57,7 @@ internal sealed class FolderDisk(string path) : IDisk
             Length += pieces.Sum(static piece => (long)piece.Length);
         }
 
-        public async ValueTask SyncAsync() => await Run(() =>
-        {
-            RandomAccess.FlushToDisk(handle);
-            return true;
-        }).ConfigureAwait(false);
+        public ValueTask SyncAsync() => new(Task.Run(() => RandomAccess.FlushToDisk(handle)));
 
         public async ValueTask<int> ReadAsync(long position, Memory<byte> buffer)
         {

@@ -76,6 +76,16 @@ internal sealed record SavedFiles(
         }
     }
 
+    /// <summary>Snapshots go first: a snapshot without its logs would be an older state.</summary>
+    public static async Task DeleteBeforeAsync(IDisk disk, long number)
+    {
+        var names = await disk.OpenAsync().ConfigureAwait(false);
+        foreach (var name in names.Where(name => NumberOf(name) < number).OrderByDescending(static name => name.EndsWith(SnapshotSuffix, StringComparison.Ordinal)).ThenBy(static name => name))
+        {
+            await disk.DeleteAsync(name).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Exactly as this class names files: other programs have logs too.</summary>
     private static long? NumberOf(string name, string suffix) =>
         name.Length == Digits + suffix.Length && name.EndsWith(suffix, StringComparison.Ordinal) && long.TryParse(name.AsSpan(0, name.Length - suffix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var number)
