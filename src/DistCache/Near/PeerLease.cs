@@ -12,20 +12,15 @@ namespace DistCache.Near;
 internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, long longestLife)
 {
     private readonly Lock _lock = new();
-
-    /// <summary>Drops that have overtaken others.</summary>
-    private readonly HashSet<ulong> _ahead = [];
-
     private volatile Term? _term;
     private ulong _session;
-    private ulong _heard;
+    private ReceivedNumbers _drops = new();
     private (ulong Drops, Term Term)? _waiting;
     private uint _generation;
     private long _generationEnd;
     private long _blockedUntil;
     private long _lastRead;
     private long _nextRequest;
-    private int _isAsking;
 
     public NodeIdentity Owner { get; } = owner;
 
@@ -36,13 +31,9 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     public bool IsPopular(long now, long within) => now - Interlocked.Exchange(ref _lastRead, now) < within;
 
     /// <summary>Whether the caller shall ask for a lease now. It must call <see cref="EndAsking"/> then.</summary>
-    public bool TryAsk(long now) => now >= Volatile.Read(ref _nextRequest) && Volatile.Read(ref _isAsking) == 0 && Interlocked.Exchange(ref _isAsking, 1) == 0;
+    public bool TryAsk(long now) => Volatile.Read(ref _nextRequest) is var next && now >= next && Interlocked.CompareExchange(ref _nextRequest, long.MaxValue, next) == next;
 
-    public void EndAsking(long nextRequest)
-    {
-        Volatile.Write(ref _nextRequest, nextRequest);
-        Volatile.Write(ref _isAsking, 0);
-    }
+    public void EndAsking(long nextRequest) => Volatile.Write(ref _nextRequest, nextRequest);
 
     /// <summary>Takes a lease that the primary has granted.</summary>
     /// <param name="reply">The lease.</param>
@@ -59,10 +50,11 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
             }
 
             // A message that was lost shows as a lease that cannot be used: when the last one has ended, all copies go.
-            if (reply.Session > _session || (reply.Drops > _heard && At(now) is null))
+            if (reply.Session > _session || (reply.Drops > (ulong)_drops.UpTo && At(now) is null))
             {
-                ResetLocked(reply);
-                _generation = 0;
+                _drops = reply.Session > _session ? new() : _drops;
+                _drops.Settle((long)reply.Drops);
+                (_session, _generation) = (reply.Session, 0);
             }
 
             if (_generation == 0 || now >= _generationEnd)
@@ -71,7 +63,7 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
             }
 
             var term = new Term(reply.Holder, _generation, renewAt, Math.Min(Math.Max(end, _term?.End ?? 0), _generationEnd));
-            if (reply.Drops <= _heard)
+            if (reply.Drops <= (ulong)_drops.UpTo)
             {
                 _term = term;
             }
@@ -87,14 +79,12 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     {
         lock (_lock)
         {
-            if (drop.Session != _session || drop.Number <= _heard)
+            if (drop.Session != _session || !_drops.Add((long)drop.Number))
             {
                 return;
             }
 
-            _ahead.Add(drop.Number);
-            CountLocked();
-            if (_waiting is var (drops, term) && drops <= _heard)
+            if (_waiting is var (drops, term) && drops <= (ulong)_drops.UpTo)
             {
                 (_term, _waiting) = (term with { End = Math.Max(term.End, _term?.End ?? 0) }, null);
             }
@@ -107,22 +97,6 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
         lock (_lock)
         {
             (_term, _waiting, _generation, _blockedUntil) = (null, null, 0, Math.Max(_blockedUntil, until));
-        }
-    }
-
-    private void ResetLocked(LeaseReply reply)
-    {
-        var isNew = reply.Session > _session;
-        (_session, _heard, _waiting) = (reply.Session, isNew ? reply.Drops : Math.Max(_heard, reply.Drops), null);
-        _ahead.RemoveWhere(number => isNew || number <= _heard);
-        CountLocked();
-    }
-
-    private void CountLocked()
-    {
-        while (_ahead.Remove(_heard + 1))
-        {
-            _heard++;
         }
     }
 

@@ -6,24 +6,24 @@ internal sealed class ReceivedNumbers
     /// <summary>So many messages that count as lost are still taken if they arrive after all, as large ones may.</summary>
     private const int MaximumLate = 1_024;
 
-    /// <summary>The numbers above <see cref="_upTo"/> that have arrived.</summary>
+    /// <summary>The numbers above <see cref="UpTo"/> that have arrived.</summary>
     private readonly HashSet<long> _early = [];
 
-    /// <summary>The numbers up to <see cref="_upTo"/> that have not.</summary>
+    /// <summary>The numbers up to <see cref="UpTo"/> that have not.</summary>
     private readonly HashSet<long> _late = [];
 
     /// <summary>Up to here each message has arrived, or counts as lost.</summary>
-    private long _upTo;
+    public long UpTo { get; private set; }
 
     /// <summary>A message has arrived. False if it has before.</summary>
     public bool Add(long number)
     {
-        if (number <= _upTo)
+        if (number <= UpTo)
         {
             return _late.Remove(number);
         }
 
-        if (number > _upTo + 1)
+        if (number > UpTo + 1)
         {
             return _early.Add(number);
         }
@@ -35,12 +35,12 @@ internal sealed class ReceivedNumbers
     /// <summary>All messages up to this one have had the time to arrive. True if one has not, which counts as lost from now on.</summary>
     public bool Settle(long last)
     {
-        if (last <= _upTo)
+        if (last <= UpTo)
         {
             return false;
         }
 
-        for (var number = Math.Max(_upTo, last - MaximumLate) + 1; number <= last; number++)
+        for (var number = last; number > Math.Max(UpTo, last - MaximumLate); number--)
         {
             if (!_early.Contains(number))
             {
@@ -56,9 +56,9 @@ internal sealed class ReceivedNumbers
 
     private void Advance(long number)
     {
-        for (_upTo = number; _early.Remove(_upTo + 1);)
+        for (UpTo = number; _early.Remove(UpTo + 1);)
         {
-            _upTo++;
+            UpTo++;
         }
     }
 }
