@@ -25,48 +25,30 @@ internal sealed class Subscription<T>(Action<T> received, Action missed, Callbac
     private bool _hasThrown;
     private volatile bool _isEnded;
 
-    public void Add(T item, int bytes)
-    {
-        lock (_lock)
-        {
-            if (_waitingBytes > 0 && _waitingBytes + bytes + ItemBytes > MaximumWaitingBytes)
-            {
-                _waiting.Clear();
-                (_waitingBytes, _endsWithLoss) = (0, true);
-                _waiting.Enqueue(default);
-            }
-            else
-            {
-                _waiting.Enqueue(new Item(true, item, bytes + ItemBytes));
-                (_waitingBytes, _endsWithLoss) = (_waitingBytes + bytes + ItemBytes, false);
-            }
-        }
-
-        Run();
-    }
+    public void Add(T item, int bytes) => Add(new Item(true, item, bytes + ItemBytes));
 
     /// <summary>Something may be missing. Losses that follow each other are one.</summary>
-    public void AddLoss()
-    {
-        lock (_lock)
-        {
-            if (!_endsWithLoss)
-            {
-                _waiting.Enqueue(default);
-                _endsWithLoss = true;
-            }
-        }
-
-        Run();
-    }
+    public void AddLoss() => Add(default);
 
     /// <summary>No further call begins.</summary>
     public void End() => _isEnded = true;
 
-    private void Run()
+    private void Add(Item item)
     {
         lock (_lock)
         {
+            if (item.IsThere && _waitingBytes > 0 && _waitingBytes + item.Bytes > MaximumWaitingBytes)
+            {
+                _waiting.Clear();
+                (_waitingBytes, _endsWithLoss, item) = (0, false, default);
+            }
+
+            if (item.IsThere || !_endsWithLoss)
+            {
+                _waiting.Enqueue(item);
+                (_waitingBytes, _endsWithLoss) = (_waitingBytes + item.Bytes, !item.IsThere);
+            }
+
             if (_isRunning)
             {
                 return;
