@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Entries;
@@ -253,7 +252,7 @@ internal sealed class ClusterHybridCache(HybridStore store, SerializerTable seri
                 var first = new Flight<T>(demand);
                 if (_flights.TryAdd(demand.Name, first))
                 {
-                    _ = RunAsync(first, held, isRefresh: false);
+                    _ = RunAsync(first, held);
                     return await first.WaitAsync(isFirst: true, Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
                 }
 
@@ -285,13 +284,13 @@ internal sealed class ClusterHybridCache(HybridStore store, SerializerTable seri
         var flight = new Flight<T>(demand) { IsRefresh = true };
         if (demand.Lifetime > 0 && _flights.TryAdd(demand.Name, flight))
         {
-            _ = RunAsync(flight, held, isRefresh: true);
+            _ = RunAsync(flight, held);
         }
     }
 
-    private async Task RunAsync<T>(Flight<T> flight, HybridEntry? held, bool isRefresh)
+    private async Task RunAsync<T>(Flight<T> flight, HybridEntry? held)
     {
-        await flight.RunAsync(held, isRefresh).ConfigureAwait(false);
+        await flight.RunAsync(held).ConfigureAwait(false);
         Forget(flight.Name, flight);
     }
 
@@ -322,12 +321,9 @@ internal sealed class ClusterHybridCache(HybridStore store, SerializerTable seri
     private byte[]? TryEncode(string key, string name)
     {
         var bytes = string.IsNullOrWhiteSpace(key) ? null : store.TryEncode(name);
-        if (bytes is null)
+        if (bytes is null && store.BadKeys.TryPass())
         {
-            if (store.BadKeys.TryPass())
-            {
-                Log.KeyNotStored(store.Logger, key.Length);
-            }
+            Log.KeyNotStored(store.Logger, key.Length);
         }
 
         return bytes;
@@ -342,22 +338,11 @@ internal sealed class ClusterHybridCache(HybridStore store, SerializerTable seri
     private ReadOnlyMemory<byte> Encode(IEnumerable<string>? tags)
     {
         string[] all = tags is null ? [] : [.. tags.Distinct()];
-        if (all.Length == 0)
-        {
-            return default;
-        }
-
         if (all.Length > HybridEntry.MaximumTags || Array.Exists(all, static tag => string.IsNullOrWhiteSpace(tag) || tag == HybridStore.Everything))
         {
             throw new ArgumentException($"A tag is empty or \"{HybridStore.Everything}\", which stands for all objects, or there are more than {HybridEntry.MaximumTags}.", nameof(tags));
         }
 
-        var hashes = new byte[all.Length * sizeof(ulong)];
-        for (var i = 0; i < all.Length; i++)
-        {
-            BinaryPrimitives.WriteUInt64LittleEndian(hashes.AsSpan(i * sizeof(ulong)), HybridStore.TagOf(prefix, all[i]));
-        }
-
-        return hashes;
+        return HybridStore.EncodeTags(prefix, all);
     }
 }

@@ -25,7 +25,7 @@ internal abstract class Flight(HybridStore store)
     /// <summary>The key was set or removed, or one of its tags, since the factory started: the next caller needs a newer object.</summary>
     public abstract bool IsOutdated { get; }
 
-    /// <summary>The object is made again while callers get the old one.</summary>
+    /// <summary>The object is made again while callers get the old one. If another node does that already, this one need not.</summary>
     public bool IsRefresh { get; init; }
 
     /// <summary>A caller on this node has set or removed the key.</summary>
@@ -59,12 +59,11 @@ internal sealed class Flight<T>(Demand<T> demand) : Flight(demand.Store)
 
     /// <summary>Starts to make the object on the caller's thread, and completes when it is there.</summary>
     /// <param name="held">The present entry.</param>
-    /// <param name="isRefresh">The present object still is fresh. If another node makes it again already, this one need not.</param>
-    public async Task RunAsync(HybridEntry? held, bool isRefresh)
+    public async Task RunAsync(HybridEntry? held)
     {
         try
         {
-            _made.SetResult(isRefresh ? await RefreshAsync(held!.Value).ConfigureAwait(false) : await FindOrMakeAsync(held).ConfigureAwait(false));
+            _made.SetResult(IsRefresh ? await RefreshAsync(held!.Value).ConfigureAwait(false) : await FindOrMakeAsync(held).ConfigureAwait(false));
         }
         catch (OperationCanceledException exception) when (_abandoned.IsCancellationRequested)
         {

@@ -211,7 +211,20 @@ internal sealed class HybridStore(
     /// <summary>The number of a tag, which differs between the caches of a node.</summary>
     public static ulong TagOf(string scope, string tag)
     {
+        ArgumentNullException.ThrowIfNull(tag);
         var hash = StableHash.Compute(Encoding.UTF8.GetBytes(tag), StableHash.Compute(scope));
         return tag == Everything ? RemovedTags.ToEverything(hash) : RemovedTags.ToTag(hash);
+    }
+
+    /// <summary>The numbers of tags as entries store them, and as <see cref="IsRemoved"/> reads them.</summary>
+    public static byte[] EncodeTags(string scope, string[] tags)
+    {
+        var hashes = new byte[tags.Length * sizeof(ulong)];
+        for (var i = 0; i < tags.Length; i++)
+        {
+            BinaryPrimitives.WriteUInt64LittleEndian(hashes.AsSpan(i * sizeof(ulong)), TagOf(scope, tags[i]));
+        }
+
+        return hashes;
     }
 }

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Security.Cryptography;
 using System.Text;
@@ -34,7 +33,7 @@ internal sealed class OutputCacheStore(IBufferDistributedCache cache, HybridStor
     private static readonly object StartedAtKey = new();
 
     /// <summary>The tag that each response has.</summary>
-    private static readonly ulong Everything = HashOf("*");
+    private static readonly ulong Everything = HybridStore.TagOf(KeyPrefix, "*");
 
     public async ValueTask<byte[]?> GetAsync(string key, CancellationToken cancellationToken)
     {
@@ -69,7 +68,7 @@ internal sealed class OutputCacheStore(IBufferDistributedCache cache, HybridStor
     {
         var name = NameOf(key);
         var options = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = validFor };
-        var header = new OutputCacheHeader(StartedAt(), Random.Shared.NextInt64(), 0, HashesOf(tags));
+        var header = new OutputCacheHeader(StartedAt(), Random.Shared.NextInt64(), 0, HybridStore.EncodeTags(KeyPrefix, [.. tags.ToArray().Distinct()]));
         var first = value.Slice(0, Math.Min(value.Length, PeerLimits.MaximumValueBytes - header.Length));
         var parts = 0;
 
@@ -84,20 +83,7 @@ internal sealed class OutputCacheStore(IBufferDistributedCache cache, HybridStor
         await cache.SetAsync(name, Segment.Join((header with { FurtherParts = parts }).ToBytes(), first), options, cancellationToken).ConfigureAwait(false);
     }
 
-    public ValueTask EvictByTagAsync(string tag, CancellationToken cancellationToken) => new(hybrid.RemoveTagsAsync([HashOf(tag)], cancellationToken));
-
-    private static ulong HashOf(string tag)
-    {
-        ArgumentNullException.ThrowIfNull(tag);
-        return HybridStore.TagOf(KeyPrefix, tag);
-    }
-
-    private static byte[] HashesOf(ReadOnlyMemory<string> tags) => [.. tags.ToArray().Select(HashOf).Distinct().SelectMany(static tag =>
-    {
-        var bytes = new byte[sizeof(ulong)];
-        BinaryPrimitives.WriteUInt64LittleEndian(bytes, tag);
-        return bytes;
-    })];
+    public ValueTask EvictByTagAsync(string tag, CancellationToken cancellationToken) => new(hybrid.RemoveTagsAsync([HybridStore.TagOf(KeyPrefix, tag)], cancellationToken));
 
     private static string NameOf(string key)
     {
