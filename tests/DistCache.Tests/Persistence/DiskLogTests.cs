@@ -89,6 +89,18 @@ internal sealed class DiskLogTests
         Assert.That(await SampleLog.ReadAsync(disk), Has.None.StartsWith("old").And.Some.StartsWith("large"));
     }
 
+    /// <summary>The removals in it would be missing.</summary>
+    [Test]
+    public async Task Log_ThatIsEmptiedAfterTheCheck_FailsTheReading()
+    {
+        var disk = new MemoryDisk();
+        await (await SampleLog.BeginAsync(disk)).WriteAsync();
+        var log = SampleLog.Create(disk);
+        await log.OpenAsync();
+        disk.Files[SavedFiles.LogName(1)] = [];
+        Assert.That(async () => await log.ReadAsync(static (_, _) => { }, static _ => { }), Throws.TypeOf<InvalidDataException>());
+    }
+
     [Test]
     public async Task Disk_ThatIsFull_EndsTheWriting_AndDeletesTheFiles()
     {
