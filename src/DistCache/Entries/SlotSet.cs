@@ -1,10 +1,11 @@
 using System.Buffers.Binary;
+using System.Collections;
 using System.Numerics;
 
 namespace DistCache.Entries;
 
 /// <summary>A set of slots as a bitmap of 2 KiB, which is also its wire format: slot i is bit i % 8 of byte i / 8, counted from the lowest bit.</summary>
-internal sealed class SlotSet
+internal sealed class SlotSet : IEnumerable<Slot>
 {
     public const int ByteCount = Slot.Count / 8;
 
@@ -97,4 +98,6 @@ internal sealed class SlotSet
             }
         }
     }
+
+    IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 }

@@ -77,22 +77,20 @@ internal sealed class AntiEntropy(
         }
 
         var upTo = stable.Limit;
-        var shared = routing.SharedSlots();
+        var own = routing.OwnSlots();
         var differing = new HashSet<NodeName>();
-        foreach (var (index, slots) in shared)
+        foreach (var owner in routing.Owners.Where(owner => !routing.IsSelf(owner)))
         {
             tasks.Stopping.ThrowIfCancellationRequested();
-            var owner = routing[index];
-            if (!ReferenceEquals(ownership.Current.Table, routing.Table)
-                || !calls.IsUsable(owner)
-                || !await TryAgreeAsync(owner, slots, routing).ConfigureAwait(false))
+            var shared = RoutingSnapshot.SlotsOf(owner, routing.Table, own);
+            if (!shared.IsEmpty && !(CanCompare(owner, routing) && await TryAgreeAsync(owner, shared, routing).ConfigureAwait(false)))
             {
                 differing.Add(owner.Name);
             }
         }
 
         hints.HaveCompared(upTo, except: differing);
-        await ConfirmAsync(upTo, shared, routing, isNobodyMissing).ConfigureAwait(false);
+        await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
 
         foreach (var gone in _agreedClocks.Keys.Where(identity => !routing.Knows(identity)).ToList())
         {
@@ -112,37 +110,28 @@ internal sealed class AntiEntropy(
     /// it may start again with a partitioned group: otherwise nothing would be confirmed for <c>TombstoneLifetime</c> after each
     /// scale-down.
     /// </summary>
-    private async ValueTask ConfirmAsync(ulong upTo, Dictionary<ushort, SlotSet> shared, RoutingSnapshot routing, bool isNobodyMissing)
+    private async ValueTask ConfirmAsync(ulong upTo, SlotSet slots, RoutingSnapshot routing, bool isNobodyMissing)
     {
-        var strays = new SlotSet();
-        foreach (var member in routing.LiveMembers.Where(member => !routing.IsSelf(member)))
+        foreach (var member in routing.Others)
         {
             if (await sync.AskAsync(member, routing).ConfigureAwait(false) is not { } holdings || holdings.TableHash != routing.Table.Hash)
             {
                 return;
             }
 
-            var held = holdings.Held.Copy();
-            if (routing.Table.IndexOf(member.Name) is >= 0 and var index && shared.TryGetValue((ushort)index, out var owned))
-            {
-                held.ExceptWith(owned);
-            }
-
-            strays.UnionWith(held);
+            var strays = holdings.Held.Copy();
+            strays.ExceptWith(RoutingSnapshot.SlotsOf(member, routing.Table, slots));
+            slots.ExceptWith(strays);
         }
 
-        if (!isNobodyMissing || !departed.IsNone || !ReferenceEquals(ownership.Current.Table, routing.Table) || ownership.Current.LiveMembers.Any(IsNew))
+        if (!isNobodyMissing || !departed.IsNone || routing.IsDataPossiblyStale || !ownership.IsCurrent(routing) || ownership.Current.LiveMembers.Any(IsNew))
         {
             return;
         }
 
-        for (var number = 0; number < Slot.Count; number++)
+        foreach (var slot in slots)
         {
-            var slot = new Slot(number);
-            if (routing.StandingOf(slot) != SlotRole.NonOwner && !strays.Contains(slot))
-            {
-                memory.Confirm(slot, AgreedByAll(slot, upTo, routing));
-            }
+            memory.Confirm(slot, AgreedByAll(slot, upTo, routing));
         }
 
         bool IsNew(Member member) => !routing.LiveMembers.Any(asked => asked.Record.Identity == member.Record.Identity);
@@ -199,7 +188,7 @@ internal sealed class AntiEntropy(
                 isComplete &= lacking.Count == 0;
 
                 // An owner without room for what must not be evicted still takes the other entries.
-                if (lacking.Any(entry => memory.IsEvictable(entry.Key.Span)) || (!isComplete && !(calls.IsUsable(owner) && ownership.IsCurrent(routing))))
+                if (lacking.Any(entry => memory.IsEvictable(entry.Key.Span)) || (!isComplete && !CanCompare(owner, routing)))
                 {
                     return false;
                 }
@@ -219,6 +208,8 @@ internal sealed class AntiEntropy(
 
         return isComplete;
     }
+
+    private bool CanCompare(Member owner, RoutingSnapshot routing) => ownership.IsCurrent(routing) && calls.IsUsable(owner);
 
     private Dictionary<Slot, ulong> AgreedWith(Member owner) =>
         _agreedClocks.TryGetValue(owner.Record.Identity, out var agreed) ? agreed : _agreedClocks[owner.Record.Identity] = [];

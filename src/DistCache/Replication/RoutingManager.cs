@@ -15,7 +15,7 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
 {
     private readonly Lock _lock = new();
     private volatile MembershipView _members = view;
-    private volatile RoutingSnapshot _current = First(view, replicaCount);
+    private volatile RoutingSnapshot _current = new(view, BuildTable([view.Self], replicaCount), SlotImportState.Nothing());
 
     /// <summary>The members, or what this node knows about them, changed.</summary>
     public event Action? RoutingChanged;
@@ -31,33 +31,23 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// <summary>Whether this node still uses the slot map of <paramref name="routing"/>.</summary>
     public bool IsCurrent(RoutingSnapshot routing) => ReferenceEquals(_current.Table, routing.Table);
 
-    /// <summary>Takes a new membership view.</summary>
-    public void Update(MembershipView newView)
-    {
-        lock (_lock)
-        {
-            _members = newView;
-        }
-
-        Review();
-    }
-
     /// <summary>Records which members another member misses; it was asked at the timestamp <paramref name="askedAt"/>.</summary>
     public void Hear(NodeIdentity from, SlotInventoryReply told, long askedAt)
     {
         if (departed.Hear(from, told, askedAt, _current, _members))
         {
-            Review();
+            Update();
         }
     }
 
-    /// <summary>Rebuilds the routing for the same members, after some of them may have become stale or been accepted.</summary>
-    public void Review()
+    /// <summary>Rebuilds the routing: for a new view, or for the same members after some of them may have become stale or been accepted.</summary>
+    public void Update(MembershipView? newView = null)
     {
         RoutingSnapshot old;
         RoutingSnapshot routing;
         lock (_lock)
         {
+            _members = newView ?? _members;
             old = _current;
             routing = _current = Next(old, departed.Admit(_members));
         }
@@ -107,14 +97,11 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         var (self, before) = (view.Self.Record, old.View.Self.Record);
         var revalidatesAll = self.Identity != before.Identity || self.Refutation > before.Refutation;
         var asksReturned = view.Members.Any(member => HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old)));
-        var isNews = revalidatesAll || asksReturned || IsNews(old, settled);
-        if (!isNews && !(old.MissingOwners > 0 && old.SelfIndex >= 0 && view.Members.Any(member => IsNewcomer(member, old))))
-        {
-            return new RoutingSnapshot(view, old.Table, old.Import, departed.IsDataPossiblyStale);
-        }
-
         var table = IsSameTable(old.Table, settled, replicaCount) ? old.Table : BuildTable(settled, replicaCount);
-        return new RoutingSnapshot(view, table, ImportFor(old, view, table, revalidatesAll, onlyNewcomers: !isNews), departed.IsDataPossiblyStale);
+        var isNews = revalidatesAll || asksReturned || table != old.Table || settled.Exists(member => !old.Knows(member.Record.Identity));
+        var asksNewcomers = old.MissingOwners > 0 && old.SelfIndex >= 0 && view.Members.Any(member => IsNewcomer(member, old));
+        var import = isNews || asksNewcomers ? ImportFor(old, view, table, revalidatesAll, onlyNewcomers: !isNews) : old.Import;
+        return new RoutingSnapshot(view, table, import, departed.IsDataPossiblyStale);
     }
 
     /// <summary>Runs outside of the lock. Two calls may overlap, so subscribers read <see cref="Current"/>.</summary>
@@ -132,9 +119,6 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     }
 
     public static bool CanHoldData(Member member) => member.State is MemberState.Alive or MemberState.Suspect or MemberState.Leaving;
-
-    private static RoutingSnapshot First(MembershipView view, int replicaCount) =>
-        new(view, BuildTable([view.Self], replicaCount), SlotImportState.Nothing());
 
     /// <summary>
     /// The members that own slots. If there are none, because the others are stale or this node leaves as the last one, this node owns
@@ -155,10 +139,6 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         table.Nodes.Length == settled.Count
         && table.ReplicaCount == ReplicaCountOf(settled, own)
         && settled.All(member => table.IndexOf(member.Name) is >= 0 and var index && table.Nodes[index].Zone == member.Record.Zone);
-
-    /// <summary>The slot map changes, or a member in it has a new incarnation.</summary>
-    private bool IsNews(RoutingSnapshot old, List<Member> settled) =>
-        !IsSameTable(old.Table, settled, replicaCount) || settled.Exists(member => !old.Knows(member.Record.Identity));
 
     /// <summary>
     /// The member is new or has a new incarnation. If the slot map has too few owners, that member may be a temporary replica with copies
@@ -191,81 +171,27 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// </summary>
     private SlotImportState ImportFor(RoutingSnapshot old, MembershipView view, SlotTable table, bool revalidatesAll, bool onlyNewcomers = false)
     {
-        var (owned, taken) = table.IndexOf(view.Self.Name) < 0 ? SlotsToHold(view, table) : SlotsOf(old, table, view.Self.Name);
-        var ledElsewhere = revalidatesAll || old.MissingOwners > 0 ? [] : LedElsewhere(old, view, table, owned);
-        return new SlotImportState(view.Members
-            .Where(member => member.Name != view.Self.Name && CanHoldData(member))
-            .Select(member => (member, IsCurrent(member) ? taken : ledElsewhere.GetValueOrDefault(member.Name, owned))));
+        var next = new RoutingSnapshot(view, table, SlotImportState.Nothing());
+        var held = next.IsTemporaryReplica ? [.. SlotSet.All().Where(slot => next.TemporaryReplicas(slot).Any(next.IsSelf))] : next.OwnSlots();
+        var taken = next.IsTemporaryReplica ? held : [.. held.Where(IsTaken)];
+
+        // Members that are not in the slot map yet are asked only for what they own in a slot map of such members alone, and for the rest
+        // when they enter. After a long partition they may be half of the cluster, and each read would ask all of them until then.
+        List<Member> waiting = revalidatesAll || old.MissingOwners > 0 ? [] : [.. next.LiveMembers.Where(IsWaiting)];
+        var theirMap = waiting.Count == 0 ? table : BuildTable(waiting, replicaCount);
+        return new SlotImportState(next.Others.Select(member =>
+            (member, IsCurrent(member) ? taken : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held) : held)));
+
+        bool IsTaken(Slot slot) => old.StandingOf(slot) switch
+        {
+            SlotRole.Primary => false,
+            SlotRole.Replica => next.StandingOf(slot) == SlotRole.Primary,
+            _ => true,
+        };
+
+        bool IsWaiting(Member member) => member.State != MemberState.Leaving && table.IndexOf(member.Name) < 0 && !old.Knows(member.Record.Identity);
 
         bool IsCurrent(Member member) =>
             onlyNewcomers ? !IsNewcomer(member, old) : old.Knows(member.Record.Identity) && !HasReturned(member, old) && !revalidatesAll;
-    }
-
-    /// <summary>The slots of which this node is a temporary replica until it enters the slot map. It must import all of them.</summary>
-    private static (SlotSet Held, SlotSet Taken) SlotsToHold(MembershipView view, SlotTable table)
-    {
-        var slots = new SlotSet();
-        var routing = new RoutingSnapshot(view, table, SlotImportState.Nothing());
-        for (var number = 0; routing.IsTemporaryReplica && number < Slot.Count; number++)
-        {
-            if (routing.TemporaryReplicas(new Slot(number)).Any(routing.IsSelf))
-            {
-                slots.Add(new Slot(number));
-            }
-        }
-
-        return (slots, slots);
-    }
-
-    /// <summary>
-    /// For each member that is not in the slot map yet: the slots of this node that the member owns in a slot map of only such members.
-    /// This node imports its other slots from that member when it enters the slot map. After a long partition such members may be half of
-    /// the cluster, and each read would ask all of them until then.
-    /// </summary>
-    private Dictionary<NodeName, SlotSet> LedElsewhere(RoutingSnapshot old, MembershipView view, SlotTable table, SlotSet owned)
-    {
-        List<Member> waiting = [.. view.Members.Where(member => member.State is MemberState.Alive or MemberState.Suspect && table.IndexOf(member.Name) < 0 && !old.Knows(member.Record.Identity))];
-        var slotsByMember = waiting.ToDictionary(static member => member.Name, static _ => new SlotSet());
-        if (waiting.Count == 0)
-        {
-            return slotsByMember;
-        }
-
-        var theirMap = BuildTable(waiting, replicaCount);
-        foreach (var slot in owned)
-        {
-            foreach (var owner in theirMap.Owners(slot))
-            {
-                slotsByMember[theirMap.Nodes[owner].Name].Add(slot);
-            }
-        }
-
-        return slotsByMember;
-    }
-
-    /// <summary>All slots that this node owns, and those among them that it must import from every member.</summary>
-    private static (SlotSet Owned, SlotSet Taken) SlotsOf(RoutingSnapshot old, SlotTable table, NodeName self)
-    {
-        var owned = new SlotSet();
-        var taken = new SlotSet();
-        var index = table.IndexOf(self);
-        for (var number = 0; index >= 0 && number < Slot.Count; number++)
-        {
-            var slot = new Slot(number);
-            var position = table.Owners(slot).IndexOf((ushort)index);
-            if (position < 0)
-            {
-                continue;
-            }
-
-            owned.Add(slot);
-            var before = old.StandingOf(slot);
-            if (before is SlotRole.NonOwner or SlotRole.Importing || (position == 0 && before != SlotRole.Primary))
-            {
-                taken.Add(slot);
-            }
-        }
-
-        return (owned, taken);
     }
 }

@@ -24,10 +24,11 @@ internal sealed class RoutingSnapshot
         SelfIndex = table.IndexOf(view.Self.Name);
         Origin = view.Self.Record.Identity.Origin;
         Owners = [.. table.Nodes.Select(node => view.Find(node.Name)!)];
-        LiveMembers = [.. view.Members.Where(member => member.State is MemberState.Alive or MemberState.Suspect or MemberState.Leaving)];
+        LiveMembers = [.. view.Members.Where(RoutingManager.CanHoldData)];
+        Others = LiveMembers.RemoveAll(IsSelf);
         Waiting = [.. LiveMembers.Where(member => member.State != MemberState.Leaving && !member.IsHeldBack && table.IndexOf(member.Name) < 0)];
         _waitingRing = new Lazy<HashRing>(() => HashRing.Build([.. Waiting.Select(static member => new RingNode(member.Name, member.Record.Zone))]));
-        IsAlone = SelfIndex >= 0 && !isUnsure && LiveMembers.All(IsSelf);
+        IsAlone = SelfIndex >= 0 && !isUnsure && Others.IsEmpty;
     }
 
     public MembershipView View { get; }
@@ -59,6 +60,9 @@ internal sealed class RoutingSnapshot
 
     /// <summary>All members that may hold entries, including this node.</summary>
     public ImmutableArray<Member> LiveMembers { get; }
+
+    /// <summary>The live members except this node.</summary>
+    public ImmutableArray<Member> Others { get; }
 
     /// <summary>
     /// The live members that are not in the slot map, are not leaving and can be reached; this node may be one of them. Most of them enter
@@ -114,28 +118,10 @@ internal sealed class RoutingSnapshot
     /// <summary>The members that hold the copies of a slot which have no owner, while all of them answer.</summary>
     public IEnumerable<Member> TemporaryReplicas(Slot slot) => HasTemporaryReplicas ? WaitingFrom(slot).Take(MissingOwners) : [];
 
-    /// <summary>For each other owner, by its index in the slot map, the slots that it shares with this node.</summary>
-    public Dictionary<ushort, SlotSet> SharedSlots()
-    {
-        var shared = new Dictionary<ushort, SlotSet>();
-        for (var number = 0; number < Slot.Count; number++)
-        {
-            var slot = new Slot(number);
-            var owners = Table.Owners(slot);
-            if (SelfIndex < 0 || !owners.Contains((ushort)SelfIndex))
-            {
-                continue;
-            }
+    /// <summary>The slots that this node owns, whether imported or not.</summary>
+    public SlotSet OwnSlots() => SlotsOf(View.Self, Table, SlotSet.All());
 
-            foreach (var owner in owners)
-            {
-                if (owner != SelfIndex)
-                {
-                    (shared.TryGetValue(owner, out var slots) ? slots : shared[owner] = new SlotSet()).Add(slot);
-                }
-            }
-        }
-
-        return shared;
-    }
+    /// <summary>The slots <paramref name="among"/> the given ones that a member owns in a slot map.</summary>
+    public static SlotSet SlotsOf(Member member, SlotTable table, SlotSet among) =>
+        table.IndexOf(member.Name) is >= 0 and var index ? [.. among.Where(slot => table.Owners(slot).Contains((ushort)index))] : [];
 }

@@ -63,7 +63,8 @@ internal sealed class SlidingExpirationCatchUp(RoutingManager ownership, EntrySt
         }
 
         var cursor = default(ScanCursor);
-        for (var isEnd = !routing.SharedSlots().TryGetValue((ushort)routing.Table.IndexOf(owner.Name), out var shared); !isEnd;)
+        var shared = RoutingSnapshot.SlotsOf(owner, routing.Table, routing.OwnSlots());
+        for (var isEnd = shared.IsEmpty; !isEnd;)
         {
             var now = Now;
             var batch = new KeyCollector<Renewal>((key, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since

@@ -40,19 +40,7 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
     /// <summary>This node leaves: rounds follow each other closely until no such entry is left.</summary>
     public void Hurry() => _ = tasks.RepeatAsync(nameof(SlotHandoff), LeavingInterval, ReleaseOnceAsync, isDone: () => IsDone);
 
-    private SlotSet Foreign(RoutingSnapshot routing)
-    {
-        var foreign = new SlotSet();
-        foreach (var slot in memory.HeldSlots())
-        {
-            if (routing.StandingOf(slot) == SlotRole.NonOwner)
-            {
-                foreign.Add(slot);
-            }
-        }
-
-        return foreign;
-    }
+    private SlotSet Foreign(RoutingSnapshot routing) => [.. memory.HeldSlots().Where(slot => routing.StandingOf(slot) == SlotRole.NonOwner)];
 
     /// <summary>Runs one round at a time: two would offer everything twice.</summary>
     private async Task ReleaseOnceAsync()

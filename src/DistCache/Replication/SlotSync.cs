@@ -45,34 +45,15 @@ internal sealed class SlotSync(
     /// <summary>Returns the slots whose digests differ; null if the member does not answer or has another slot map.</summary>
     public async ValueTask<SlotSet?> FindDifferingAsync(Member member, SlotSet slots, RoutingSnapshot routing)
     {
-        List<long> digests = [];
-        foreach (var slot in slots)
-        {
-            digests.Add(memory.DigestOf(slot));
-        }
-
-        var reply = await SendAsync(member, new DigestRequest(slots, digests, routing.Table.Hash), routing).ConfigureAwait(false);
+        var reply = await SendAsync(member, new DigestRequest(slots, [.. slots.Select(memory.DigestOf)], routing.Table.Hash), routing).ConfigureAwait(false);
         return reply is DigestReply { IsSameTable: true } digest ? digest.Differing : null;
     }
 
     public DigestReply Handle(DigestRequest request)
     {
-        var differing = new SlotSet();
-        if (request.TableHash != ownership.Current.Table.Hash)
-        {
-            return new DigestReply(IsSameTable: false, differing);
-        }
-
-        var i = 0;
-        foreach (var slot in request.Slots)
-        {
-            if (i < request.Digests.Count && memory.DigestOf(slot) != request.Digests[i++])
-            {
-                differing.Add(slot);
-            }
-        }
-
-        return new DigestReply(IsSameTable: true, differing);
+        var isSameTable = request.TableHash == ownership.Current.Table.Hash;
+        var differing = request.Slots.Take(request.Digests.Count).Where((slot, i) => memory.DigestOf(slot) != request.Digests[i]);
+        return new DigestReply(isSameTable, isSameTable ? [.. differing] : []);
     }
 
     /// <summary>

@@ -40,7 +40,7 @@ internal sealed class SplitBrainResolver(RoutingManager ownership, DepartedMembe
 
         // Not earlier: the old incarnation is empty now, and would answer that nothing exists.
         departed.HasBegun();
-        ownership.Review();
+        ownership.Update();
     }
 
     private async Task LookAsync()
@@ -48,7 +48,7 @@ internal sealed class SplitBrainResolver(RoutingManager ownership, DepartedMembe
         var routing = ownership.Current;
         if (routing.IsDataPossiblyStale && !departed.IsDataPossiblyStale)
         {
-            ownership.Review();
+            ownership.Update();
         }
 
         var others = ownership.Members.Members.Where(member => !routing.IsSelf(member) && RoutingManager.CanHoldData(member)).ToArray();
