@@ -161,13 +161,13 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
 
             foreach (var identity in _since.Keys.Where(identity => IsOver(identity, view)).ToArray())
             {
-                if (!IsBack(identity, view) || !IsTooLateLocked(identity))
+                if (!IsPresent(identity, view) || !IsTooLateLocked(identity))
                 {
                     _since.Remove(identity);
                 }
             }
 
-            _hasStaleMembers = _since.Keys.Any(identity => IsBack(identity, view));
+            _hasStaleMembers = _since.Keys.Any(identity => IsPresent(identity, view));
             UpdateStalenessLocked(view);
             return _hasStaleMembers ? new MembershipView(view.Self, view.Members.RemoveAll(member => member.Name != view.Self.Name && IsTooLateLocked(member.Record.Identity))) : view;
         }
@@ -205,7 +205,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
             var hasChanged = askedAt >= _pauseEnd.Timestamp && _awaited.Remove(from.Name);
             foreach (var absence in told.Missing.Where(absence => absence.Identity != from && !IsTooLateLocked(absence.Identity)))
             {
-                if (absence.IsTooLate && IsBack(absence.Identity, view))
+                if (absence.IsTooLate && IsPresent(absence.Identity, view))
                 {
                     MarkStaleLocked(absence.Identity);
                     hasChanged = true;
@@ -366,7 +366,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     {
         if (_since.TryAdd(identity, since) && _since.Count > MaximumDeparted)
         {
-            _since.Remove(_since.Where(absence => !IsBack(absence.Key, view)).MinBy(static absence => absence.Value).Key);
+            _since.Remove(_since.Where(absence => !IsPresent(absence.Key, view)).MinBy(static absence => absence.Value).Key);
         }
     }
 
@@ -375,7 +375,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
         && (member.Record.Identity.Incarnation > identity.Incarnation
             || (member.Record.Identity == identity && member.State != MemberState.Dead));
 
-    /// <summary>The member is back with the same incarnation.</summary>
-    private static bool IsBack(NodeIdentity identity, MembershipView view) =>
+    /// <summary>The member is live, with exactly this incarnation.</summary>
+    public static bool IsPresent(NodeIdentity identity, MembershipView view) =>
         view.Find(identity.Name) is { } member && member.Record.Identity == identity && RoutingManager.CanHoldData(member);
 }

@@ -12,94 +12,58 @@ namespace DistCache.Replication;
 internal sealed class SlotImportState
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<NodeIdentity, Source> _sources;
-    private SlotSet _pending = new();
-    private volatile bool _isComplete;
+    private readonly (Member Member, SlotSet Remaining)[] _sources;
+
+    /// <summary>Replaced and never changed, so that reads need no lock. Null when all slots are imported.</summary>
+    private volatile SlotSet? _pending;
 
     /// <param name="sources">The members that may have entries, and the slots to import from each.</param>
     public SlotImportState(IEnumerable<(Member Member, SlotSet Slots)> sources)
     {
-        _sources = sources.ToDictionary(source => source.Member.Record.Identity, source => new Source(source.Member.Address, source.Slots.Copy()));
-        lock (_lock)
-        {
-            SettleLocked();
-        }
+        _sources = [.. sources.Select(static source => (source.Member, source.Slots.Copy()))];
+        _pending = FindPending();
     }
 
     /// <summary>An import that is complete from the start.</summary>
     public static SlotImportState Nothing() => new([]);
 
     /// <summary>All slots are imported.</summary>
-    public bool IsComplete => _isComplete;
+    public bool IsComplete => _pending is null;
 
-    public bool IsPending(Slot slot)
-    {
-        if (_isComplete)
-        {
-            return false;
-        }
-
-        lock (_lock)
-        {
-            return _pending.Contains(slot);
-        }
-    }
+    public bool IsPending(Slot slot) => _pending?.Contains(slot) ?? false;
 
     /// <summary>The slots that are not imported yet.</summary>
-    public SlotSet PendingSlots()
-    {
-        lock (_lock)
-        {
-            return _pending.Copy();
-        }
-    }
+    public SlotSet PendingSlots() => _pending?.Copy() ?? [];
 
     /// <summary>The members that may still have entries of a pending slot.</summary>
     public IReadOnlyList<PeerAddress> HoldersOf(Slot slot)
     {
         lock (_lock)
         {
-            return [.. _sources.Values.Where(source => source.Remaining.Contains(slot)).Select(source => source.Address)];
+            return [.. _sources.Where(source => source.Remaining.Contains(slot)).Select(static source => source.Member.Address)];
         }
     }
 
-    /// <summary>Records of which slots a member has entries. Returns those that must be imported from it.</summary>
-    public SlotSet Told(NodeIdentity source, SlotSet held)
+    /// <summary>Records that one of the sources has nothing to import outside of these slots. Returns what remains to import from it.</summary>
+    public SlotSet Narrow(Member member, SlotSet slots)
     {
         lock (_lock)
         {
-            if (!_sources.TryGetValue(source, out var known))
-            {
-                return new SlotSet();
-            }
-
-            known.Remaining.IntersectWith(held);
-            SettleLocked();
-            return known.Remaining.Copy();
+            var remaining = _sources.First(source => source.Member.Name == member.Name).Remaining;
+            remaining.IntersectWith(slots);
+            _pending = FindPending();
+            return remaining.Copy();
         }
     }
 
-    /// <summary>The import from a member is complete, or it is no member any more.</summary>
-    public void Finished(NodeIdentity source)
+    private SlotSet? FindPending()
     {
-        lock (_lock)
+        var pending = new SlotSet();
+        foreach (var source in _sources)
         {
-            _sources.Remove(source);
-            SettleLocked();
-        }
-    }
-
-    private void SettleLocked()
-    {
-        var held = new SlotSet();
-        foreach (var source in _sources.Values)
-        {
-            held.UnionWith(source.Remaining);
+            pending.UnionWith(source.Remaining);
         }
 
-        _pending = held;
-        _isComplete = held.IsEmpty;
+        return pending.IsEmpty ? null : pending;
     }
-
-    private sealed record Source(PeerAddress Address, SlotSet Remaining);
 }

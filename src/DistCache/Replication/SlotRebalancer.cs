@@ -62,7 +62,7 @@ internal sealed class SlotRebalancer(
     /// <summary>The timeout of a batch, as a multiple of the timeout of a single entry.</summary>
     private const int TimeoutFactor = 5;
 
-    public void Start() => ownership.ImportBegins += Begin;
+    public void Start() => ownership.ImportBegins += routing => _ = RunAsync(routing);
 
     /// <summary>Returns the next batch of this node's entries. The importing node asks for each, and this one keeps no state.</summary>
     public TransferReply Handle(TransferRequest request)
@@ -73,60 +73,47 @@ internal sealed class SlotRebalancer(
         return new TransferReply(batch.Entries, cursor.Position, isEnd, Lookups);
     }
 
-    private void Begin(RoutingSnapshot routing)
-    {
-        if (!routing.Import.IsComplete && !tasks.Stopping.IsCancellationRequested)
-        {
-            _ = RunAsync(routing);
-        }
-    }
-
     private async Task RunAsync(RoutingSnapshot routing)
     {
-        var started = time.GetTimestamp();
-        while (!routing.Import.IsComplete && ReferenceEquals(ownership.Current.Import, routing.Import))
+        if (routing.Import.IsComplete)
         {
-            try
-            {
-                var sources = new ConcurrentQueue<Member>(routing.LiveMembers.Where(member => member.Name != routing.View.Self.Name));
-                await Task.WhenAll(Enumerable.Range(0, ConcurrentImports).Select(_ => ReadSourcesAsync(sources, routing))).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException)
-            {
-                return;
-            }
-            catch (Exception exception)
-            {
-                // The next attempt repeats the imports that are not complete. Entries that are here already change nothing.
-                Metrics.BackgroundFailed(nameof(SlotRebalancer));
-                Log.TakeoverFailed(logger, exception);
-                await Task.Delay(FailureDelay, time).ConfigureAwait(false);
-            }
+            return;
         }
 
+        var started = time.GetTimestamp();
+        var sources = new ConcurrentQueue<Source>(routing.Others.Select(static member => new Source(member)));
+        await Task.WhenAll(Enumerable.Range(0, ConcurrentImports).Select(_ => ReadSourcesAsync(sources, routing))).ConfigureAwait(false);
         if (routing.Import.IsComplete)
         {
             Log.TakeoverComplete(logger, routing.Table.Hash, time.GetElapsedTime(started).TotalMilliseconds);
         }
     }
 
-    private async Task ReadSourcesAsync(ConcurrentQueue<Member> sources, RoutingSnapshot routing)
+    /// <summary>Repeats each attempt that does not complete, whatever the reason. Entries that are here already change nothing.</summary>
+    private async Task ReadSourcesAsync(ConcurrentQueue<Source> sources, RoutingSnapshot routing)
     {
-        while (sources.TryDequeue(out var source))
+        while (IsCurrent(routing) && sources.TryDequeue(out var source))
         {
-            if (IsWanted(routing, source) && !await TryReadAsync(source, routing).ConfigureAwait(false))
+            var delay = RetryDelay;
+            try
             {
-                // To the end of the queue, so that a few silent members do not delay the others.
-                sources.Enqueue(source);
-                await Task.Delay(RetryDelay, time).ConfigureAwait(false);
-                continue;
+                // The source is no member any more, or the import from it is complete: in both cases it has nothing left to import.
+                if ((!IsWanted(routing, source.Member) || await TryReadAsync(source, routing).ConfigureAwait(false)) && IsCurrent(routing))
+                {
+                    routing.Import.Narrow(source.Member, []);
+                    continue;
+                }
+            }
+            catch (Exception exception) when (exception is not OperationCanceledException)
+            {
+                Metrics.BackgroundFailed(nameof(SlotRebalancer));
+                Log.TakeoverFailed(logger, exception);
+                delay = FailureDelay;
             }
 
-            // The import is complete, or the source is no member any more: in both cases it has nothing left to import.
-            if (ReferenceEquals(ownership.Current.Import, routing.Import))
-            {
-                routing.Import.Finished(source.Record.Identity);
-            }
+            // To the end of the queue, so that a few silent members do not delay the others.
+            await Task.Delay(delay, time).ConfigureAwait(false);
+            sources.Enqueue(source);
         }
     }
 
@@ -140,40 +127,23 @@ internal sealed class SlotRebalancer(
     /// After <see cref="MaximumDisagreements"/> requests this node imports nevertheless, or the import would never end.
     /// <see cref="SlotHandoff"/> then brings later writes.
     /// </summary>
-    private async ValueTask<bool> TryReadAsync(Member source, RoutingSnapshot routing)
+    private async ValueTask<bool> TryReadAsync(Source source, RoutingSnapshot routing)
     {
-        SlotInventoryReply? holdings = null;
-        for (var asked = 0; asked < MaximumDisagreements && holdings?.TableHash != routing.Table.Hash; asked++)
-        {
-            if (asked > 0)
-            {
-                await Task.Delay(RetryDelay, time).ConfigureAwait(false);
-            }
-
-            if (!IsWanted(routing, source))
-            {
-                return false;
-            }
-
-            holdings = await sync.AskAsync(source, routing).ConfigureAwait(false);
-            if (holdings is null)
-            {
-                return false;
-            }
-        }
-
-        if (!IsWanted(routing, source))
+        var member = source.Member;
+        var holdings = await sync.AskAsync(member, routing).ConfigureAwait(false);
+        source.Disagreements = holdings is null || holdings.TableHash == routing.Table.Hash ? 0 : source.Disagreements + 1;
+        if (holdings is null || source.Disagreements is > 0 and < MaximumDisagreements || !IsWanted(routing, member))
         {
             return false;
         }
 
-        var wanted = routing.Import.Told(source.Record.Identity, holdings!.Held);
-        if (!wanted.IsEmpty && await sync.FindDifferingAsync(source, wanted, routing).ConfigureAwait(false) is { } differing)
+        var wanted = routing.Import.Narrow(member, holdings.Held);
+        if (!wanted.IsEmpty && await sync.FindDifferingAsync(member, wanted, routing).ConfigureAwait(false) is { } differing)
         {
-            wanted = routing.Import.Told(source.Record.Identity, differing);
+            wanted = routing.Import.Narrow(member, differing);
         }
 
-        return wanted.IsEmpty || await TryImportAsync(source, wanted, routing).ConfigureAwait(false);
+        return wanted.IsEmpty || await TryImportAsync(member, wanted, routing).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -236,15 +206,16 @@ internal sealed class SlotRebalancer(
     /// <summary>All reads of this node's memory, by other nodes and by its own callers.</summary>
     private long Lookups => memory.Statistics is var statistics ? statistics.Hits + statistics.Misses : 0;
 
-    /// <summary>No newer import has replaced this one, and the source is still a member with the same incarnation.</summary>
-    private bool IsWanted(RoutingSnapshot routing, Member source)
+    /// <summary>This node runs, and no newer import has replaced this one.</summary>
+    private bool IsCurrent(RoutingSnapshot routing) => !tasks.Stopping.IsCancellationRequested && ownership.Current.Import == routing.Import;
+
+    /// <summary>The import is current, and the source is still a member with the same incarnation.</summary>
+    private bool IsWanted(RoutingSnapshot routing, Member source) =>
+        IsCurrent(routing) && DepartedMembers.IsPresent(source.Record.Identity, ownership.Current.View) && !departed.IsStranger(source.Record.Identity);
+
+    private sealed record Source(Member Member)
     {
-        tasks.Stopping.ThrowIfCancellationRequested();
-        var current = ownership.Current;
-        return ReferenceEquals(current.Import, routing.Import)
-            && current.View.Find(source.Name) is { } member
-            && member.Record.Identity == source.Record.Identity
-            && RoutingManager.CanHoldData(member)
-            && !departed.IsStranger(source.Record.Identity);
+        /// <summary>How often in succession the member has answered with another slot map.</summary>
+        public int Disagreements { get; set; }
     }
 }
