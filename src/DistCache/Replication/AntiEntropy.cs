@@ -46,7 +46,7 @@ internal sealed class AntiEntropy(
     /// </summary>
     private static readonly TimeSpan BatchPause = TimeSpan.FromMilliseconds(100);
 
-    private readonly Dictionary<NodeIdentity, Dictionary<Slot, ulong>> _agreedClocks = [];
+    private Dictionary<NodeIdentity, Dictionary<Slot, ulong>> _agreedClocks = [];
     private NodeIdentity _agreedAs;
 
     public void Start() => _ = RunAsync();
@@ -69,12 +69,10 @@ internal sealed class AntiEntropy(
             return;
         }
 
-        if (_agreedAs != routing.View.Self.Record.Identity)
-        {
-            // This node had the agreed entries under its earlier incarnation, and may lack them now.
-            _agreedClocks.Clear();
-            _agreedAs = routing.View.Self.Record.Identity;
-        }
+        // An agreement ends with the incarnation of either side, which may lack the agreed entries after it.
+        var self = routing.View.Self.Record.Identity;
+        _agreedClocks = _agreedClocks.Where(agreed => _agreedAs == self && routing.Knows(agreed.Key)).ToDictionary();
+        _agreedAs = self;
 
         var upTo = stable.Limit;
         var own = routing.OwnSlots();
@@ -91,11 +89,6 @@ internal sealed class AntiEntropy(
 
         hints.HaveCompared(upTo, except: differing);
         await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
-
-        foreach (var gone in _agreedClocks.Keys.Where(identity => !routing.Knows(identity)).ToList())
-        {
-            _agreedClocks.Remove(gone);
-        }
     }
 
     /// <summary>
@@ -150,51 +143,31 @@ internal sealed class AntiEntropy(
         return upTo;
     }
 
-    /// <summary>False if it did not complete.</summary>
+    /// <summary>Offers the entries about which both sides may disagree; false if it did not complete.</summary>
     private async ValueTask<bool> TryAgreeAsync(Member owner, SlotSet slots, RoutingSnapshot routing)
     {
         var upTo = stable.Limit;
-        if (await sync.FindDifferingAsync(owner, slots, routing).ConfigureAwait(false) is not { } differing
-            || !await RepairAsync(owner, differing, upTo, routing).ConfigureAwait(false))
+        if (await sync.FindDifferingAsync(owner, slots, routing).ConfigureAwait(false) is not { } differing)
         {
             return false;
         }
 
         var agreed = AgreedWith(owner);
-        foreach (var slot in slots)
-        {
-            agreed[slot] = upTo;
-        }
-
-        return true;
-    }
-
-    /// <summary>Offers the entries about which both sides may disagree; false if it did not complete.</summary>
-    private async ValueTask<bool> RepairAsync(Member owner, SlotSet differing, ulong upTo, RoutingSnapshot routing)
-    {
-        var agreed = AgreedWith(owner);
-        var cursor = default(ScanCursor);
         var isComplete = true;
-        for (var isEnd = differing.IsEmpty; !isEnd;)
+        var pages = sync.Scan(differing, (key, info) => info.Version.Clock <= upTo && info.Version.Clock > agreed.GetValueOrDefault(Slot.Of(key)));
+        foreach (var (entries, isLast) in pages)
         {
-            var batch = new KeyCollector<KeyVersion>((key, info) =>
-                info.Version.Clock <= upTo && info.Version.Clock > agreed.GetValueOrDefault(Slot.Of(key)) ? new KeyVersion(key.ToArray(), info.Version) : null);
-            isEnd = memory.Visit(differing, ref cursor, batch);
-            var bytes = 0L;
-            if (batch.Entries.Count > 0)
-            {
-                (var lacking, bytes) = await sync.OfferAsync(owner, batch.Entries, routing).ConfigureAwait(false);
-                Metrics.EntriesCompared(batch.Entries.Count);
-                isComplete &= lacking.Count == 0;
+            var (lacking, bytes) = await sync.OfferAsync(owner, entries, routing).ConfigureAwait(false);
+            Metrics.EntriesCompared(entries.Count);
+            isComplete &= lacking.Count == 0;
 
-                // An owner without room for what must not be evicted still takes the other entries.
-                if (lacking.Any(entry => memory.IsEvictable(entry.Key.Span)) || (!isComplete && !CanCompare(owner, routing)))
-                {
-                    return false;
-                }
+            // An owner without room for what must not be evicted still takes the other entries.
+            if (lacking.Any(entry => memory.IsEvictable(entry.Key.Span)) || (!isComplete && !CanCompare(owner, routing)))
+            {
+                return false;
             }
 
-            if (!isEnd || bytes > MaximumBytesPerSecond)
+            if (!isLast || bytes > MaximumBytesPerSecond)
             {
                 var pause = TimeSpan.FromSeconds((double)bytes / MaximumBytesPerSecond);
                 await Task.Delay(pause > BatchPause ? pause : BatchPause, time, CancellationToken.None).ConfigureAwait(false);
@@ -204,6 +177,11 @@ internal sealed class AntiEntropy(
         if (!differing.IsEmpty)
         {
             Log.SlotsCompared(logger, owner.Record.Identity, differing.Count);
+        }
+
+        foreach (var slot in isComplete ? slots : [])
+        {
+            agreed[slot] = upTo;
         }
 
         return isComplete;

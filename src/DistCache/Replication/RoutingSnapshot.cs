@@ -118,10 +118,18 @@ internal sealed class RoutingSnapshot
     /// <summary>The members that hold the copies of a slot which have no owner, while all of them answer.</summary>
     public IEnumerable<Member> TemporaryReplicas(Slot slot) => HasTemporaryReplicas ? WaitingFrom(slot).Take(MissingOwners) : [];
 
+    /// <summary>Groups items by the other members that hold copies of their slots: owners and temporary replicas.</summary>
+    public IEnumerable<IGrouping<Member, T>> ByHolder<T>(IEnumerable<T> items, Func<T, Slot> slotOf) => items
+        .SelectMany(item => HoldersOf(slotOf(item)), static (item, holder) => (item, holder))
+        .Where(pair => !IsSelf(pair.holder))
+        .GroupBy(static pair => pair.holder, static pair => pair.item, (IEqualityComparer<Member>)ReferenceEqualityComparer.Instance);
+
     /// <summary>The slots that this node owns, whether imported or not.</summary>
     public SlotSet OwnSlots() => SlotsOf(View.Self, Table, SlotSet.All());
 
     /// <summary>The slots <paramref name="among"/> the given ones that a member owns in a slot map.</summary>
     public static SlotSet SlotsOf(Member member, SlotTable table, SlotSet among) =>
         table.IndexOf(member.Name) is >= 0 and var index ? [.. among.Where(slot => table.Owners(slot).Contains((ushort)index))] : [];
+
+    private IEnumerable<Member> HoldersOf(Slot slot) => Table.Owners(slot).ToArray().Select(index => Owners[index]).Concat(TemporaryReplicas(slot));
 }

@@ -67,8 +67,8 @@ internal sealed class SlidingExpirationCatchUp(RoutingManager ownership, EntrySt
         for (var isEnd = shared.IsEmpty; !isEnd;)
         {
             var now = Now;
-            var batch = new KeyCollector<Renewal>((key, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since
-                ? new Renewal(key.ToArray(), info.Version, Math.Max(0, now - info.LastAccess)) : null);
+            var batch = new ScanPage<Renewal>((_, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since,
+                (key, info, _) => new Renewal(key, info.Version, Math.Max(0, now - info.LastAccess)));
             isEnd = memory.Visit(shared!, ref cursor, batch);
             if (batch.Entries.Count > 0)
             {

@@ -45,14 +45,16 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
     /// <summary>Runs one round at a time: two would offer everything twice.</summary>
     private async Task ReleaseOnceAsync()
     {
-        if (Interlocked.Exchange(ref _isReleasing, 1) != 0)
+        // A node with possibly stale data has no role for any slot, and its offers would be empty.
+        var routing = ownership.Current;
+        if (routing.IsDataPossiblyStale || Interlocked.Exchange(ref _isReleasing, 1) != 0)
         {
             return;
         }
 
         try
         {
-            await ReleaseAllAsync(ownership.Current).ConfigureAwait(false);
+            await ReleaseAllAsync(routing).ConfigureAwait(false);
         }
         finally
         {
@@ -62,23 +64,15 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
 
     private async Task ReleaseAllAsync(RoutingSnapshot routing)
     {
-        // A node with possibly stale data has no role for any slot, and its offers would be empty.
-        if (routing.IsDataPossiblyStale)
-        {
-            return;
-        }
-
-        var foreign = Foreign(routing);
         var (limit, areAllHeld) = (stable.Limit, true);
         var offered = routing.IsTemporaryReplica && ReferenceEquals(_offered.Under, routing.Import) ? _offered.UpTo : 0;
-        var cursor = default(ScanCursor);
         var released = 0;
-        for (var isEnd = foreign.IsEmpty; !isEnd && ownership.IsCurrent(routing);)
+        var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
+        foreach (var (entries, _) in pages.TakeWhile(_ => ownership.IsCurrent(routing)))
         {
-            var batch = new KeyCollector<KeyVersion>((key, info) => info.Version.Clock > offered ? new KeyVersion(key.ToArray(), info.Version) : null);
-            isEnd = memory.Visit(foreign, ref cursor, batch);
-            var lacking = await OfferAsync(batch.Entries, routing).ConfigureAwait(false);
-            foreach (var entry in batch.Entries)
+            var offers = routing.ByHolder(entries, static entry => Slot.Of(entry.Key.Span)).Select(offer => OfferAsync(offer.Key, [.. offer], routing));
+            var lacking = (await Task.WhenAll(offers).ConfigureAwait(false)).SelectMany(static lacking => lacking).ToHashSet();
+            foreach (var entry in entries)
             {
                 // In a new slot map this node may own the entry.
                 var isHeld = !lacking.Contains(entry) && ownership.IsCurrent(routing);
@@ -95,27 +89,11 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
         }
     }
 
-    /// <summary>Offers a batch to all owners of its entries. Returns those that an owner still lacks.</summary>
-    private async ValueTask<HashSet<KeyVersion>> OfferAsync(IReadOnlyList<KeyVersion> entries, RoutingSnapshot routing)
+    /// <summary>Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets none from another one.</summary>
+    private async Task<IReadOnlyList<KeyVersion>> OfferAsync(Member holder, KeyVersion[] entries, RoutingSnapshot routing)
     {
-        var offers = await Task.WhenAll(entries
-            .SelectMany(entry => TakersOf(entry, routing), (entry, taker) => (taker, entry))
-            .GroupBy(static item => item.taker, static item => item.entry)
-            .Select(async group =>
-            {
-                var (lacking, _) = await sync.OfferAsync(group.Key, [.. group], routing).ConfigureAwait(false);
-                return routing.Table.IndexOf(group.Key.Name) >= 0 ? lacking : [];
-            })).ConfigureAwait(false);
-        return [.. offers.SelectMany(static lacking => lacking)];
-    }
-
-    /// <summary>
-    /// All owners. If there are too few, also the temporary replicas, unless this node is one: these are asked once, and may refuse.
-    /// </summary>
-    private static IEnumerable<Member> TakersOf(KeyVersion entry, RoutingSnapshot routing)
-    {
-        var slot = Slot.Of(entry.Key.Span);
-        var owners = routing.Table.Owners(slot).ToArray().Select(index => routing[index]);
-        return routing.IsTemporaryReplica ? owners : owners.Concat(routing.TemporaryReplicas(slot));
+        var isOwner = routing.Knows(holder.Record.Identity);
+        var (lacking, _) = await sync.OfferAsync(holder, isOwner || !routing.IsTemporaryReplica ? entries : [], routing).ConfigureAwait(false);
+        return isOwner ? lacking : [];
     }
 }

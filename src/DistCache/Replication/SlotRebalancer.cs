@@ -67,7 +67,11 @@ internal sealed class SlotRebalancer(
     /// <summary>Returns the next batch of this node's entries. The importing node asks for each, and this one keeps no state.</summary>
     public TransferReply Handle(TransferRequest request)
     {
-        var batch = new EntryCollector(Math.Clamp(request.MaximumBytes, 1, BatchBytes), time.GetUtcNow().ToUnixTimeMilliseconds());
+        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        var batch = new ScanPage<EntryRecord>(
+            static (_, _) => true,
+            (key, info, value) => new EntryRecord(key, info.Version, info.ToRemaining(now), info.Flags, value.ToArray()),
+            Math.Min(request.MaximumBytes, BatchBytes));
         var cursor = new ScanCursor(request.Cursor);
         var isEnd = memory.Visit(request.Slots, ref cursor, batch);
         return new TransferReply(batch.Entries, cursor.Position, isEnd, Lookups);

@@ -56,13 +56,17 @@ internal sealed class SlotSync(
         return new DigestReply(isSameTable, isSameTable ? [.. differing] : []);
     }
 
+    /// <summary>The keys and versions of this node's entries, in pages for <see cref="OfferAsync"/>.</summary>
+    public IEnumerable<(List<KeyVersion> Entries, bool IsLast)> Scan(SlotSet slots, Func<ReadOnlySpan<byte>, EntryInfo, bool> isWanted) =>
+        ScanPage<KeyVersion>.Scan(memory, slots, isWanted, static (key, info) => new(key, info.Version));
+
     /// <summary>
     /// Sends a member those of the entries that it lacks. Returns the entries that it still lacks then, and how many bytes of keys and values
     /// were sent.
     /// </summary>
     public async Task<(IReadOnlyList<KeyVersion> Lacking, long Bytes)> OfferAsync(Member member, IReadOnlyList<KeyVersion> entries, RoutingSnapshot routing)
     {
-        if (routing.IsDataPossiblyStale)
+        if (entries.Count == 0 || routing.IsDataPossiblyStale)
         {
             return (entries, 0);
         }
