@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Storage;
@@ -9,7 +10,7 @@ namespace DistCache.Replication;
 /// Tells the other owners and the temporary replicas, in batches, which entries are read here.
 /// <list type="bullet">
 /// <item>Of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire up to a tenth of its
-/// window early, and never late. Owners that were away get these uses later: see <see cref="SlidingExpirationCatchUp"/>.</item>
+/// window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
 /// <item>Of all others a sample, so that the hot set survives a fail-over: a replica without reads would evict just the hottest entries. It
 /// is sent once, since an entry that is read often is in one of the next samples.</item>
 /// </list>
@@ -18,7 +19,7 @@ namespace DistCache.Replication;
 /// The sample has the first reads of each batch. Taking every n-th read instead would need a counter that all readers write to, and the
 /// messages would grow with the load.
 /// </remarks>
-internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, PeerClient calls, SlidingExpirationCatchUp missed, TimeProvider time, ReplicationOptions options)
+internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, PeerClient calls, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
 {
     /// <summary>How long uses are collected before they are sent. This is short against a tenth of any window that waits for it.</summary>
     public static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(200);
@@ -37,11 +38,32 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
     /// <summary>The number of uses of entries with sliding expiration that are sent at once.</summary>
     private const int MaximumBatch = 1_024;
 
+    /// <summary>A member may have been silent for this long before it is declared dead. In milliseconds.</summary>
+    private const long SilenceBeforeDeath = 60_000;
+
+    /// <summary>How often this node checks whether an owner that missed uses is back.</summary>
+    private static readonly TimeSpan CatchUpInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan PauseAfterPage = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Since when each member may have missed uses. That is enough, since the entries know when they were last used.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, long> _missedSince = new();
     private readonly Lock _lock = new();
     private List<Use> _gathered = [];
     private int _sampled;
     private int _sampledBytes;
     private volatile bool _isSampleFull;
+
+    public void Start() => _ = tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync);
+
+    /// <summary>A dead member misses all uses from now on, and has missed those just before.</summary>
+    public void Follow(MembershipView view)
+    {
+        foreach (var member in view.Members.Where(static member => member.State == MemberState.Dead))
+        {
+            _missedSince.TryAdd(member.Record.Identity, Now - SilenceBeforeDeath);
+        }
+    }
 
     /// <summary>Records a use of an entry; <paramref name="before"/> is its state before that use.</summary>
     public void Used(ReadOnlySpan<byte> key, in EntryInfo before)
@@ -75,7 +97,7 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         bool isFull;
         lock (_lock)
         {
-            _gathered.Add(new Use(key.ToArray(), Slot.Of(key), before.Version, now, isSample));
+            _gathered.Add(new Use(key.ToArray(), before.Version, now, isSample));
             isFirst = _gathered.Count == 1;
             _sampled += isSample ? 1 : 0;
             _sampledBytes += isSample ? key.Length : 0;
@@ -136,59 +158,70 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         }
 
         var routing = ownership.Current;
-        foreach (var isSample in new[] { false, true })
+        foreach (var uses in routing.ByHolder(batch, static use => Slot.Of(use.Key)))
         {
-            var byHolder = new Dictionary<Member, List<Renewal>>(ReferenceEqualityComparer.Instance);
-            foreach (var use in batch.Where(use => use.IsSample == isSample))
+            // The store has recorded each use a little earlier than this class, but within the time of the read.
+            if (uses.Where(static use => !use.IsSample).ToList() is [var first, ..] sliding)
             {
-                foreach (var owner in routing.Table.Owners(use.Slot))
-                {
-                    Add(byHolder, routing[owner], use);
-                }
-
-                foreach (var replica in routing.TemporaryReplicas(use.Slot))
-                {
-                    Add(byHolder, replica, use);
-                }
+                _ = TryTellAsync(uses.Key, sliding, since: first.At - (long)options.Timeout.TotalMilliseconds, routing);
             }
 
-            foreach (var (holder, renewals) in byHolder)
-            {
-                _ = TellAsync(holder, renewals, isSample, routing);
-            }
-        }
-
-        void Add(Dictionary<Member, List<Renewal>> byHolder, Member holder, in Use use)
-        {
-            if (routing.IsSelf(holder))
-            {
-                return;
-            }
-
-            if (calls.IsUsable(holder))
-            {
-                (byHolder.TryGetValue(holder, out var list) ? list : byHolder[holder] = []).Add(new Renewal(use.Key, use.Version, use.IsSample ? 0 : Math.Max(0, Now - use.At)));
-            }
-            else if (!use.IsSample)
-            {
-                missed.Note(holder.Record.Identity, use.At);
-            }
-        }
-    }
-
-    private async Task TellAsync(Member holder, List<Renewal> renewals, bool isSample, RoutingSnapshot routing)
-    {
-        var request = new TouchRequest(renewals);
-        if (isSample)
-        {
             // Sent without the circuit breaker: no caller waits for the reply, so a missing one must not mark the owner as failed.
-            await calls.SendAsync(holder.Address, request, options.Timeout, CancellationToken.None).ConfigureAwait(false);
-        }
-        else if (await calls.SendAsync(holder, request, routing, options.Timeout, CancellationToken.None).ConfigureAwait(false) is not Ack)
-        {
-            missed.Note(holder.Record.Identity, Now - (long)options.Timeout.TotalMilliseconds - renewals.Max(static renewal => renewal.Idle));
+            if (uses.Where(static use => use.IsSample).ToList() is { Count: > 0 } sample && calls.IsUsable(uses.Key))
+            {
+                _ = calls.SendAsync(uses.Key.Address, RequestFor(sample), options.Timeout, CancellationToken.None).AsTask();
+            }
         }
     }
 
-    private readonly record struct Use(byte[] Key, Slot Slot, EntryVersion Version, long At, bool IsSample);
+    /// <summary>
+    /// Tells owners that were away which entries with sliding expiration were used meanwhile, as soon as they are in the slot map again. They
+    /// have the entries in the same version, so nothing else would update them, and their copies would expire early.
+    /// </summary>
+    private async Task CatchUpAsync()
+    {
+        // In a fixed order, so that a simulation can be replayed.
+        foreach (var identity in _missedSince.Keys.OrderBy(static identity => identity.Name))
+        {
+            var routing = ownership.Current;
+            if (routing.View.Find(identity.Name) is not { } owner || owner.Record.Identity != identity)
+            {
+                // The member is forgotten, or has a new incarnation, which imports everything.
+                _missedSince.TryRemove(identity, out _);
+            }
+            else if (routing.Knows(identity) && calls.IsUsable(owner) && _missedSince.TryRemove(identity, out var since))
+            {
+                var pages = ScanPage<Use>.Scan(
+                    memory,
+                    RoutingSnapshot.SlotsOf(owner, routing.Table, routing.OwnSlots()),
+                    (_, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since,
+                    static (key, info) => new(key, info.Version, info.LastAccess));
+                foreach (var (uses, _) in pages)
+                {
+                    if (uses.Count > 0 && !await TryTellAsync(owner, uses, since, routing).ConfigureAwait(false))
+                    {
+                        break;
+                    }
+
+                    await Task.Delay(PauseAfterPage, time).ConfigureAwait(false);
+                }
+            }
+        }
+    }
+
+    /// <summary>If the member does not confirm the uses, it later gets all from <paramref name="since"/> on.</summary>
+    private async Task<bool> TryTellAsync(Member holder, List<Use> uses, long since, RoutingSnapshot routing)
+    {
+        if (calls.IsUsable(holder) && await calls.SendAsync(holder, RequestFor(uses), routing, options.Timeout, CancellationToken.None).ConfigureAwait(false) is Ack)
+        {
+            return true;
+        }
+
+        _missedSince.AddOrUpdate(holder.Record.Identity, since, (_, before) => Math.Min(before, since));
+        return false;
+    }
+
+    private TouchRequest RequestFor(List<Use> uses) => new(uses.ConvertAll(use => new Renewal(use.Key, use.Version, use.IsSample ? 0 : Math.Max(0, Now - use.At))));
+
+    private readonly record struct Use(byte[] Key, EntryVersion Version, long At, bool IsSample = false);
 }

@@ -18,7 +18,6 @@ internal sealed class Replicator
     private readonly TimeSpan _greetTimeout;
     private readonly BackgroundTasks _tasks;
     private readonly PauseDetector _pauseDetector;
-    private readonly SlidingExpirationCatchUp _expirationCatchUp;
     private readonly AccessSync _accesses;
     private readonly SlotRebalancer _rebalancer;
     private readonly SlotSync _sync;
@@ -49,8 +48,7 @@ internal sealed class Replicator
         Ownership = new RoutingManager(view, _departed, options.ReplicaCount, logger);
         Calls = new PeerClient(transport, time);
         _greetTimeout = 2 * options.Timeout;
-        _expirationCatchUp = new SlidingExpirationCatchUp(Ownership, memory, Calls, _tasks, time, options);
-        _accesses = new AccessSync(Ownership, memory, Calls, _expirationCatchUp, time, options);
+        _accesses = new AccessSync(Ownership, memory, Calls, _tasks, time, options);
         _sync = new SlotSync(Ownership, memory, Calls, _departed, _tasks, time, options);
         _splitBrain = new SplitBrainResolver(Ownership, _departed, memory, _sync, _tasks, logger);
         _clockCorrection = new ClockCorrection(Ownership, _splitBrain, memory, clock, _tasks, logger);
@@ -136,7 +134,7 @@ internal sealed class Replicator
         _splitBrain.Start();
         _clockCorrection.Start();
         Cleaner.Start();
-        _expirationCatchUp.Start();
+        _accesses.Start();
     }
 
     /// <summary>
@@ -235,7 +233,7 @@ internal sealed class Replicator
 
     private void FollowMembers()
     {
-        _expirationCatchUp.Follow(Ownership.Current.View);
+        _accesses.Follow(Ownership.Current.View);
         Copies.FollowMembers();
         _ = GreetAsync();
     }
