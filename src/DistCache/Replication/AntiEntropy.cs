@@ -49,9 +49,7 @@ internal sealed class AntiEntropy(
     private Dictionary<NodeIdentity, Dictionary<Slot, ulong>> _agreedClocks = [];
     private NodeIdentity _agreedAs;
 
-    public void Start() => _ = RunAsync();
-
-    private async Task RunAsync()
+    public async Task RunAsync()
     {
         // Nodes that start together must not all compare at the same moment.
         await Task.Delay(Interval / 4 * random.NextDouble(), time, CancellationToken.None).ConfigureAwait(false);

@@ -13,26 +13,37 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
 
     public void Stop() => _stopping.Cancel();
 
+    /// <summary>Repeats a round that does not wait. It runs on the thread of the timer, which <paramref name="timers"/> makes if given.</summary>
+    public void Repeat(string part, TimeSpan interval, Action round, TimeProvider? timers = null) =>
+        _ = RepeatAsync(part, interval, async () => round(), isDone: null, timers);
+
     /// <summary>
-    /// Runs one round after each interval, never two at once. A failed round is logged, and the next one still runs. Ends when the node
-    /// stops, or when <paramref name="isDone"/> returns true after a round.
+    /// Runs one round after each interval, never two at once. A failed round is counted, and logged unless the round before failed in the
+    /// same way; the next one still runs. Ends when the node stops, or when <paramref name="isDone"/> returns true after a round.
     /// </summary>
-    public async Task RepeatAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone = null)
+    public Task RepeatAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone = null, TimeProvider? timers = null)
     {
-        using var timer = new PeriodicTimer(interval, time);
-        for (var isOver = false; !isOver && !Stopping.IsCancellationRequested;)
+        // The rounds do not belong to the caller that happens to start them: do not pass on its execution context.
+        using (ExecutionContext.SuppressFlow())
+        {
+            return RunAsync(part, interval, round, isDone, timers ?? time);
+        }
+    }
+
+    private async Task RunAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone, TimeProvider timers)
+    {
+        using var timer = new PeriodicTimer(interval, timers);
+        using var stop = Stopping.Register(timer.Dispose);
+        string? lastFailure = null;
+
+        // The garbage collector ends the timer too, when nothing refers to its clock any more.
+        for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false);)
         {
             try
             {
-                if (!await timer.WaitForNextTickAsync(Stopping).ConfigureAwait(false))
-                {
-                    // The garbage collector has ended the timer, because nothing refers to its clock any more. Further waits would return
-                    // at once.
-                    return;
-                }
-
                 await round().ConfigureAwait(false);
                 isOver = isDone?.Invoke() ?? false;
+                lastFailure = null;
             }
             catch (OperationCanceledException)
             {
@@ -41,7 +52,11 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
             catch (Exception exception)
             {
                 Metrics.BackgroundFailed(part);
-                Log.BackgroundFailed(logger, part, exception);
+                if (lastFailure != exception.Message)
+                {
+                    lastFailure = exception.Message;
+                    Log.BackgroundFailed(logger, part, exception);
+                }
             }
         }
     }

@@ -1,7 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
-using DistCache.Diagnostics;
-using Microsoft.Extensions.Logging;
-
 namespace DistCache.Replication;
 
 /// <summary>
@@ -18,8 +14,8 @@ namespace DistCache.Replication;
 /// <param name="time">The monotonic clock, and the timer of the heartbeat.</param>
 /// <param name="wallTime">The wall clock, and the timer of activity.</param>
 /// <param name="timeout">The timeout of a read or a write.</param>
-/// <param name="logger">Logs exceptions of the timers.</param>
-internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers departed, TimeProvider time, TimeProvider wallTime, TimeSpan timeout, ILogger logger)
+/// <param name="tasks">Runs the timers.</param>
+internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers departed, TimeProvider time, TimeProvider wallTime, TimeSpan timeout, BackgroundTasks tasks)
 {
     /// <summary>With a shorter limit, a brief delay would count as a pause.</summary>
     private static readonly TimeSpan SmallestLimit = TimeSpan.FromMilliseconds(200);
@@ -43,9 +39,8 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     /// </summary>
     private readonly TimeSpan _activityLimit = timeout / 4 > SmallestLimit ? timeout / 4 : SmallestLimit;
 
-    private volatile ITimer? _heartbeatTimer;
-    private ITimer? _activityTimer;
-    private string? _lastFailure;
+    private readonly Lock _lock = new();
+    private volatile bool _isRunning;
     private long _lastActivity;
     private long _lastHeartbeat;
     private long _lastHeartbeatAt;
@@ -55,29 +50,20 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     public void Start()
     {
         Note(time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
-        using (ExecutionContext.SuppressFlow())
-        {
-            var interval = IntervalFor(_heartbeatLimit);
-            _heartbeatTimer = time.CreateTimer(static state => ((PauseDetector)state!).Run(static detector => detector.Heartbeat()), this, interval, interval);
-            _activityTimer = wallTime.CreateTimer(static state => ((PauseDetector)state!).Run(static detector => detector.NoticeStandstill()), this, ActivityInterval, ActivityInterval);
-        }
+        _isRunning = true;
+        tasks.Repeat(nameof(PauseDetector), IntervalFor(_heartbeatLimit), Heartbeat, time);
+        tasks.Repeat(nameof(PauseDetector), ActivityInterval, NoticeStandstill, wallTime);
     }
 
-    public void Stop()
-    {
-        _heartbeatTimer?.Dispose();
-        _activityTimer?.Dispose();
-
-        // No heartbeat is recorded from here on, so each check would find it late.
-        _heartbeatTimer = null;
-    }
+    /// <summary>Must come before the timers stop: without heartbeats each check would find a pause.</summary>
+    public void Stop() => _isRunning = false;
 
     /// <summary>
     /// Checks for a pause. If the process was paused until now, <see cref="RoutingManager.Current"/> has changed when this returns.
     /// </summary>
     public void NoticeStandstill()
     {
-        if (_heartbeatTimer is not null)
+        if (_isRunning)
         {
             NoticeStandstill(time.GetTimestamp());
         }
@@ -86,50 +72,23 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     /// <summary>The same for a caller that has just read the clock.</summary>
     public void NoticeStandstill(long now)
     {
-        if (_heartbeatTimer is null)
+        if (!_isRunning)
         {
             return;
         }
 
         if (IsLate(now))
         {
-            // The revalidation does not belong to the caller: do not pass on its execution context.
-            using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
-            {
-                RequireRevalidation();
-            }
+            RequireRevalidation();
         }
-        else if (2 * time.GetElapsedTime(Volatile.Read(ref _lastActivity), now) > ActivityInterval)
+        else if (Volatile.Read(ref _lastActivity) is var last && 2 * time.GetElapsedTime(last, now) > ActivityInterval)
         {
-            Advance(ref _lastActivity, now);
+            // If this fails, another thread has just recorded activity.
+            Interlocked.CompareExchange(ref _lastActivity, now, last);
         }
     }
 
     private static TimeSpan IntervalFor(TimeSpan limit) => limit / TicksPerLimit < LongestInterval ? limit / TicksPerLimit : LongestInterval;
-
-    /// <summary>Runs the work of a timer. An exception is counted, and logged unless it repeats the last one.</summary>
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "On a timer's thread it would end the process.")]
-    private void Run(Action<PauseDetector> callback)
-    {
-        try
-        {
-            callback(this);
-        }
-        catch (Exception exception)
-        {
-            Report(exception);
-        }
-    }
-
-    private void Report(Exception exception)
-    {
-        var failure = $"{exception.GetType()}: {exception.Message}";
-        Metrics.BackgroundFailed(nameof(PauseDetector));
-        if (Interlocked.Exchange(ref _lastFailure, failure) != failure)
-        {
-            Log.BackgroundFailed(logger, nameof(PauseDetector), exception);
-        }
-    }
 
     private void Heartbeat()
     {
@@ -148,6 +107,9 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     /// <summary>If several threads notice a pause, one starts the revalidation; the others find the pause recorded.</summary>
     private void RequireRevalidation()
     {
+        // The revalidation does not belong to the caller: do not pass on its execution context.
+        using var flow = ExecutionContext.SuppressFlow();
+
         // Read the clocks before the revalidation, not after it: the process may be paused in the middle of it.
         var (now, wall) = (0L, 0L);
         ownership.RequireRevalidation(
@@ -177,27 +139,14 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     /// <summary>Records a heartbeat, unless a later one is recorded already.</summary>
     private void Note(long now, long wall)
     {
-        if (Advance(ref _lastHeartbeat, now))
+        lock (_lock)
         {
-            Volatile.Write(ref _lastHeartbeatAt, wall);
-        }
-
-        Advance(ref _lastActivity, now);
-    }
-
-    private static bool Advance(ref long stamp, long now)
-    {
-        for (var last = Volatile.Read(ref stamp); last < now;)
-        {
-            var seen = Interlocked.CompareExchange(ref stamp, now, last);
-            if (seen == last)
+            if (now > _lastHeartbeat)
             {
-                return true;
+                Volatile.Write(ref _lastHeartbeat, now);
+                Volatile.Write(ref _lastHeartbeatAt, wall);
+                Volatile.Write(ref _lastActivity, Math.Max(now, Volatile.Read(ref _lastActivity)));
             }
-
-            last = seen;
         }
-
-        return false;
     }
 }

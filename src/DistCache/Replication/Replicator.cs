@@ -52,7 +52,7 @@ internal sealed class Replicator
         _sync = new SlotSync(Ownership, memory, Calls, _departed, _tasks, time, options);
         _splitBrain = new SplitBrainResolver(Ownership, _departed, memory, _sync, _tasks, logger);
         _clockCorrection = new ClockCorrection(Ownership, _splitBrain, memory, clock, _tasks, logger);
-        _pauseDetector = new PauseDetector(Ownership, _departed, time, signTime, options.Timeout, logger);
+        _pauseDetector = new PauseDetector(Ownership, _departed, time, signTime, options.Timeout, _tasks);
         _hints = new HintedHandoff(Ownership, Calls, _sync, _tasks, time);
         Copies = new CopyDirectory(Ownership, Calls, time, options.Timeout, hasNearCopies);
         Owned = new ReplicaWriteHandler(Ownership, memory, Calls, _hints, Copies, clock, time, options);
@@ -130,7 +130,7 @@ internal sealed class Replicator
         _pauseDetector.Start();
         _rebalancer.Start();
         _handoff.Start();
-        _antiEntropy.Start();
+        _ = _antiEntropy.RunAsync();
         _splitBrain.Start();
         _clockCorrection.Start();
         Cleaner.Start();

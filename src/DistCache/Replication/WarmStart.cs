@@ -125,11 +125,7 @@ internal sealed class WarmStart(Replicator replicator, DiskLog log, EntryStore m
         // Before the first round on the disk: this node may be about to leave.
         _lastAlive = LiveNames();
         log.Begin(() => (replicator.Ownership.Members.Self.Name.ToString(), Alive()));
-        _ = _tasks.RepeatAsync(nameof(WarmStart), FolderCheckInterval, () =>
-        {
-            WarnOfMissingFolders();
-            return Task.CompletedTask;
-        });
+        _tasks.Repeat(nameof(WarmStart), FolderCheckInterval, WarnOfMissingFolders);
     }
 
     /// <summary>All nodes are about to stop: this one keeps its entries on disk, instead of handing them over to others that stop as well.</summary>

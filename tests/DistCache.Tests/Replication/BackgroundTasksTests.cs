@@ -24,6 +24,22 @@ public sealed class BackgroundTasksTests
         Task Fail() => ++_rounds < 3 ? throw new InvalidOperationException("a defect") : Task.CompletedTask;
     }
 
+    [Test]
+    public void Rounds_StartedWithoutAnExecutionContext_RunUntilTheNodeStops()
+    {
+        var time = new ManualTime();
+        var tasks = new BackgroundTasks(time, NullLogger.Instance);
+        using (ExecutionContext.SuppressFlow())
+        {
+            tasks.Repeat("a part", TimeSpan.FromSeconds(1), () => _rounds++);
+        }
+
+        time.Advance(TimeSpan.FromSeconds(2));
+        tasks.Stop();
+        time.Advance(TimeSpan.FromSeconds(2));
+        Assert.That((_rounds, time.ActiveTimers), Is.EqualTo((2, 0)));
+    }
+
     /// <summary>The failure is counted, and whoever listens fails in turn.</summary>
     [Test]
     public async Task Round_ThatFailsBesideAFaultyListener_IsFollowedByTheNext()

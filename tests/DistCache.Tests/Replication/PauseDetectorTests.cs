@@ -128,7 +128,7 @@ public sealed class PauseDetectorTests : IDisposable
     private PauseDetector Start(TimeProvider time, TimeProvider signTime)
     {
         var ownership = _cluster.Nodes[0].Replicator.Ownership;
-        var pulse = new PauseDetector(ownership, new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)), time, signTime, Timeout, _logger);
+        var pulse = new PauseDetector(ownership, new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)), time, signTime, Timeout, new BackgroundTasks(time, _logger));
         pulse.Start();
         ownership.ImportBegins += _ => Interlocked.Increment(ref _doubts);
         return pulse;
