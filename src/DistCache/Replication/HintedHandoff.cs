@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Membership;
 using DistCache.Protocol;
 
 namespace DistCache.Replication;
@@ -22,10 +23,10 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
     private const int BatchSize = 1_000;
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<NodeName, Queue<KeyVersion>> _hints = [];
+    private readonly Dictionary<NodeName, List<KeyVersion>> _hints = [];
 
     /// <summary>For each owner, the newest clock of the copies that it lacks and that have no hint.</summary>
-    private readonly Dictionary<NodeName, ulong> _forgotten = [];
+    private Dictionary<NodeName, ulong> _forgotten = [];
 
     /// <summary>No owner is known to lack a copy. A hint counts until its replay has succeeded.</summary>
     public bool AreNone
@@ -39,17 +40,17 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
         }
     }
 
-    public void AddHint(Membership.Member owner, KeyVersion entry)
+    public void AddHint(Member owner, KeyVersion entry)
     {
         bool isNew;
-        Queue<KeyVersion>? hints;
+        List<KeyVersion>? hints;
         lock (_lock)
         {
             isNew = !_hints.TryGetValue(owner.Name, out hints);
             hints ??= _hints[owner.Name] = [];
             if (hints.Count < MaximumHints)
             {
-                hints.Enqueue(entry);
+                hints.Add(entry);
             }
             else
             {
@@ -59,7 +60,8 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
 
         if (isNew)
         {
-            StartReplay(owner.Name, hints);
+            // Each owner has a task of its own, so that a silent one does not delay the others. No timer runs while there are no hints.
+            _ = tasks.RepeatAsync(nameof(HintedHandoff), Interval, () => ReplayAsync(owner.Name, hints), () => IsReplayed(owner.Name, hints));
         }
     }
 
@@ -68,43 +70,23 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
     {
         lock (_lock)
         {
-            foreach (var (name, _) in _forgotten.Where(forgotten => forgotten.Value <= upTo && !except.Contains(forgotten.Key)).ToArray())
-            {
-                _forgotten.Remove(name);
-            }
+            _forgotten = _forgotten.Where(forgotten => forgotten.Value > upTo || except.Contains(forgotten.Key)).ToDictionary();
         }
     }
 
-    /// <summary>
-    /// Each owner has a task of its own, so that a silent one does not delay the others. No timer runs while there are no hints.
-    /// </summary>
-    private void StartReplay(NodeName name, Queue<KeyVersion> hints)
-    {
-        // The replay does not belong to the caller whose write left the hint: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
-        {
-            _ = tasks.RepeatAsync(nameof(HintedHandoff), Interval, () => ReplayHintsAsync(name, hints), () => IsReplayed(name, hints));
-        }
-    }
-
-    /// <summary>Whether no hint is left. A later hint starts a new queue.</summary>
-    private bool IsReplayed(NodeName name, Queue<KeyVersion> hints)
+    /// <summary>Whether no hint is left. A later hint starts a new list.</summary>
+    private bool IsReplayed(NodeName name, List<KeyVersion> hints)
     {
         lock (_lock)
         {
-            if (hints.Count > 0)
-            {
-                return false;
-            }
-
-            _hints.Remove(name);
-            return true;
+            return hints.Count == 0 && _hints.Remove(name);
         }
     }
 
-    private async Task ReplayHintsAsync(NodeName name, Queue<KeyVersion> hints)
+    private async Task ReplayAsync(NodeName name, List<KeyVersion> hints)
     {
-        while (First(hints) is { Count: > 0 } oldest)
+        IReadOnlyList<KeyVersion> lacking = [];
+        while (lacking.Count == 0 && First(hints) is { Count: > 0 } oldest)
         {
             // Read the routing after the hints: a hint that comes later may be for an owner in a later slot map.
             var routing = ownership.Current;
@@ -112,28 +94,19 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
 
             // If another node owns the slot by now, that node imports everything, and this one would never accept the copy.
             var batch = oldest.FindAll(entry => index >= 0 && routing.Table.Owners(Slot.Of(entry.Key.Span)).Contains((ushort)index));
-            var lacking = batch.Count == 0 ? [] : await OfferAsync(routing[(ushort)index], batch, routing).ConfigureAwait(false);
-            Settle(hints, oldest.Count, lacking);
-            if (lacking.Count > 0)
+            lacking = batch.Count > 0 && await IsBackAsync(routing.Owners[index], routing).ConfigureAwait(false)
+                ? (await sync.OfferAsync(routing.Owners[index], batch, routing).ConfigureAwait(false)).Lacking
+                : batch;
+            lock (_lock)
             {
-                return;
+                // Only the replay removes hints, so these are still the first.
+                hints.RemoveRange(0, oldest.Count);
+                hints.AddRange(lacking);
             }
         }
     }
 
-    /// <summary>Returns the entries that the owner still lacks.</summary>
-    private async ValueTask<IReadOnlyList<KeyVersion>> OfferAsync(Membership.Member owner, List<KeyVersion> batch, RoutingSnapshot routing)
-    {
-        // A member that was declared dead may return before the slot map changes, with the same or a new incarnation.
-        if (!RoutingManager.CanHoldData(owner) || !(calls.IsUsable(owner) || await IsBackAsync(owner, routing).ConfigureAwait(false)))
-        {
-            return batch;
-        }
-
-        return (await sync.OfferAsync(owner, batch, routing).ConfigureAwait(false)).Lacking;
-    }
-
-    private List<KeyVersion> First(Queue<KeyVersion> hints)
+    private List<KeyVersion> First(List<KeyVersion> hints)
     {
         lock (_lock)
         {
@@ -142,38 +115,19 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
     }
 
     /// <summary>
-    /// Removes the first hints, and appends those that the owner still lacks. Only the replay removes hints, so they are still the first.
-    /// </summary>
-    private void Settle(Queue<KeyVersion> hints, int count, IReadOnlyList<KeyVersion> lacking)
-    {
-        lock (_lock)
-        {
-            for (; count > 0; count--)
-            {
-                hints.Dequeue();
-            }
-
-            foreach (var entry in lacking)
-            {
-                hints.Enqueue(entry);
-            }
-        }
-    }
-
-    /// <summary>
     /// An answer closes the circuit breaker. A missing one does not open it again, since this asks more often than the breaker lets other
     /// requests try. A suspected owner gets no hints until the membership has heard from it too.
     /// </summary>
-    private async ValueTask<bool> IsBackAsync(Membership.Member owner, RoutingSnapshot routing)
+    private async ValueTask<bool> IsBackAsync(Member owner, RoutingSnapshot routing)
     {
+        // A member that was declared dead keeps its hints: it may return before the slot map changes, with the same or a new incarnation.
         var startedAt = time.GetTimestamp();
-        var reply = await calls.SendAsync(owner.Address, new TouchRequest([]), Interval, tasks.Stopping).ConfigureAwait(false);
-        if (reply is not Ack)
+        if (RoutingManager.CanHoldData(owner) && !calls.IsUsable(owner)
+            && await calls.SendAsync(owner.Address, new TouchRequest([]), Interval, tasks.Stopping).ConfigureAwait(false) is Ack reply)
         {
-            return false;
+            await calls.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, Interval, tasks.Stopping).ConfigureAwait(false);
         }
 
-        await calls.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, Interval, tasks.Stopping).ConfigureAwait(false);
         return calls.IsUsable(owner);
     }
 }
