@@ -112,7 +112,7 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         else if (isFirst)
         {
             // The message does not belong to the caller that happened to be the first: do not pass on its execution context.
-            using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+            using (ExecutionContext.SuppressFlow())
             {
                 _ = SendLaterAsync();
             }

@@ -55,26 +55,25 @@ internal sealed class AnsweringMembers(PeerClient calls, TimeProvider time, Repl
     private Task AskAsync(RoutingSnapshot routing)
     {
         TaskCompletionSource done;
-        Member[] others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member))];
         lock (_lock)
         {
-            if (!_asking.IsCompleted || others.Length == 0)
+            if (!_asking.IsCompleted || routing.Others.IsEmpty)
             {
                 return _asking;
             }
 
             done = new TaskCompletionSource();
             _asking = done.Task;
-            foreach (var gone in _askedAt.Keys.Where(identity => !Array.Exists(others, member => member.Record.Identity == identity)))
+            foreach (var gone in _askedAt.Keys.Where(identity => !DepartedMembers.IsPresent(identity, routing.View)))
             {
                 _askedAt.TryRemove(gone, out _);
             }
         }
 
-        var left = others.Length;
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        var left = routing.Others.Length;
+        using (ExecutionContext.SuppressFlow())
         {
-            foreach (var member in others)
+            foreach (var member in routing.Others)
             {
                 _ = AskOneAsync(member);
             }

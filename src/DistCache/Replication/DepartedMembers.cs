@@ -302,7 +302,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     private bool IsOfThisSideLocked(NodeIdentity identity, NodeIdentity saidBy, RoutingSnapshot routing, MembershipView view) =>
         identity == view.Self.Record.Identity || (!routing.Knows(saidBy) && routing.Knows(identity) && !IsTooLateLocked(identity));
 
-    private static IEnumerable<Member> OthersIn(MembershipView view) =>
+    public static IEnumerable<Member> OthersIn(MembershipView view) =>
         view.Members.Where(member => member.Name != view.Self.Name && RoutingManager.CanHoldData(member));
 
     private void UpdateTimeLocked()

@@ -24,7 +24,7 @@ internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory,
     private const int ClearBytes = 24;
 
     /// <summary>The number of the last clear that each member has confirmed, with all before it.</summary>
-    private readonly Dictionary<NodeIdentity, long> _confirmed = [];
+    private Dictionary<NodeIdentity, long> _confirmed = [];
 
     /// <summary>Called with each prefix that this node has cleared, for a caller or because another member said so.</summary>
     public Action<ReadOnlySpan<byte>> Cleared { get; set; } = static _ => { };
@@ -53,11 +53,7 @@ internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory,
     }
 
     /// <summary>Asks the other members what was cleared, before this node answers its first caller.</summary>
-    public Task LearnAsync(CancellationToken cancellationToken)
-    {
-        var routing = ownership.Current;
-        return Task.WhenAll(OthersIn(routing).Select(member => LearnAsync(member, routing, cancellationToken)));
-    }
+    public Task LearnAsync(CancellationToken cancellationToken) => Task.WhenAll(ownership.Current.Others.Select(member => LearnAsync(member, cancellationToken)));
 
     public ClearReply Handle(ClearRequest request)
     {
@@ -114,74 +110,54 @@ internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory,
         }
     }
 
-    private async Task LearnAsync(Member member, RoutingSnapshot routing, CancellationToken cancellationToken)
+    /// <summary>A member that does not answer tells this node later.</summary>
+    private async Task LearnAsync(Member member, CancellationToken cancellationToken)
     {
-        for (long after = 0; ;)
+        var reply = await SendAsync(member, new ClearedRequest(0), cancellationToken).ConfigureAwait(false);
+        while (reply is ClearedReply { Clears.Count: > 0, Last: var last } cleared)
         {
-            var reply = await calls.SendAsync(member, new ClearedRequest(after), routing, options.Timeout, cancellationToken).ConfigureAwait(false);
-            if (reply is not ClearedReply { Clears.Count: > 0 } cleared)
-            {
-                // A member that does not answer tells this node later.
-                reply.Release();
-                return;
-            }
-
-            foreach (var clear in cleared.Clears)
-            {
-                Apply(clear);
-            }
-
-            after = cleared.Last;
-            cleared.Release();
+            Handle(new ClearRequest(cleared.Clears));
+            reply.Release();
+            reply = await SendAsync(member, new ClearedRequest(last), cancellationToken).ConfigureAwait(false);
         }
+
+        reply.Release();
     }
 
     /// <summary>Returns the members that have not answered.</summary>
-    private async Task<IReadOnlyList<Member>> AskAllAsync(ClearRequest request, CancellationToken cancellationToken)
+    private async Task<IEnumerable<Member>> AskAllAsync(ClearRequest request, CancellationToken cancellationToken)
     {
-        var routing = ownership.Current;
-        var others = OthersIn(routing);
-        var replies = await Task.WhenAll(others.Select(member => calls.SendAsync(member, request, routing, options.Timeout, cancellationToken).AsTask())).ConfigureAwait(false);
-        return [.. others.Where((_, i) => replies[i] is not ClearReply)];
+        var others = ownership.Current.Others;
+        var replies = await Task.WhenAll(others.Select(member => SendAsync(member, request, cancellationToken))).ConfigureAwait(false);
+        return others.Where((_, i) => replies[i] is not ClearReply);
     }
-
-    private Member[] OthersIn(RoutingSnapshot routing) => [.. routing.LiveMembers.Where(member => !routing.IsSelf(member))];
 
     /// <summary>Tells each member what it may not have heard.</summary>
     private async Task TellAllAsync()
     {
-        var routing = ownership.Current;
-        if (memory.Cleared is { IsEmpty: true, Tags.IsEmpty: true })
+        if (memory.Cleared is not { IsEmpty: true, Tags.IsEmpty: true })
         {
-            return;
-        }
-
-        var others = OthersIn(routing);
-        foreach (var gone in _confirmed.Keys.Except(others.Select(static member => member.Record.Identity)).ToArray())
-        {
-            _confirmed.Remove(gone);
-        }
-
-        var confirmed = await Task.WhenAll(others.Select(member => TellAsync(member, routing, _confirmed.GetValueOrDefault(member.Record.Identity)))).ConfigureAwait(false);
-        foreach (var (member, number) in others.Zip(confirmed))
-        {
-            _confirmed[member.Record.Identity] = number;
+            _confirmed = (await Task.WhenAll(ownership.Current.Others.Select(TellAsync)).ConfigureAwait(false)).ToDictionary();
         }
     }
 
     /// <summary>Returns the number of the last clear that the member has confirmed.</summary>
-    private async Task<long> TellAsync(Member member, RoutingSnapshot routing, long confirmed)
+    private async Task<(NodeIdentity Member, long Confirmed)> TellAsync(Member member)
     {
+        var confirmed = _confirmed.GetValueOrDefault(member.Record.Identity);
         foreach (var batch in InBatches(memory.Cleared.Since(confirmed), static clear => clear.Clear.Prefix))
         {
-            if (await calls.SendAsync(member, new ClearRequest([.. batch.Select(static clear => clear.Clear)]), routing, options.Timeout, tasks.Stopping).ConfigureAwait(false) is not ClearReply)
+            if (await SendAsync(member, new ClearRequest([.. batch.Select(static clear => clear.Clear)]), tasks.Stopping).ConfigureAwait(false) is not ClearReply)
             {
-                return confirmed;
+                break;
             }
 
             confirmed = batch[^1].Number;
         }
 
-        return confirmed;
+        return (member.Record.Identity, confirmed);
     }
+
+    private Task<PeerReply> SendAsync(Member member, PeerRequest request, CancellationToken cancellationToken) =>
+        calls.SendAsync(member, request, ownership.Current, options.Timeout, cancellationToken).AsTask();
 }

@@ -51,7 +51,7 @@ internal sealed class SplitBrainResolver(RoutingManager ownership, DepartedMembe
             ownership.Update();
         }
 
-        var others = ownership.Members.Members.Where(member => !routing.IsSelf(member) && RoutingManager.CanHoldData(member)).ToArray();
+        var others = DepartedMembers.OthersIn(ownership.Members).ToArray();
         var stale = Array.FindAll(others, member => departed.IsStranger(member.Record.Identity));
         if (stale.Length > 0 && !_isPartitioned)
         {

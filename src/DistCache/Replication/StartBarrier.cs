@@ -67,7 +67,7 @@ internal sealed class StartBarrier(Replicator replicator, TimeProvider time)
     public async Task<IReadOnlyList<(NodeName Name, StartStateReply? State)>> AskAsync(Func<Member, bool> isAsked, CancellationToken cancellationToken)
     {
         var routing = replicator.Ownership.Current;
-        var replies = await Task.WhenAll(routing.LiveMembers.Where(member => !routing.IsSelf(member) && member.State != MemberState.Leaving && isAsked(member)).Select(async member =>
+        var replies = await Task.WhenAll(routing.Others.Where(member => member.State != MemberState.Leaving && isAsked(member)).Select(async member =>
         {
             var reply = await replicator.Calls.SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken).ConfigureAwait(false);
             return (member.Name, State: reply is PeerFault { Kind: FaultKind.Unsupported } ? new StartStateReply(StartPhase.Finished, member.Name, 0, []) : reply as StartStateReply);

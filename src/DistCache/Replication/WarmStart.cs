@@ -289,9 +289,8 @@ internal sealed class WarmStart(Replicator replicator, DiskLog log, EntryStore m
     /// <summary>Names each member once.</summary>
     private void WarnOfMissingFolders()
     {
-        var routing = replicator.Ownership.Current;
-        string[] names = [.. routing.LiveMembers
-            .Where(member => !routing.IsSelf(member) && replicator.Calls.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == false && _withoutFolder.Add(member.Name))
+        string[] names = [.. replicator.Ownership.Current.Others
+            .Where(member => replicator.Calls.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == false && _withoutFolder.Add(member.Name))
             .Select(static member => member.Name.ToString())];
         if (names.Length > 0)
         {
