@@ -94,7 +94,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         };
         _transport = new PeerTransport(settings, () => Identity, clock, this, time, _logger);
         var signTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time;
-        _replicator = new Replicator(NodeMembership.Alone(_options, time), _memory, _transport, clock, lifetimeClock, signTime, Random.Shared, _options.Replication, _logger, hasNearCopies: HasPort);
+        _replicator = new Replicator(
+            NodeMembership.Alone(_options, time), _memory, _transport, clock, lifetimeClock, signTime, Random.Shared, _options.Replication, _logger,
+            () => _gossip!.ResetAndRejoin(), () => _gossip is { IsRejected: true }, hasNearCopies: HasPort);
         _replicator.Near = new NearCopies(_replicator.Ownership, _replicator.Copies, _replicator.Calls, _near, lifetimeClock, _options.Near.Expiration);
 
         if (HasPort && _options.Persistence.Folder is { } folder)
@@ -210,8 +212,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Follow(gossip.View);
         _replicator.Calls.Heard += gossip.Heard;
         _replicator.Calls.Exchange = gossip.ExchangeAsync;
-        _replicator.TakeNewIncarnation = gossip.ResetAndRejoin;
-        _replicator.IsRejected = () => gossip.IsRejected;
         _replicator.Start();
         _gossip = gossip;
         await gossip.JoinAsync(cancellationToken).ConfigureAwait(false);

@@ -40,7 +40,7 @@ internal sealed class MessageBus
         _losses = new LossDetector(_ownership, _calls, () => !_watches.IsEmpty, () => ReportLoss(_channels), () => ReportLoss(_watches), time, logger);
         replicator.Writes.Written = ReportWrite;
         replicator.Changes.Written = ReportWrite;
-        replicator.Cleaner.Cleared = ReportClear;
+        replicator.Cleaner.Cleared += ReportClear;
     }
 
     /// <summary>Checks the arguments of <see cref="PublishAsync"/>.</summary>

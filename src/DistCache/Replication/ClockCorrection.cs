@@ -14,7 +14,8 @@ namespace DistCache.Replication;
 /// A wall clock that is set back by mistake looks the same. So this waits until the node is alone, seeds reject it, and the clock has been like
 /// that for <see cref="RoundsToBelieve"/> seconds.
 /// </remarks>
-internal sealed class ClockCorrection(RoutingManager ownership, SplitBrainResolver splitBrain, EntryStore memory, HybridClock clock, BackgroundTasks tasks, ILogger logger)
+internal sealed class ClockCorrection(
+    RoutingManager ownership, SplitBrainResolver splitBrain, EntryStore memory, HybridClock clock, Func<bool> isRejected, BackgroundTasks tasks, ILogger logger)
 {
     private const int RoundsToBelieve = 10;
 
@@ -22,14 +23,11 @@ internal sealed class ClockCorrection(RoutingManager ownership, SplitBrainResolv
 
     private int _rounds;
 
-    /// <summary>Whether a seed rejects this node.</summary>
-    public Func<bool> IsRejected { get; set; } = static () => false;
+    public void Start() => tasks.Repeat(nameof(ClockCorrection), Interval, Look);
 
-    public void Start() => _ = tasks.RepeatAsync(nameof(ClockCorrection), Interval, LookAsync);
-
-    private Task LookAsync()
+    private void Look()
     {
-        _rounds = clock.IsTooFarAhead(clock.Current) && IsAlone() && IsRejected() ? _rounds + 1 : 0;
+        _rounds = clock.IsTooFarAhead(clock.Current) && !DepartedMembers.OthersIn(ownership.Members).Any() && isRejected() ? _rounds + 1 : 0;
         if (_rounds >= RoundsToBelieve)
         {
             _rounds = 0;
@@ -38,13 +36,5 @@ internal sealed class ClockCorrection(RoutingManager ownership, SplitBrainResolv
             splitBrain.ResetAndRejoin([]);
             Log.ClockCorrected(logger, entries, ownership.Members.Self.Record.Identity);
         }
-
-        return Task.CompletedTask;
-    }
-
-    private bool IsAlone()
-    {
-        var members = ownership.Members;
-        return !members.Members.Any(member => member.Name != members.Self.Name && RoutingManager.CanHoldData(member));
     }
 }

@@ -26,8 +26,8 @@ internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory,
     /// <summary>The number of the last clear that each member has confirmed, with all before it.</summary>
     private Dictionary<NodeIdentity, long> _confirmed = [];
 
-    /// <summary>Called with each prefix that this node has cleared, for a caller or because another member said so.</summary>
-    public Action<ReadOnlySpan<byte>> Cleared { get; set; } = static _ => { };
+    /// <summary>Raised for each prefix that this node has cleared, for a caller or because another member said so.</summary>
+    public event Action<ReadOnlySpan<byte>>? Cleared;
 
     /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
     public INearCopies? Near { get; set; }
@@ -106,7 +106,7 @@ internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory,
         Near?.Clear(clear);
         if (isNews)
         {
-            Cleared(clear.Prefix.Span);
+            Cleared?.Invoke(clear.Prefix.Span);
         }
     }
 

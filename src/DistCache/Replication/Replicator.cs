@@ -41,6 +41,8 @@ internal sealed class Replicator
         Random random,
         ReplicationOptions options,
         ILogger logger,
+        Action takeNewIncarnation,
+        Func<bool> isRejectedBySeed,
         bool hasNearCopies = false)
     {
         _tasks = new BackgroundTasks(time, logger);
@@ -50,8 +52,8 @@ internal sealed class Replicator
         _greetTimeout = 2 * options.Timeout;
         _accesses = new AccessSync(Ownership, memory, Calls, _tasks, time, options);
         _sync = new SlotSync(Ownership, memory, Calls, _departed, _tasks, time, options);
-        _splitBrain = new SplitBrainResolver(Ownership, _departed, memory, _sync, _tasks, logger);
-        _clockCorrection = new ClockCorrection(Ownership, _splitBrain, memory, clock, _tasks, logger);
+        _splitBrain = new SplitBrainResolver(Ownership, _departed, memory, _sync, takeNewIncarnation, _tasks, logger);
+        _clockCorrection = new ClockCorrection(Ownership, _splitBrain, memory, clock, isRejectedBySeed, _tasks, logger);
         _pauseDetector = new PauseDetector(Ownership, _departed, time, signTime, options.Timeout, _tasks);
         _hints = new HintedHandoff(Ownership, Calls, _sync, _tasks, time);
         Copies = new CopyDirectory(Ownership, Calls, time, options.Timeout, hasNearCopies);
@@ -98,18 +100,6 @@ internal sealed class Replicator
     {
         get => Reads.Near;
         set => (Reads.Near, Writes.Near, Changes.Near, Cleaner.Near, Copies.Recall.Near) = (value, value, value, value, value);
-    }
-
-    /// <summary>Gives this node a new incarnation, which tells the others that it started empty.</summary>
-    public Action TakeNewIncarnation
-    {
-        set => _splitBrain.TakeNewIncarnation = value;
-    }
-
-    /// <summary>Whether a seed rejects this node.</summary>
-    public Func<bool> IsRejected
-    {
-        set => _clockCorrection.IsRejected = value;
     }
 
     /// <summary>This node holds no entries that only other nodes own, so it can leave.</summary>

@@ -16,14 +16,12 @@ namespace DistCache.Replication;
 /// A message that lay in a paused process's socket for longer than tombstones live, and is read only after that node has reset, may bring an old
 /// entry back.
 /// </remarks>
-internal sealed class SplitBrainResolver(RoutingManager ownership, DepartedMembers departed, EntryStore memory, SlotSync sync, BackgroundTasks tasks, ILogger logger)
+internal sealed class SplitBrainResolver(
+    RoutingManager ownership, DepartedMembers departed, EntryStore memory, SlotSync sync, Action takeNewIncarnation, BackgroundTasks tasks, ILogger logger)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private bool _isPartitioned;
-
-    /// <summary>Gives this node a new incarnation.</summary>
-    public Action TakeNewIncarnation { get; set; } = static () => { };
 
     public void Start() => _ = tasks.RepeatAsync(nameof(SplitBrainResolver), Interval, LookAsync);
 
@@ -36,7 +34,7 @@ internal sealed class SplitBrainResolver(RoutingManager ownership, DepartedMembe
         departed.Reset(told);
         memory.Clear();
         memory.Clear();
-        TakeNewIncarnation();
+        takeNewIncarnation();
 
         // Not earlier: the old incarnation is empty now, and would answer that nothing exists.
         departed.HasBegun();

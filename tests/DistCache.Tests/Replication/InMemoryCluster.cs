@@ -168,7 +168,7 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
         Identity = identity;
         Memory = new EntryStore(64 << 20, Eviction.Lru, cluster.Time, tombstoneLifetime: cluster.Options.TombstoneLifetime);
         Clock = new HybridClock(cluster.Time);
-        Replicator = new Replicator(ViewOf([this], _ => MemberState.Alive), Memory, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance);
+        Replicator = new Replicator(ViewOf([this], _ => MemberState.Alive), Memory, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance, static () => { }, static () => false);
         Replicator.Start();
         if (isOpen)
         {
