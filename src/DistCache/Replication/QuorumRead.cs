@@ -39,6 +39,9 @@ internal sealed class QuorumRead(
     /// <summary>A node that owns the slot in this node's slot map answered that it does not own it.</summary>
     public bool WasDisowned { get; private set; }
 
+    /// <summary>A node was silent for the whole time that it was given.</summary>
+    public bool HasTimedOut { get; private set; }
+
     /// <summary>The best answer; null if there was none.</summary>
     /// <param name="first">The owner that was asked already, if any.</param>
     /// <param name="firstReply">Its reply, which is still missing if the owner was silent for the hedge delay.</param>
@@ -197,6 +200,7 @@ internal sealed class QuorumRead(
     {
         if (reply is not ReadReply read)
         {
+            HasTimedOut |= reply is PeerFault { Kind: FaultKind.TimedOut };
             return false;
         }
 
@@ -233,13 +237,14 @@ internal sealed class QuorumRead(
 
     /// <summary>
     /// Asks all live members, because no owner in the slot map has answered. A member may have the entry because it owns the slot under
-    /// another slot map, owned it before, or is a temporary replica. Null unless one has it.
+    /// another slot map, owned it before, or is a temporary replica. A miss counts only from an owner with the same slot map, which has
+    /// refused before because it is still starting.
     /// </summary>
     public async ValueTask<ReadReply?> AskEverybodyAsync(CancellationToken cancellationToken)
     {
         var usable = routing.LiveMembers.Where(member => routing.IsSelf(member) || calls.IsUsable(member));
         await AskHoldersAsync(usable.Select(static member => member.Address), cancellationToken).ConfigureAwait(false);
-        if (_best is { Outcome: ReadOutcome.Miss })
+        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Standing == SlotRole.NonOwner || _best.TableHash != routing.Table.Hash))
         {
             _best.Release();
             _best = null;

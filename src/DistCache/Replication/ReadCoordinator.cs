@@ -240,9 +240,10 @@ internal sealed class ReadCoordinator(
                 return best ?? (routing.HasTemporaryReplicas ? await quorum.AskEverybodyAsync(cancellationToken).ConfigureAwait(false) : null);
             }
 
-            if (retry == MaximumRetries)
+            // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died meanwhile. If that
+            // one is silent, another round would spend the rest of the time on it.
+            if (retry == MaximumRetries || (quorum is { WasDisowned: true, HasTimedOut: true } && !IsInterrupted() && ownership.IsCurrent(routing)))
             {
-                // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died meanwhile.
                 return quorum.WasDisowned ? await quorum.AskEverybodyAsync(cancellationToken).ConfigureAwait(false) : null;
             }
 

@@ -180,7 +180,10 @@ internal sealed class Replicator
             ReadRequest { AsHolder: true } when WarmStart is { HasRead: false } => new(StillStarting),
             SlotInventoryRequest or TransferRequest or CompareRequest or DigestRequest when WarmStart is { IsFinished: false } => new(StillStarting),
             ReadRequest { AsHolder: false } when !_isOpen => new(ReadReply.Of(ReadCoordinator.NotMine(Ownership.Current), default, rented: [])),
-            WriteRequest when !_isOpen => new(new WriteReply(WriteOutcome.NotMine, Ownership.Current.Table.Hash, 0, 0)),
+
+            // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed.
+            WriteRequest write when !_isOpen && (write.TableHash != Ownership.Current.Table.Hash || WarmStart is { HasRead: false }) =>
+                new(new WriteReply(WriteOutcome.NotMine, Ownership.Current.Table.Hash, 0, 0)),
             ReadRequest read => new(Reads.Handle(read)),
             WriteRequest write => Owned.HandleAsync(write),
             ReplicateRequest replicate => Owned.AfterDropsAsync(replicate.Entry.Key.Span, Owned.Handle(replicate, from.Origin)),

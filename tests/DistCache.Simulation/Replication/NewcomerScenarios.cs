@@ -148,6 +148,58 @@ public sealed class NewcomerScenarios
         cluster.CheckEverything();
     }
 
+    [Test]
+    public void Read_WhileOneOwnerIsSilentAndTheOtherStillStarts_IsAnswered([Range(1, 3)] int seed)
+    {
+        using var cluster = WithSilentSeed(seed);
+        var reads = Enumerable.Range(0, 80).Select(i => CacheCluster.CacheOf(cluster.Nodes[0]).ReadAsync($"k{i}")).ToArray();
+        cluster.Simulation.RunUntil(() => reads.All(static read => read.IsCompleted), cluster.Options.Timeout * 2, "the reads end");
+
+        Assert.That(
+            reads.Select(static read => (read.Result.Answered, read.Result.Value.HasValue)),
+            Is.EqualTo(Enumerable.Range(0, 80).Select(static i => (true, i < 40))),
+            () => cluster.Simulation.Describe());
+        cluster.CheckEverything();
+    }
+
+    [Test]
+    public void Write_WhileOneOwnerIsSilentAndTheOtherStillStarts_IsAcknowledged([Range(1, 3)] int seed)
+    {
+        using var cluster = WithSilentSeed(seed);
+        WriteFortyKeys(cluster);
+        cluster.CheckEverything();
+    }
+
+    /// <summary>In a new cluster a newcomer owns slots at once. This one has not finished its start: it waits for a seed that has just lost power.</summary>
+    private static CacheCluster WithSilentSeed(int seed)
+    {
+        var cluster = new CacheCluster(4, seed);
+        foreach (var node in cluster.Nodes.Take(3))
+        {
+            node.Start();
+        }
+
+        cluster.Simulation.Run(cluster.Members.SettleWindow / 2);
+        WriteFortyKeys(cluster);
+        cluster.Nodes[2].Crash(isMachineOff: true);
+        cluster.Nodes[3].Start();
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Replicator.Ownership.Current.Table.Nodes, Has.Length.EqualTo(4), () => cluster.Simulation.Describe());
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[3]).HasStarted, Is.False, () => cluster.Simulation.Describe());
+        return cluster;
+    }
+
+    private static void WriteFortyKeys(CacheCluster cluster)
+    {
+        var expected = cluster.History.Acknowledged + 40;
+        for (var i = 0; i < 40; i++)
+        {
+            Start(cluster.WriteAsync(cluster.Nodes[0], $"k{i}"));
+        }
+
+        cluster.Simulation.RunUntil(() => cluster.History.Acknowledged == expected, cluster.Options.Timeout, "all are acknowledged");
+    }
+
     /// <summary>The first node runs alone; then others join it, and are members at this moment.</summary>
     private static CacheCluster Started(int seed, int newcomers, ReplicationOptions? options = null)
     {
