@@ -15,7 +15,6 @@ internal sealed class ChangeCoordinator(RoutingManager ownership, ChangeLeader l
 
     private int _running;
     private volatile bool _isClosed;
-    private volatile RoutingSnapshot? _upgraded;
 
     /// <summary>Called when a change of a caller on this node was made, or may have been. False if it may still take effect later.</summary>
     public Action<ReadOnlySpan<byte>, bool> Written { get; set; } = static (_, _) => { };
@@ -40,30 +39,9 @@ internal sealed class ChangeCoordinator(RoutingManager ownership, ChangeLeader l
     public Member? FindReleased()
     {
         var routing = ownership.Current;
-        if (ReferenceEquals(_upgraded, routing))
-        {
-            return null;
-        }
-
-        var isKnown = true;
-        foreach (var member in routing.LiveMembers)
-        {
-            if (routing.IsSelf(member))
-            {
-                continue;
-            }
-
-            var features = calls.FeaturesOf(member);
-            if (features?.HasFlag(PeerFeatures.Changes) == false)
-            {
-                return member;
-            }
-
-            isKnown &= features is not null;
-        }
-
-        _upgraded = isKnown ? routing : null;
-        return null;
+        return calls.AllUnderstand(PeerFeatures.Changes, routing)
+            ? null
+            : routing.LiveMembers.FirstOrDefault(member => !routing.IsSelf(member) && calls.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false);
     }
 
     /// <summary>Makes a change. If the caller cancels, it may still be made.</summary>

@@ -32,7 +32,6 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
     private volatile long[]? _marks;
     private int _dropping;
     private ulong _lastSession;
-    private volatile RoutingSnapshot? _upgraded;
 
     /// <summary>How long a lease lasts for its holder. With the tenth that the primary adds, a silent holder delays a write by less than a fifth of the timeout.</summary>
     public TimeSpan Lease { get; } = timeout / 6;
@@ -84,25 +83,7 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
     }
 
     /// <summary>All members understand leases, no node of an earlier release is among them, and none has named another slot map.</summary>
-    public bool AllowsCopies(RoutingSnapshot routing)
-    {
-        if (!isOn || !Recall.IsAgreed(routing))
-        {
-            return false;
-        }
-
-        if (!ReferenceEquals(_upgraded, routing))
-        {
-            if (!routing.LiveMembers.All(member => routing.IsSelf(member) || calls.FeaturesOf(member)?.HasFlag(PeerFeatures.NearCopies) == true))
-            {
-                return false;
-            }
-
-            _upgraded = routing;
-        }
-
-        return true;
-    }
+    public bool AllowsCopies(RoutingSnapshot routing) => isOn && Recall.IsAgreed(routing) && calls.AllUnderstand(PeerFeatures.NearCopies, routing);
 
     /// <summary>Called before the entry is read for a member that may keep it: a write that comes later finds the mark.</summary>
     public void Mark(ReadOnlySpan<byte> key, uint holder)

@@ -37,6 +37,9 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
     /// </summary>
     private ImmutableDictionary<NodeIdentity, long> _failedAt = ImmutableDictionary<NodeIdentity, long>.Empty;
 
+    /// <summary>What all members of the last routing are known to understand.</summary>
+    private volatile Tuple<RoutingSnapshot, PeerFeatures>? _common;
+
     /// <summary>A member answered a request.</summary>
     public event Action<NodeName>? Heard;
 
@@ -46,8 +49,29 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
     /// <summary>Whether this member is likely to answer.</summary>
     public bool IsUsable(Member member) => member.State is MemberState.Alive or MemberState.Leaving && !IsOpen(member.Record.Identity);
 
+    /// <summary>Whether this member is this node, or likely to answer.</summary>
+    public bool IsReachable(Member member, RoutingSnapshot routing) => routing.IsSelf(member) || IsUsable(member);
+
     /// <summary>What the member said that it understands; null if it has not said anything yet.</summary>
     public PeerFeatures? FeaturesOf(Member member) => transport.FeaturesOf(member.Address);
+
+    /// <summary>Whether all other live members have said that they understand this.</summary>
+    public bool AllUnderstand(PeerFeatures feature, RoutingSnapshot routing)
+    {
+        if (_common is (var known, var common) && known == routing && common.HasFlag(feature))
+        {
+            return true;
+        }
+
+        common = ~default(PeerFeatures);
+        foreach (var member in routing.LiveMembers)
+        {
+            common &= routing.IsSelf(member) ? common : FeaturesOf(member).GetValueOrDefault();
+        }
+
+        _common = new(routing, common);
+        return common.HasFlag(feature);
+    }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<PeerReply> SendAsync(Member to, PeerRequest request, RoutingSnapshot routing, TimeSpan timeout, CancellationToken cancellationToken)
@@ -71,7 +95,7 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
     /// Evaluates a reply. Completes at once, unless the member refused the request because the slot maps differ: then it waits for the
     /// exchange of members, for what is left of <paramref name="timeout"/> at most, so that a retry can succeed.
     /// </summary>
-    public ValueTask RecordOutcomeAsync(
+    public Task RecordOutcomeAsync(
         Member to, PeerReply reply, RoutingSnapshot routing, PeerChannel channel, long startedAt, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (Metrics.ArePeersObserved)
@@ -83,30 +107,24 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
         {
             if (Opens(fault, channel, timeout))
             {
-                Open(to.Record.Identity);
+                ImmutableInterlocked.Update(ref _failedAt, static (all, failed) => all.SetItem(failed.Identity, failed.At), (to.Record.Identity, At: time.GetTimestamp()));
             }
 
-            return default;
+            return Task.CompletedTask;
         }
 
         Close(to.Record.Identity);
         Heard?.Invoke(to.Name);
-        if (TableHashOf(reply) is { } hash && hash != routing.Table.Hash)
-        {
-            // A refused request waits for the exchange, since it is retried. An answered one does not.
-            if (IsNotMine(reply))
-            {
-                var exchange = Exchange(to.Address, cancellationToken);
-                return exchange.IsCompletedSuccessfully ? default : WaitAsync(exchange.AsTask(), timeout - time.GetElapsedTime(startedAt));
-            }
 
-            if (IsExchangeDue(to.Record.Identity))
-            {
-                _ = Exchange(to.Address, CancellationToken.None).AsTask();
-            }
+        // A refused request waits for the exchange, since it is retried. An answered one does not.
+        if (SlotMapOf(reply) is var (hash, isNotMine) && hash != routing.Table.Hash && (isNotMine || IsExchangeDue(to.Record.Identity)))
+        {
+            var exchange = Exchange(to.Address, CancellationToken.None).AsTask();
+            var left = timeout - time.GetElapsedTime(startedAt);
+            return isNotMine && left > TimeSpan.Zero ? Task.WhenAny(exchange, Task.Delay(left, time, cancellationToken)) : Task.CompletedTask;
         }
 
-        return default;
+        return Task.CompletedTask;
     }
 
     /// <summary>
@@ -150,18 +168,6 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
         }
     }
 
-    private async ValueTask WaitAsync(Task exchange, TimeSpan left)
-    {
-        try
-        {
-            await exchange.WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero, time).ConfigureAwait(false);
-        }
-        catch (TimeoutException)
-        {
-            // The exchange continues for later requests.
-        }
-    }
-
     private bool IsOpen(NodeIdentity identity) =>
         _failedAt is { IsEmpty: false } all && all.TryGetValue(identity, out var failedAt) && time.GetElapsedTime(failedAt) < BreakerOpenTime;
 
@@ -175,12 +181,6 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
         FaultKind.TimedOut => channel == PeerChannel.Data && !ReferenceEquals(fault, PeerFault.LargeTimedOut) && timeout >= SmallestTellingTimeout,
         _ => false,
     };
-
-    private void Open(NodeIdentity identity)
-    {
-        var now = time.GetTimestamp();
-        ImmutableInterlocked.AddOrUpdate(ref _failedAt, identity, now, (_, _) => now);
-    }
 
     private void Close(NodeIdentity identity)
     {
@@ -210,19 +210,14 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
         return time.GetElapsedTime(last, now) >= ExchangeInterval && _exchangedAt.TryUpdate(identity, now, last);
     }
 
-    private static ulong? TableHashOf(PeerReply reply) => reply switch
+    /// <summary>The hash of the sender's slot map, and whether the sender refuses the slot; null if the reply names no slot map.</summary>
+    private static (ulong Hash, bool IsNotMine)? SlotMapOf(PeerReply reply) => reply switch
     {
-        ReadReply read => read.TableHash,
-        WriteReply write => write.TableHash,
-        ChangeReply change => change.TableHash,
-        ReplicateReply replicate => replicate.TableHash,
-        SlotInventoryReply holdings => holdings.TableHash,
+        ReadReply read => (read.TableHash, read.Outcome == ReadOutcome.NotMine),
+        WriteReply write => (write.TableHash, write.Outcome == WriteOutcome.NotMine),
+        ChangeReply change => (change.TableHash, change.Outcome == ChangeOutcome.NotMine),
+        ReplicateReply replicate => (replicate.TableHash, replicate.Outcome == ReplicateOutcome.NotMine),
+        SlotInventoryReply holdings => (holdings.TableHash, false),
         _ => null,
     };
-
-    private static bool IsNotMine(PeerReply reply) => reply
-        is ReadReply { Outcome: ReadOutcome.NotMine }
-        or WriteReply { Outcome: WriteOutcome.NotMine }
-        or ChangeReply { Outcome: ChangeOutcome.NotMine }
-        or ReplicateReply { Outcome: ReplicateOutcome.NotMine };
 }

@@ -181,7 +181,7 @@ internal sealed class ReadCoordinator(
     private string Silence => _isClosed ? "this node has stopped" : "no owner of the key could be reached";
 
     /// <summary>Evaluates the primary's reply and keeps a near copy, also of one that came after the hedge delay: a busy node needs copies most.</summary>
-    private ValueTask RecordAsync(PeerReply reply, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
+    private Task RecordAsync(PeerReply reply, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
     {
         if (read.Ticket.Holder != 0 && reply is ReadReply { Outcome: ReadOutcome.Hit, Standing: SlotRole.Primary } hit && hit.TableHash == routing.Table.Hash)
         {

@@ -265,14 +265,7 @@ internal sealed class ReplicaWriteHandler(
     /// </summary>
     private int Needed(RoutingSnapshot routing, WriteAck ack)
     {
-        var reachable = routing.Waiting.Count(member => IsReachable(member, routing));
-        for (var index = 0; index < routing.Table.Nodes.Length; index++)
-        {
-            reachable += IsReachable(routing[(ushort)index], routing) ? 1 : 0;
-        }
-
+        var reachable = routing.Owners.Concat(routing.Waiting).Count(member => calls.IsReachable(member, routing));
         return Math.Min(WriteCoordinator.CopiesNeeded(ack, routing.Table.ReplicaCount), Math.Max(1, reachable));
     }
-
-    public bool IsReachable(Member member, RoutingSnapshot routing) => routing.IsSelf(member) || calls.IsUsable(member);
 }

@@ -185,12 +185,7 @@ internal sealed class WriteCoordinator(
     /// </summary>
     public void Conclude(Member owner, PeerReply reply, RoutingSnapshot routing, long startedAt, TimeSpan timeout)
     {
-        var concluded = calls.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, timeout, CancellationToken.None);
-        if (!concluded.IsCompletedSuccessfully)
-        {
-            _ = concluded.AsTask();
-        }
-
+        _ = calls.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, timeout, CancellationToken.None);
         if (reply is ReplicateReply { Outcome: ReplicateOutcome.Older } older)
         {
             // The next version must be above that.
@@ -237,7 +232,7 @@ internal sealed class WriteCoordinator(
 
         foreach (var index in owners)
         {
-            if (!owned.IsReachable(routing[index], routing))
+            if (!calls.IsReachable(routing[index], routing))
             {
                 return false;
             }
@@ -321,7 +316,7 @@ internal sealed class WriteCoordinator(
                 continue;
             }
 
-            if (acknowledged is null && isSmall && left > TimeSpan.Zero && (target is null || !owned.IsReachable(target, routing)) && search.ForgetWhoIsAhead())
+            if (acknowledged is null && isSmall && left > TimeSpan.Zero && (target is null || !calls.IsReachable(target, routing)) && search.ForgetWhoIsAhead())
             {
                 // No other node can confirm this version or a newer one. Retry with a new version until a coordinator has made enough
                 // copies.
