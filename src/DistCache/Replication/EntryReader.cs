@@ -27,20 +27,14 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async ValueTask<ReadEntry?> ReadAsync(ReadOnlyMemory<byte> key, CancellationToken cancellationToken)
     {
-        if (reads.CanReadLocally(key.Span, out var slot))
+        var isOwn = reads.CanReadLocally(key.Span, out var slot);
+        if (ReadHere(key.Span, slot, isOwn) is var here && (isOwn || here is not null))
         {
-            return ReadLocal(key.Span);
-        }
-
-        if (ReadNear(key.Span, slot) is { } near)
-        {
-            return near;
+            return here;
         }
 
         var reply = await reads.ReadAsync(key.Span, slot, renew: true, withValue: true, cancellationToken).ConfigureAwait(false);
-        ReadEntry? entry = reply?.Outcome == ReadOutcome.Hit ? new ReadEntry(reply.Value.ToArray(), reply.Version, reply.Remaining, TicketOf(key.Span, slot, reply.Version)) : null;
-        reply?.Release();
-        return entry;
+        return ReadCoordinator.ToArray(reply) is { } value ? new ReadEntry(value, reply!.Version, reply.Remaining, TicketOf(key.Span, slot, reply.Version)) : null;
     }
 
     /// <summary>
@@ -67,31 +61,21 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
     /// <summary>Tells the owners, with others and by samples, that what was made from the entry is used: otherwise they would evict it first.</summary>
     public void Used(ReadOnlySpan<byte> key, EntryVersion version) => accesses.Used(key, new EntryInfo(version, Expiration.None, 0, EntryFlags.None));
 
-    private ReadEntry? ReadLocal(ReadOnlySpan<byte> key)
+    /// <summary>Reads this node's own entry, or its near copy of another node's.</summary>
+    private ReadEntry? ReadHere(ReadOnlySpan<byte> key, Slot slot, bool isOwn)
     {
-        var ticket = reads.Near?.BeginLocal(key) ?? default;
+        var ticket = isOwn && reads.Near is { } near ? near.BeginLocal(key) : default;
         byte[] value = [];
-        var outcome = reads.ReadLocal(key, value, renew: true, out var info, out var length);
-        while (outcome == LookupOutcome.TooSmall)
+        while (true)
         {
+            var outcome = isOwn ? reads.ReadLocal(key, value, renew: true, out var info, out var length) : reads.ReadNear(key, slot, value, out info, out length, out ticket);
+            if (outcome != LookupOutcome.TooSmall)
+            {
+                return outcome == LookupOutcome.Hit ? new ReadEntry(value.AsMemory(0, length), info.Version, RemainingOf(info), ticket) : null;
+            }
+
             value = GC.AllocateUninitializedArray<byte>(length);
-            outcome = reads.ReadLocal(key, value, renew: true, out info, out length);
         }
-
-        return outcome == LookupOutcome.Hit ? new ReadEntry(value.AsMemory(0, length), info.Version, RemainingOf(info), ticket) : null;
-    }
-
-    private ReadEntry? ReadNear(ReadOnlySpan<byte> key, Slot slot)
-    {
-        byte[] value = [];
-        var outcome = reads.ReadNear(key, slot, value, out var info, out var length, out var ticket);
-        while (outcome == LookupOutcome.TooSmall)
-        {
-            value = GC.AllocateUninitializedArray<byte>(length);
-            outcome = reads.ReadNear(key, slot, value, out info, out length, out ticket);
-        }
-
-        return outcome == LookupOutcome.Hit ? new ReadEntry(value.AsMemory(0, length), info.Version, RemainingOf(info), ticket) : null;
     }
 
     /// <summary>The answer is certain to be current only while this node has a copy of it.</summary>

@@ -91,6 +91,9 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
     public void Send(Member to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>
         transport.Send(to.Address, call, timeout, cancellationToken);
 
+    /// <summary>The reply to a call that has ended with an exception.</summary>
+    public static PeerFault FaultOf(Exception error) => error is ObjectDisposedException ? Stopped : new(FaultKind.Failed, error.Message);
+
     /// <summary>
     /// Evaluates a reply. Completes at once, unless the member refused the request because the slot maps differ: then it waits for the
     /// exchange of members, for what is left of <paramref name="timeout"/> at most, so that a retry can succeed.

@@ -5,7 +5,7 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Asks the owners of a slot, under one routing snapshot.
+/// Asks the owners of a slot, if the primary has not settled a read at once.
 /// <list type="number">
 /// <item>Owners that are likely to answer come first, in ring order; then the others, except dead ones.</item>
 /// <item>The next owner is asked too when one fails, gives an answer that does not settle the read, or is silent for
@@ -15,55 +15,71 @@ namespace DistCache.Replication;
 /// <item>Otherwise a hit or tombstone beats a miss, and the higher version wins.</item>
 /// <item>If the owner with the best answer is still importing, the members that it imports from are asked too.</item>
 /// <item>Owners with an older answer get the best one: see <see cref="ReadRepair"/>.</item>
+/// <item>If no owner answers and one refuses the slot, the owners in the newest slot map are asked; in the end all live members.</item>
 /// </list>
 /// </summary>
 internal sealed class QuorumRead(
+    PendingRead pending,
     RoutingSnapshot routing,
-    Slot slot,
-    ReadRequest request,
+    RoutingManager ownership,
     Func<ReadRequest, ReadReply> askSelf,
     PeerClient calls,
     ReadRepair repair,
     TimeProvider time,
-    TimeSpan timeout,
-    ReplicationOptions options)
+    ReplicationOptions options,
+    CancellationToken cancellationToken)
 {
+    /// <summary>How often a read is tried again because the nodes that it asked use another slot map.</summary>
+    private const int MaximumRetries = 2;
+
     /// <summary>How long an owner may be silent before the next one is asked too.</summary>
     public static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(20);
 
-    private readonly long _startedAt = time.GetTimestamp();
     private readonly List<(Member Owner, Task<PeerReply> Reply)> _asked = [];
     private readonly List<(Member Owner, EntryVersion Version)> _heard = [];
+
+    /// <summary>The owners that have used up their time. A retry would spend the rest of it on them.</summary>
+    private readonly List<NodeIdentity> _silent = [];
+
+    private long _startedAt = pending.StartedAt;
     private ReadReply? _best;
+    private bool _hasRestarted;
 
     /// <summary>A node that owns the slot in this node's slot map answered that it does not own it.</summary>
-    public bool WasDisowned { get; private set; }
-
-    /// <summary>A node was silent for the whole time that it was given.</summary>
-    public bool HasTimedOut { get; private set; }
+    private bool _wasDisowned;
 
     /// <summary>The best answer; null if there was none.</summary>
-    /// <param name="first">The owner that was asked already, if any.</param>
-    /// <param name="firstReply">Its reply, which is still missing if the owner was silent for the hedge delay.</param>
-    /// <param name="cancellationToken">Cancels the read.</param>
-    public async ValueTask<ReadReply?> RunAsync(Member? first, Task<PeerReply>? firstReply, CancellationToken cancellationToken)
+    /// <param name="primary">The slot's primary.</param>
+    /// <param name="reply">Its reply, if it was asked already. That is still missing if it was silent for the hedge delay.</param>
+    public async ValueTask<ReadReply?> RunAsync(Member primary, Task<PeerReply>? reply)
     {
-        var owners = InOrderOfAsking(except: first);
-        var atOnce = AnswersWanted;
-        if (firstReply is not null)
+        if (reply is not null)
         {
-            _asked.Add((first!, firstReply));
-            atOnce += firstReply.IsCompleted ? 0 : 1;
+            _asked.Add((primary, reply));
         }
 
         try
         {
-            if (!await AskOwnersAsync(owners, atOnce, cancellationToken).ConfigureAwait(false))
+            var wasPaused = RestartAfterPause();
+            for (var retry = 0; RequestTimeout > TimeSpan.Zero; retry++)
             {
-                await AskHoldersAsync(cancellationToken).ConfigureAwait(false);
+                await AskOwnersAsync().ConfigureAwait(false);
+                if (_best is not null)
+                {
+                    return Repaired(_best);
+                }
+
+                if (!(RestartAfterPause() || wasPaused || _wasDisowned) || retry == MaximumRetries)
+                {
+                    // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died meanwhile.
+                    // And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
+                    return _wasDisowned || routing.HasTemporaryReplicas ? await AskEverybodyAsync().ConfigureAwait(false) : null;
+                }
+
+                (routing, wasPaused, _wasDisowned) = (ownership.Current, false, false);
             }
 
-            return Repaired();
+            return null;
         }
         finally
         {
@@ -79,50 +95,70 @@ internal sealed class QuorumRead(
     private static bool Counts(ReadReply reply, ulong tableHash) =>
         reply.Outcome is ReadOutcome.Hit or ReadOutcome.Tombstone || (reply.Outcome == ReadOutcome.Miss && reply.TableHash == tableHash);
 
-    private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.Table.Owners(slot).Length / 2) + 1 : 1;
+    private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.Table.Owners(pending.Slot).Length / 2) + 1 : 1;
+
+    private TimeSpan TimeLeft => options.Timeout + (pending.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero) - time.GetElapsedTime(_startedAt);
 
     /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
-    private TimeSpan RequestTimeout
+    private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeout / 2 ? left : options.Timeout / 2;
+
+    /// <summary>
+    /// No read takes much more than its time, unless the process was paused in the middle of it. Then the other nodes had no time to answer,
+    /// and the read starts again, once.
+    /// </summary>
+    private bool RestartAfterPause()
     {
-        get
+        if (_hasRestarted || TimeLeft >= -options.Timeout / 4)
         {
-            var left = timeout - time.GetElapsedTime(_startedAt);
-            return left < options.Timeout / 2 ? left : options.Timeout / 2;
+            return false;
         }
+
+        (_startedAt, _hasRestarted) = (time.GetTimestamp(), true);
+        return true;
     }
 
-    /// <summary>Asks owners until an answer settles the read; false if none did.</summary>
-    private async ValueTask<bool> AskOwnersAsync(List<Member> owners, int atOnce, CancellationToken cancellationToken)
+    /// <summary>Asks owners until an answer settles the read. If none does, asks the members that an importing owner has named.</summary>
+    private async ValueTask AskOwnersAsync()
     {
-        var next = 0;
-        while (next < owners.Count || _asked.Count > 0)
+        var request = pending.Request with { TableHash = routing.Table.Hash };
+        var owners = new Queue<Member>(routing.Table.Owners(pending.Slot).ToArray().Select(index => routing[index])
+            .Where(owner => routing.IsSelf(owner) || RoutingManager.CanHoldData(owner))
+            .Where(owner => !_asked.Exists(asked => asked.Owner == owner) && (_hasRestarted || !_silent.Contains(owner.Record.Identity)))
+            .OrderByDescending(owner => calls.IsReachable(owner, routing)));
+        var atOnce = AnswersWanted + _asked.Count(static asked => !asked.Reply.IsCompleted);
+        while (owners.Count + _asked.Count > 0)
         {
-            while (next < owners.Count && _asked.Count < atOnce)
+            while (_asked.Count < atOnce && owners.TryDequeue(out var owner))
             {
-                var owner = owners[next++];
-                _asked.Add((owner, AskAsync(owner, cancellationToken)));
+                _asked.Add((owner, routing.IsSelf(owner)
+                    ? Task.FromResult<PeerReply>(askSelf(request))
+                    : calls.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()));
             }
 
-            if (await FirstAnswerAsync(mayHedge: next < owners.Count).ConfigureAwait(false) is not var (answered, reply))
+            var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
+            await (owners.Count == 0 || any.IsCompleted ? (Task)any : Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None))).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (_asked.Find(static asked => asked.Reply.IsCompleted) is not ({ } answered, var reply))
             {
                 atOnce++;
                 continue;
             }
 
-            // An importing owner gets all entries anyway. It does not count for a majority, since it may lack writes that others had to
-            // accept.
-            if (reply is ReadReply { Standing: SlotRole.Primary or SlotRole.Replica } read)
+            _asked.Remove((answered, reply));
+            Consider(await reply.ConfigureAwait(false), answered);
+            if (IsSettled())
             {
-                _heard.Add((answered, read.Version));
-            }
-
-            if (Consider(reply) && IsSettled())
-            {
-                return true;
+                return;
             }
         }
 
-        return false;
+        var holders = (_best?.Holders ?? []).ToLookup(IsUsable);
+        await AskHoldersAsync(holders[true]).ConfigureAwait(false);
+        if (_best?.Outcome == ReadOutcome.Miss)
+        {
+            // A silent member costs the whole timeout, so ask those only if nothing was found.
+            await AskHoldersAsync(holders[false]).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Releases a reply for which the read no longer waits.</summary>
@@ -135,83 +171,38 @@ internal sealed class QuorumRead(
         }
     }
 
-    private List<Member> InOrderOfAsking(Member? except)
+    private ReadReply Repaired(ReadReply best)
     {
-        List<Member> usable = [];
-        List<Member> doubtful = [];
-        foreach (var index in routing.Table.Owners(slot))
+        if (pending.Request.WithValue && _heard.FindAll(answer => answer.Version < best.Version) is [_, ..] behind)
         {
-            var owner = routing[index];
-            if (owner.Record.Identity == except?.Record.Identity)
-            {
-                continue;
-            }
-
-            if (routing.IsSelf(owner) || calls.IsUsable(owner))
-            {
-                usable.Add(owner);
-            }
-            else if (RoutingManager.CanHoldData(owner))
-            {
-                doubtful.Add(owner);
-            }
+            repair.Repair(routing, pending.Request.Key, best, behind.Select(static answer => answer.Owner));
         }
 
-        return [.. usable, .. doubtful];
+        return best;
     }
 
-    private Task<PeerReply> AskAsync(Member owner, CancellationToken cancellationToken) => routing.IsSelf(owner)
-        ? Task.FromResult<PeerReply>(askSelf(request))
-        : calls.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask();
-
-    /// <summary>Waits for any reply; null if the hedge delay ends first.</summary>
-    private async ValueTask<(Member Owner, PeerReply Reply)?> FirstAnswerAsync(bool mayHedge)
+    /// <summary>Takes a reply into account. <paramref name="owner"/> is its sender, if that was asked as an owner.</summary>
+    private void Consider(PeerReply reply, Member? owner = null)
     {
-        var first = _asked.FindIndex(asked => asked.Reply.IsCompleted);
-        if (first < 0)
+        switch (reply)
         {
-            var any = Task.WhenAny(_asked.Select(asked => asked.Reply));
-            if (mayHedge && await Task.WhenAny(any, Task.Delay(HedgeDelay, time)).ConfigureAwait(false) != any)
-            {
-                return null;
-            }
+            case PeerFault { Kind: FaultKind.TimedOut } when owner is not null:
+                _silent.Add(owner.Record.Identity);
+                break;
+            case ReadReply { Outcome: ReadOutcome.NotMine }:
+                _wasDisowned = true;
+                break;
+            case ReadReply read:
+                // An importing owner gets all entries anyway. It does not count for a majority, since it may lack writes that others had to
+                // accept.
+                if (owner is not null && read.Standing is SlotRole.Primary or SlotRole.Replica)
+                {
+                    _heard.Add((owner, read.Version));
+                }
 
-            await any.ConfigureAwait(false);
-            first = _asked.FindIndex(asked => asked.Reply.IsCompleted);
+                _best = _best is null ? read : Better(_best, read);
+                break;
         }
-
-        var (owner, reply) = _asked[first];
-        _asked.RemoveAt(first);
-        return (owner, await reply.ConfigureAwait(false));
-    }
-
-    private ReadReply? Repaired()
-    {
-        if (_best is not null && request.WithValue && _heard.Exists(answer => answer.Version < _best.Version))
-        {
-            repair.Repair(routing, request.Key, _best, _heard.Where(answer => answer.Version < _best.Version).Select(answer => answer.Owner));
-        }
-
-        return _best;
-    }
-
-    /// <summary>Takes a reply into account; false if it is a fault or a refusal.</summary>
-    private bool Consider(PeerReply reply)
-    {
-        if (reply is not ReadReply read)
-        {
-            HasTimedOut |= reply is PeerFault { Kind: FaultKind.TimedOut };
-            return false;
-        }
-
-        if (read.Outcome == ReadOutcome.NotMine)
-        {
-            WasDisowned = true;
-            return false;
-        }
-
-        _best = Better(_best, read);
-        return true;
     }
 
     private bool IsSettled() => options.ReadFrom switch
@@ -240,10 +231,10 @@ internal sealed class QuorumRead(
     /// another slot map, owned it before, or is a temporary replica. A miss counts only from an owner with the same slot map, which has
     /// refused before because it is still starting.
     /// </summary>
-    public async ValueTask<ReadReply?> AskEverybodyAsync(CancellationToken cancellationToken)
+    private async ValueTask<ReadReply?> AskEverybodyAsync()
     {
-        var usable = routing.LiveMembers.Where(member => routing.IsSelf(member) || calls.IsUsable(member));
-        await AskHoldersAsync(usable.Select(static member => member.Address), cancellationToken).ConfigureAwait(false);
+        var usable = routing.LiveMembers.Where(member => calls.IsReachable(member, routing));
+        await AskHoldersAsync(usable.Select(static member => member.Address)).ConfigureAwait(false);
         if (_best is { Outcome: ReadOutcome.Miss } && (_best.Standing == SlotRole.NonOwner || _best.TableHash != routing.Table.Hash))
         {
             _best.Release();
@@ -253,26 +244,9 @@ internal sealed class QuorumRead(
         return _best;
     }
 
-    /// <summary>Asks the members that an importing owner has named, for what that owner may lack.</summary>
-    private async ValueTask AskHoldersAsync(CancellationToken cancellationToken)
+    private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders)
     {
-        if (_best is not { Holders.Count: > 0 })
-        {
-            return;
-        }
-
-        var holders = _best.Holders.ToLookup(IsUsable);
-        await AskHoldersAsync(holders[true], cancellationToken).ConfigureAwait(false);
-        if (_best.Outcome == ReadOutcome.Miss)
-        {
-            // A silent member costs the whole timeout, so ask those only if nothing was found.
-            await AskHoldersAsync(holders[false], cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders, CancellationToken cancellationToken)
-    {
-        var asHolder = request with { AsHolder = true };
+        var asHolder = pending.Request with { TableHash = routing.Table.Hash, AsHolder = true };
         var asked = holders.Select(holder => holder == routing.View.Self.Address
             ? Task.FromResult<PeerReply>(askSelf(asHolder))
             : calls.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask());
@@ -283,19 +257,14 @@ internal sealed class QuorumRead(
     }
 
     private bool IsUsable(PeerAddress address) =>
-        routing.LiveMembers.FirstOrDefault(member => member.Address == address) is not { } member || routing.IsSelf(member) || calls.IsUsable(member);
+        routing.LiveMembers.FirstOrDefault(member => member.Address == address) is not { } member || calls.IsReachable(member, routing);
 
     /// <summary>
     /// Prefers, in this order: an answer with a version; the higher version; the stronger role; a hit over a tombstone of the same version.
     /// Such a tombstone is a copy that has expired because its node did not hear of later uses.
     /// </summary>
-    private static ReadReply Better(ReadReply? best, ReadReply other)
+    private static ReadReply Better(ReadReply best, ReadReply other)
     {
-        if (best is null)
-        {
-            return other;
-        }
-
         var otherWins = other.Version != best.Version ? other.Version > best.Version
             : other.Standing != best.Standing ? other.Standing > best.Standing
             : other.Outcome == ReadOutcome.Hit;

@@ -19,14 +19,10 @@ namespace DistCache.Replication;
 internal sealed class ReadCoordinator(
     RoutingManager ownership, EntryStore memory, PeerClient calls, ReadRepair repair, AccessSync accesses, PauseDetector pauseDetector, CopyDirectory copies, TimeProvider time, ReplicationOptions options)
 {
-    /// <summary>How often a read is tried again because the nodes that it asked use another slot map.</summary>
-    private const int MaximumRetries = 2;
-
     /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
     private const int FirstRentBytes = 4_096;
 
-    private readonly HedgeTimer _hedges = new(time, QuorumRead.HedgeDelay);
-    private readonly OperationPool<PendingRead> _pool = new();
+    private readonly PendingReads _pool = new(time);
     private volatile bool _isClosed;
 
     /// <summary>Called with the reason if no owner has answered a read. Returns the result (null is a miss), or throws.</summary>
@@ -125,7 +121,7 @@ internal sealed class ReadCoordinator(
     /// <summary>Prepares a read for <see cref="RunAsync"/>, which must follow.</summary>
     public PendingRead Begin(ReadOnlySpan<byte> key, Slot slot, bool renew, bool withValue)
     {
-        var read = _pool.Take() ?? new PendingRead();
+        var read = _pool.Take();
         read.Begin(key, slot, renew, withValue, time.GetTimestamp());
         return read;
     }
@@ -143,37 +139,31 @@ internal sealed class ReadCoordinator(
             }
 
             var routing = ownership.Current;
-            var primary = options.ReadFrom == ReadFrom.Majority ? null : FindRemotePrimary(routing, read.Slot);
-            if (primary is null)
+            var primary = routing[routing.Table.Owners(read.Slot)[0]];
+            Task<PeerReply>? asked = null;
+            if (options.ReadFrom != ReadFrom.Majority && !routing.IsSelf(primary) && calls.IsUsable(primary))
             {
-                return await AskOwnersAsync(read, routing, first: null, firstReply: null, cancellationToken).ConfigureAwait(false) ?? Unanswered(Silence);
+                read.Ticket = read.Request.WithValue && Near is { } near ? near.Begin(read.Request.Key.Span, read.Slot, routing) : default;
+                var reply = await read.AskAsync(primary, routing.Table.Hash, calls, options.Timeout / 2, cancellationToken).ConfigureAwait(false);
+                if (reply is not null && QuorumRead.IsSettledBy(reply, routing.Table.Hash, options))
+                {
+                    // Nearly every remote read ends here: one request and one reply.
+                    await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
+                    isReusable = true;
+                    return (ReadReply)reply;
+                }
+
+                asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
             }
 
-            read.Ticket = read.Request.WithValue && Near is { } near ? near.Begin(read.Request.Key.Span, read.Slot, routing) : default;
-            var reply = await read.AskAsync(primary, routing.Table.Hash, calls, _hedges, options.Timeout / 2, cancellationToken).ConfigureAwait(false);
-            if (reply is null || !QuorumRead.IsSettledBy(reply, routing.Table.Hash, options))
-            {
-                var recorded = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
-                return await AskOwnersAsync(read, routing, primary, recorded, cancellationToken).ConfigureAwait(false) ?? Unanswered(Silence);
-            }
-
-            // Nearly every remote read ends here: one request and one reply.
-            await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
-            isReusable = true;
-            return (ReadReply)reply;
+            var quorum = new QuorumRead(read, routing, ownership, Handle, calls, repair, time, options, cancellationToken);
+            return await quorum.RunAsync(primary, asked).ConfigureAwait(false) ?? Unanswered(Silence);
         }
         finally
         {
             // Before the caller continues: it may block until no read is in progress. Other owners may still use the key of a read that
             // asked them.
-            if (isReusable)
-            {
-                _pool.Return(read);
-            }
-            else
-            {
-                _pool.Forget();
-            }
+            _pool.Return(read, isReusable);
         }
     }
 
@@ -210,51 +200,6 @@ internal sealed class ReadCoordinator(
 
         reply?.Release();
         return value;
-    }
-
-    /// <summary>Asks owners until an answer settles the read; null if no owner could be reached.</summary>
-    private async ValueTask<ReadReply?> AskOwnersAsync(
-        PendingRead read, RoutingSnapshot routing, Member? first, Task<PeerReply>? firstReply, CancellationToken cancellationToken)
-    {
-        var startedAt = read.StartedAt;
-        var wasInterrupted = false;
-        for (var retry = 0; ; retry++)
-        {
-            if (IsInterrupted())
-            {
-                (startedAt, wasInterrupted) = (time.GetTimestamp(), true);
-            }
-
-            var left = Limit() - time.GetElapsedTime(startedAt);
-            if (left <= TimeSpan.Zero)
-            {
-                return null;
-            }
-
-            var request = read.Request with { TableHash = routing.Table.Hash };
-            var quorum = new QuorumRead(routing, read.Slot, request, Handle, calls, repair, time, left, options);
-            var best = await quorum.RunAsync(first, firstReply, cancellationToken).ConfigureAwait(false);
-            if (best is not null || !(quorum.WasDisowned || (wasInterrupted && retry == 0) || IsInterrupted()))
-            {
-                // If the slot map has too few owners, a temporary replica may have an entry that no owner has.
-                return best ?? (routing.HasTemporaryReplicas ? await quorum.AskEverybodyAsync(cancellationToken).ConfigureAwait(false) : null);
-            }
-
-            // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died meanwhile. If that
-            // one is silent, another round would spend the rest of the time on it.
-            if (retry == MaximumRetries || (quorum is { WasDisowned: true, HasTimedOut: true } && !IsInterrupted() && ownership.IsCurrent(routing)))
-            {
-                return quorum.WasDisowned ? await quorum.AskEverybodyAsync(cancellationToken).ConfigureAwait(false) : null;
-            }
-
-            (routing, first, firstReply) = (ownership.Current, null, null);
-        }
-
-        TimeSpan Limit() => options.Timeout + (read.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero);
-
-        // No read takes this long: the process was paused in the middle of it, and the other nodes had no time to answer. The read starts
-        // again, once.
-        bool IsInterrupted() => !wasInterrupted && time.GetElapsedTime(startedAt) > Limit() + (options.Timeout / 4);
     }
 
     /// <summary>
@@ -317,13 +262,6 @@ internal sealed class ReadCoordinator(
 
         routing = ownership.Current;
         return routing.StandingOf(slot);
-    }
-
-    /// <summary>The primary, if it is another node and likely to answer.</summary>
-    private Member? FindRemotePrimary(RoutingSnapshot routing, Slot slot)
-    {
-        var primary = routing[routing.Table.Owners(slot)[0]];
-        return !routing.IsSelf(primary) && calls.IsUsable(primary) ? primary : null;
     }
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();

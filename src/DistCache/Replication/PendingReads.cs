@@ -1,0 +1,86 @@
+using System.Collections.Concurrent;
+using DistCache.Protocol;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// The reusable objects of remote reads, and the one timer that hedges them. All reads wait equally long, and hardly any still waits when the
+/// hedge delay is over. So they stand in one queue, which the timer scans while it is not empty. A read that ends stays in the queue, and its
+/// object can be reused meanwhile.
+/// </summary>
+internal sealed class PendingReads
+{
+    /// <summary>The maximum number of unused objects. As many are needed as there are callers that wait at the same time.</summary>
+    private const int MaximumUnused = 4_096;
+
+    /// <summary>A read is woken at most this much too late.</summary>
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(5);
+
+    private readonly ConcurrentQueue<PendingRead> _unused = new();
+    private readonly ConcurrentQueue<PendingRead> _watched = new();
+    private readonly TimeProvider _time;
+    private readonly ITimer _timer;
+    private int _made;
+
+    /// <summary>The thread that counts this up from zero starts the timer, which goes on until it has counted it down to zero.</summary>
+    private int _watchedCount;
+
+    public PendingReads(TimeProvider time)
+    {
+        using var flow = ExecutionContext.SuppressFlow();
+        _time = time;
+        _timer = time.CreateTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    }
+
+    public bool IsIdle => Volatile.Read(ref _made) == _unused.Count;
+
+    public PendingRead Take()
+    {
+        if (!_unused.TryDequeue(out var read))
+        {
+            Interlocked.Increment(ref _made);
+        }
+
+        return read ?? new PendingRead(this);
+    }
+
+    public void Return(PendingRead read, bool isReusable)
+    {
+        if (isReusable && (_made <= MaximumUnused || _unused.Count < MaximumUnused))
+        {
+            _unused.Enqueue(read);
+        }
+        else
+        {
+            Interlocked.Decrement(ref _made);
+        }
+    }
+
+    /// <summary>Has the timer call <see cref="PendingRead.TryHedge"/> once.</summary>
+    public void Watch(PendingRead read)
+    {
+        _watched.Enqueue(read);
+        if (Interlocked.Increment(ref _watchedCount) == 1)
+        {
+            _timer.Change(QuorumRead.HedgeDelay, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    private void OnTick()
+    {
+        var count = Volatile.Read(ref _watchedCount);
+        for (var i = 0; i < count; i++)
+        {
+            if (_watched.TryDequeue(out var read) && read.TryHedge(_time))
+            {
+                // This may run code of the read's caller, which must not delay the timer for other reads.
+                ThreadPoolHop.Run(_time, read.GoOn);
+            }
+        }
+
+        if (Interlocked.Add(ref _watchedCount, -count) > 0)
+        {
+            _timer.Change(Tick, Timeout.InfiniteTimeSpan);
+        }
+    }
+}
