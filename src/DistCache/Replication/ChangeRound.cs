@@ -226,7 +226,7 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
                 return Undo(next.Version, []);
         }
 
-        var dropped = leader.NearCopies.DropAsync(_key.Span, _slot, isLeading: true).AsTask();
+        var dropped = leader.NearCopies.DropAsync(_key.Span, _slot, isLeading: true);
 
         // The earlier attempts are in it too.
         leader.MadeFrom.GetOrAdd(next.Version, _undone.Append(_held.Version).Max());

@@ -105,13 +105,13 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
     /// <param name="key">The key.</param>
     /// <param name="slot">Its slot.</param>
     /// <param name="isLeading">This node coordinates the write, and perhaps in place of a silent primary.</param>
-    public ValueTask DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading)
+    public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading)
     {
         // Whoever reads the entry here from now on finds the new version, so what was made from an earlier one ends.
         Recall.Near?.Forget(key);
         if (!isOn || ownership.Current is not { LiveMembers.Length: > 1, SelfIndex: >= 0 } routing)
         {
-            return default;
+            return Task.CompletedTask;
         }
 
         var dropped = DropAsync(key);
@@ -119,7 +119,7 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
         var recalled = position == 0 ? Recall.ClaimAsync()
             : isLeading ? Recall.SkipAsync(routing, routing[routing.Table.Owners(slot)[0]])
             : Task.CompletedTask;
-        return dropped.IsCompleted && recalled.IsCompleted ? default : new ValueTask(Task.WhenAll(dropped, recalled));
+        return dropped.IsCompleted && recalled.IsCompleted ? Task.CompletedTask : Task.WhenAll(dropped, recalled);
     }
 
     private Task DropAsync(ReadOnlySpan<byte> key)

@@ -26,7 +26,7 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
     private static readonly TimeSpan SmallestTellingTimeout = TimeSpan.FromMilliseconds(5);
 
     /// <summary>The result of each request after the host has stopped this node.</summary>
-    public static readonly PeerFault Stopped = new(FaultKind.Unreachable, "This node has stopped.");
+    private static readonly PeerFault Stopped = new(FaultKind.Unreachable, "This node has stopped.");
 
     private readonly ConcurrentDictionary<NodeIdentity, long> _exchangedAt = new();
     private readonly ConcurrentDictionary<NodeIdentity, byte> _greeted = new();

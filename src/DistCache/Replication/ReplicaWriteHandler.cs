@@ -1,7 +1,6 @@
 using System.Buffers;
 using DistCache.Diagnostics;
 using DistCache.Entries;
-using DistCache.Membership;
 using DistCache.Storage;
 using DistCache.Protocol;
 
@@ -12,12 +11,10 @@ namespace DistCache.Replication;
 /// the write: stores the entry, sends it to all other owners, and reports how many copies exist.
 /// </summary>
 internal sealed class ReplicaWriteHandler(
-    RoutingManager ownership, EntryStore memory, PeerClient calls, HintedHandoff hints, CopyDirectory copies, HybridClock clock, TimeProvider time, ReplicationOptions options)
+    RoutingManager ownership, EntryStore memory, PeerClient calls, HintedHandoff hints, CopyDirectory copies, RunningWrites running, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
     /// <summary>More copies than one node gets in the time that a message can be under way twice.</summary>
     private const int RememberedChanges = 4_096;
-
-    private volatile bool _isClosed;
 
     /// <summary>The versions of the last changes that this node has stored, each with the version that it was made from.</summary>
     public RecentVersions<EntryVersion> MadeFrom { get; } = new(RememberedChanges);
@@ -27,9 +24,6 @@ internal sealed class ReplicaWriteHandler(
 
     /// <summary>The plain writes that met a change of the same key.</summary>
     public OvertakenWrites Overtaken { get; } = new();
-
-    /// <summary>This node leaves the cluster. From now on a copy that only this node has does not count.</summary>
-    public void Close() => _isClosed = true;
 
     /// <summary>Coordinates a write for another node.</summary>
     public async ValueTask<PeerReply> HandleAsync(WriteRequest request)
@@ -50,7 +44,7 @@ internal sealed class ReplicaWriteHandler(
         var dropped = copies.DropAsync(key, Slot.Of(key), isLeading: false);
         return dropped.IsCompletedSuccessfully ? new(reply) : WaitAsync(dropped, reply);
 
-        static async ValueTask<PeerReply> WaitAsync(ValueTask dropped, PeerReply reply)
+        static async ValueTask<PeerReply> WaitAsync(Task dropped, PeerReply reply)
         {
             await dropped.ConfigureAwait(false);
             return reply;
@@ -207,7 +201,7 @@ internal sealed class ReplicaWriteHandler(
 
         var needed = Needed(routing, request.Ack);
         var applied = Apply(writer.Entry, out var held);
-        var dropped = copies.DropAsync(writer.Entry.Key.Span, slot, isLeading: true).AsTask();
+        var dropped = copies.DropAsync(writer.Entry.Key.Span, slot, isLeading: true);
         if (applied != ApplyOutcome.Applied)
         {
             await dropped.ConfigureAwait(false);
@@ -223,7 +217,7 @@ internal sealed class ReplicaWriteHandler(
         clock.TryMerge(writer.Newer.Clock);
         var stored = writer.Stored + writer.Ahead.Count;
         if (ownership.Current.Table is var table
-            && (!ReferenceEquals(table, routing.Table) || (_isClosed && stored < WriteCoordinator.CopiesNeeded(request.Ack, table.ReplicaCount))))
+            && (!ReferenceEquals(table, routing.Table) || (running.IsClosed && stored < WriteCoordinator.CopiesNeeded(request.Ack, table.ReplicaCount))))
         {
             // The owners in the new slot map may have finished their import from this node before the write: the copies count only once
             // those owners have them. And a closed node reaches no other node, which says nothing about how many copies there can be.

@@ -57,8 +57,8 @@ internal sealed class Replicator
         _pauseDetector = new PauseDetector(Ownership, _departed, time, signTime, options.Timeout, _tasks);
         _hints = new HintedHandoff(Ownership, Calls, _sync, _tasks, time);
         Copies = new CopyDirectory(Ownership, Calls, time, options.Timeout, hasNearCopies);
-        Owned = new ReplicaWriteHandler(Ownership, memory, Calls, _hints, Copies, clock, time, options);
-        Writes = new WriteCoordinator(Ownership, Owned, Calls, _hints, Copies, clock, time, options);
+        Owned = new ReplicaWriteHandler(Ownership, memory, Calls, _hints, Copies, Running, clock, time, options);
+        Writes = new WriteCoordinator(Ownership, Owned, Calls, _hints, Copies, Running, clock, time, options);
         var stable = new StableTimestamp(clock, time, options);
         var repair = new ReadRepair(Ownership, Owned, Calls, stable, options);
         Reads = new ReadCoordinator(Ownership, memory, Calls, repair, _accesses, _pauseDetector, Copies, time, options);
@@ -79,6 +79,8 @@ internal sealed class Replicator
     public ReadCoordinator Reads { get; }
 
     public WriteCoordinator Writes { get; }
+
+    public RunningWrites Running { get; } = new();
 
     public ChangeCoordinator Changes { get; }
 
@@ -109,7 +111,7 @@ internal sealed class Replicator
     public void HandOver() => _handoff.Hurry();
 
     /// <summary>No read or write of a caller on this node is in progress.</summary>
-    public bool IsIdle => Reads.IsIdle && Writes.IsIdle && Changes.IsIdle;
+    public bool IsIdle => Reads.IsIdle && Running.IsIdle && Changes.IsIdle;
 
     /// <summary>Whether this node may stop without a hand-off and without losing data.</summary>
     public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken) => _shutdownCheck.IsSafeAsync(cancellationToken);
@@ -134,8 +136,7 @@ internal sealed class Replicator
     {
         Reads.Close();
         Near?.Close();
-        Owned.Close();
-        Writes.Close();
+        Running.Close();
         Changes.Close();
     }
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Runtime.CompilerServices;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Storage;
@@ -31,7 +30,7 @@ namespace DistCache.Replication;
 /// No lock is held across a network call, and no replica waits for another.
 /// </summary>
 internal sealed class WriteCoordinator(
-    RoutingManager ownership, ReplicaWriteHandler owned, PeerClient calls, HintedHandoff hints, CopyDirectory copies, HybridClock clock, TimeProvider time, ReplicationOptions options)
+    RoutingManager ownership, ReplicaWriteHandler owned, PeerClient calls, HintedHandoff hints, CopyDirectory copies, RunningWrites running, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
     /// <summary>
     /// If all owners refuse to coordinate a write, it waits this long before it asks them again. Slot maps become equal by gossip and with
@@ -45,7 +44,6 @@ internal sealed class WriteCoordinator(
     /// <summary>The least that a large value may take in all.</summary>
     public static readonly TimeSpan ShortestLimitOfLarge = TimeSpan.FromSeconds(5);
 
-    private volatile bool _isClosed;
     private volatile bool _hasSaved;
 
     /// <summary>The copies that an acknowledgement needs, while all members are reachable.</summary>
@@ -81,22 +79,8 @@ internal sealed class WriteCoordinator(
     /// <summary>The writes for which reads of the same key wait.</summary>
     public LedWrites Led { get; } = new();
 
-    /// <summary>No write of a caller on this node is in progress: no object is in use.</summary>
-    public bool IsIdle => Pool.IsIdle;
-
     /// <summary>This node has stopped, and has written its last changes to disk. What it acknowledged alone from then on would be lost.</summary>
     public bool HasSaved { get => _hasSaved; set => _hasSaved = value; }
-
-    public OperationPool<PendingWrite> Pool { get; } = new();
-
-    /// <summary>Refuses new writes of callers on this node. Writes in progress continue.</summary>
-    public void Close()
-    {
-        _isClosed = true;
-
-        // A write takes its object before it checks the flag, so IsIdle sees each write that is not refused.
-        Interlocked.MemoryBarrier();
-    }
 
     /// <summary>
     /// Adds hints for a write made while this node is alone. A dead member may return and finish its catch-up before this node learns of
@@ -126,66 +110,81 @@ internal sealed class WriteCoordinator(
         Near?.Forget(key);
         var startedAt = time.GetTimestamp();
         var routing = ownership.Current;
-        var owners = routing.Table.Owners(Slot.Of(key));
-        var write = Pool.Take() ?? new PendingWrite(this);
-        if (_isClosed)
+        running.Begin();
+        if (running.IsClosed)
         {
             // No copy is made, and so none is needed.
-            Pool.Return(write);
+            running.End();
             return new(new WriteReply(WriteOutcome.Unavailable, routing.Table.Hash, NeededCopies: 0, Copies: 0));
         }
 
+        var slot = Slot.Of(key);
+        var owners = routing.Table.Owners(slot);
         var isLarge = value.Length > PeerLimits.InlineBytes;
-        var isDirect = !isLarge && !routing.IsDataPossiblyStale && IsWhole(routing, owners);
+        var isDirect = !isLarge && IsWhole(routing, owners);
         var rented = isDirect ? ArrayPool<byte>.Shared.Rent(key.Length + (int)value.Length) : [];
         var version = new EntryVersion(clock.Next(), routing.Origin);
         var flags = remove ? EntryFlags.Tombstone : EntryFlags.None;
         var entry = isDirect
             ? CopyOf(key, value, version, remaining, flags, rented)
             : new EntryRecord(key.ToArray(), version, remaining, flags, isLarge && value.IsSingleSegment ? value.First : value.ToArray());
-        write.Begin(entry, rented, owners.Length, Math.Min(CopiesNeeded(options.WriteAck, routing.Table.ReplicaCount), owners.Length), routing, startedAt, cancellationToken);
-        if (!isDirect || !TryHoldHere(write, owners))
+        var needed = Math.Min(CopiesNeeded(options.WriteAck, routing.Table.ReplicaCount), owners.Length);
+        var write = new PendingWrite(this, entry, routing, needed, cancellationToken) { StartedAt = startedAt, Rented = rented };
+
+        // If this node is an owner, it stores the entry before the others do.
+        if (isDirect && owners.Contains((ushort)routing.SelfIndex) && owned.Apply(entry, out var held) != ApplyOutcome.Applied)
+        {
+            clock.TryMerge(held.Clock);
+            write.NeedsNewVersion = true;
+        }
+
+        if (!isDirect || write.NeedsNewVersion)
         {
             return new(LeadAsync(write, cancellationToken));
         }
 
         // To the primary first, so that other owners have a version that it lacks for as short a time as possible.
-        for (var position = 0; position < owners.Length; position++)
+        foreach (var owner in owners)
         {
-            if (owners[position] != routing.SelfIndex)
+            var isPrimary = owner == owners[0];
+            if (owner == routing.SelfIndex)
             {
-                write.Send(routing[owners[position]], position == 0, calls, position == 0 ? options.Timeout / 2 : options.Timeout / 4);
+                _ = write.HoldAsync(copies.DropAsync(key, slot, isLeading: false), isPrimary);
+            }
+            else
+            {
+                write.Send(routing[owner], isPrimary, calls, TimeoutOfCopy(isPrimary));
             }
         }
 
         // A read that began before this write was sent may have kept the old value since.
         Near?.Forget(key);
-        write.EndSending();
-        return EndAsync(write, cancellationToken);
+        return new(write.Task.WaitAsync(cancellationToken));
     }
 
-    /// <summary>Waits for the owners. If they do not acknowledge the write, the acting primary coordinates it, even if the caller cancels.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<WriteReply> EndAsync(PendingWrite write, CancellationToken cancellationToken)
+    /// <summary>
+    /// Called when all owners have answered or failed. Unless the write is complete, the acting primary coordinates it, even if the caller has its
+    /// result or has cancelled: returns that task.
+    /// </summary>
+    public Task<WriteReply>? End(PendingWrite write, bool isComplete)
     {
-        if (await write.Acknowledgement.ConfigureAwait(false) is { } acknowledged)
+        Written(write.Request.Entry.Key.Span, true);
+        if (!isComplete)
         {
-            return acknowledged;
+            return LeadAsync(write, CancellationToken.None);
         }
 
-        var reply = await LeadAsync(write, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false);
-
-        // A write whose caller has cancelled gets no new version. So an owner's higher one counts, and the reply says nothing about this write.
-        cancellationToken.ThrowIfCancellationRequested();
-        return reply;
+        ArrayPool<byte>.Shared.Return(write.Rented);
+        running.End();
+        return null;
     }
 
     /// <summary>
     /// Evaluates an owner's reply. If the slot maps differ the members are exchanged, but the write does not wait for that.
     /// </summary>
-    public void Conclude(Member owner, PeerReply reply, RoutingSnapshot routing, long startedAt, TimeSpan timeout)
+    public void Record(PendingWrite write, Member owner, bool isPrimary, PeerReply reply)
     {
-        _ = calls.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, timeout, CancellationToken.None);
+        _ = calls.RecordOutcomeAsync(owner, reply, write.Routing, PeerChannel.Data, write.StartedAt, TimeoutOfCopy(isPrimary), CancellationToken.None);
         if (reply is ReplicateReply { Outcome: ReplicateOutcome.Older } older)
         {
             // The next version must be above that.
@@ -195,11 +194,10 @@ internal sealed class WriteCoordinator(
 
     public bool IsCurrent(RoutingSnapshot routing) => ownership.IsCurrent(routing);
 
-    /// <summary>
-    /// Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored. The object of
-    /// the write is not used again.
-    /// </summary>
-    public async Task<WriteReply> LeadAsync(PendingWrite write, CancellationToken cancellationToken)
+    private TimeSpan TimeoutOfCopy(bool isPrimary) => options.Timeout / (isPrimary ? 2 : 4);
+
+    /// <summary>Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored.</summary>
+    private async Task<WriteReply> LeadAsync(PendingWrite write, CancellationToken cancellationToken)
     {
         var key = write.Request.Entry.Key;
         var end = Led.Begin(key.Span);
@@ -215,7 +213,7 @@ internal sealed class WriteCoordinator(
             // Before the caller continues: it may read this key, or block until no write is in progress.
             Led.End(key.Span, end);
             Written(key.Span, isAcknowledged);
-            Pool.Forget();
+            running.End();
         }
     }
 
@@ -225,11 +223,6 @@ internal sealed class WriteCoordinator(
     /// </summary>
     private bool IsWhole(RoutingSnapshot routing, ReadOnlySpan<ushort> owners)
     {
-        if (routing.HasTemporaryReplicas)
-        {
-            return false;
-        }
-
         foreach (var index in owners)
         {
             if (!calls.IsReachable(routing[index], routing))
@@ -238,7 +231,7 @@ internal sealed class WriteCoordinator(
             }
         }
 
-        return owned.Answering.AreEnough(routing);
+        return !routing.HasTemporaryReplicas && !routing.IsDataPossiblyStale && owned.Answering.AreEnough(routing);
     }
 
     private static EntryRecord CopyOf(
@@ -247,28 +240,6 @@ internal sealed class WriteCoordinator(
         key.CopyTo(rented);
         value.CopyTo(rented.AsSpan(key.Length));
         return new EntryRecord(rented.AsMemory(0, key.Length), version, remaining, flags, rented.AsMemory(key.Length, (int)value.Length));
-    }
-
-    /// <summary>If this node is an owner, it stores the entry before the others do. False if its copy does not count.</summary>
-    private bool TryHoldHere(PendingWrite write, ReadOnlySpan<ushort> owners)
-    {
-        var position = owners.IndexOf((ushort)write.Routing.SelfIndex);
-        if (position < 0 || write.Routing.SelfIndex < 0)
-        {
-            return true;
-        }
-
-        if (owned.Apply(write.Request.Entry, out var held) != ApplyOutcome.Applied)
-        {
-            clock.TryMerge(held.Clock);
-            write.MarkVersionRejected();
-            return false;
-        }
-
-        write.Hold(copies.DropAsync(write.Request.Entry.Key.Span, Slot.Of(write.Request.Entry.Key.Span), isLeading: false), asPrimary: position == 0);
-
-        // As with the reply of another owner, the copy counts only under the slot map in which the owners were found.
-        return ownership.Current.Table.Hash == write.Request.TableHash;
     }
 
     /// <summary>

@@ -23,7 +23,7 @@ public sealed class NodeServiceTests
         var service = services.GetServices<IHostedService>().OfType<NodeService>().Single();
         var node = services.GetRequiredService<Node>();
         await service.StartingAsync(token);
-        node.Replicator.Writes.Pool.Take();
+        node.Replicator.Running.Begin();
 
         var stopped = service.StoppedAsync(token);
         time.Advance(TimeSpan.FromMilliseconds(waitsMilliseconds - 10));

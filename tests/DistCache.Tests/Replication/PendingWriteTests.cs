@@ -176,7 +176,7 @@ public sealed class PendingWriteTests
 
     /// <summary>
     /// Many writers, replies on other threads in any order, some of them faults, some callers that give up: each write ends once, and one that is
-    /// acknowledged is at all owners under its own value. Objects are used again all the time.
+    /// acknowledged is at all owners under its own value. Buffers are used again all the time.
     /// </summary>
     [TestCase(1)]
     [TestCase(2)]
