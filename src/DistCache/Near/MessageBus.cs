@@ -39,7 +39,6 @@ internal sealed class MessageBus
         _feed = new ChangeFeed(_ownership, _calls, time);
         _losses = new LossDetector(_ownership, _calls, () => !_watches.IsEmpty, () => ReportLoss(_channels), () => ReportLoss(_watches), time, logger);
         replicator.Writes.Written = ReportWrite;
-        replicator.Changes.Written = ReportWrite;
         replicator.Cleaner.Cleared += ReportClear;
     }
 

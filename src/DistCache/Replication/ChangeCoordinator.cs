@@ -8,32 +8,11 @@ namespace DistCache.Replication;
 /// Sends a change of a caller on this node to the node that leads the key: the first owner in ring order that is likely to answer. Asks the next one only if the change
 /// was certainly not made. After silence or a lost connection that is unknown, and a second increment would count.
 /// </summary>
-internal sealed class ChangeCoordinator(RoutingManager ownership, ChangeLeader leader, PeerClient calls, HybridClock clock, TimeProvider time, ReplicationOptions options)
+internal sealed class ChangeCoordinator(
+    RoutingManager ownership, ChangeLeader leader, WriteCoordinator writes, RunningWrites running, PeerClient calls, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
     /// <summary>If all owners refuse, the coordinator waits this long before it asks them again. Slot maps become equal by gossip and with time.</summary>
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
-
-    private int _running;
-    private volatile bool _isClosed;
-
-    /// <summary>Called when a change of a caller on this node was made, or may have been. False if it may still take effect later.</summary>
-    public Action<ReadOnlySpan<byte>, bool> Written { get; set; } = static (_, _) => { };
-
-    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
-    public INearCopies? Near { get; set; }
-
-    /// <summary>No change of a caller on this node is in progress, and none that this node leads.</summary>
-    public bool IsIdle => Volatile.Read(ref _running) == 0 && leader.IsIdle;
-
-    /// <summary>Refuses new changes. Those in progress continue.</summary>
-    public void Close()
-    {
-        _isClosed = true;
-        leader.Close();
-
-        // A change is counted before it checks the flag, so IsIdle sees each one that is not refused.
-        Interlocked.MemoryBarrier();
-    }
 
     /// <summary>The first member that is known not to support changes; null if there is none.</summary>
     public Member? FindReleased()
@@ -48,12 +27,12 @@ internal sealed class ChangeCoordinator(RoutingManager ownership, ChangeLeader l
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
-        Interlocked.Increment(ref _running);
+        running.Begin();
         var outcome = ChangeOutcome.Unknown;
-        Near?.Forget(request.Key.Span);
+        writes.Near?.Forget(request.Key.Span);
         try
         {
-            var reply = _isClosed ? new ChangeReply(ChangeOutcome.Refused, 0)
+            var reply = running.IsClosed ? new ChangeReply(ChangeOutcome.Refused, 0)
                 : FindReleased() is not null ? new ChangeReply(ChangeOutcome.NotUpgraded, 0)
                 : await AskLeaderAsync(request, cancellationToken).ConfigureAwait(false);
             outcome = reply.Outcome;
@@ -63,10 +42,10 @@ internal sealed class ChangeCoordinator(RoutingManager ownership, ChangeLeader l
         {
             if (outcome is ChangeOutcome.Changed or ChangeOutcome.Unknown)
             {
-                Written(request.Key.Span, outcome == ChangeOutcome.Changed);
+                writes.Written(request.Key.Span, outcome == ChangeOutcome.Changed);
             }
 
-            Interlocked.Decrement(ref _running);
+            running.End();
         }
     }
 

@@ -1,73 +1,37 @@
-using DistCache.Entries;
+using System.Text;
 using DistCache.Protocol;
-using DistCache.Storage;
 
 namespace DistCache.Replication;
 
-/// <summary>Leads changes of the keys that this node owns: see <see cref="ChangeRound"/>. Stores the copies of changes that other nodes lead.</summary>
-internal sealed class ChangeLeader
+/// <summary>A change that waits for its turn, and then for its reply.</summary>
+internal sealed class PendingChange(ChangeRequest request, long startedAt) : TaskCompletionSource<ChangeReply>
 {
-    /// <summary>More changes than one node leads in the time that a message can be under way twice.</summary>
-    private const int RememberedRequests = 4_096;
+    public ChangeRequest Request { get; } = request;
 
-    private readonly RecentVersions<Task<ChangeReply>> _recent = new(RememberedRequests);
-    private readonly ReplicaWriteHandler _owned;
-    private readonly ChangeQueue _queue;
+    public long StartedAt { get; } = startedAt;
 
-    public ChangeLeader(
-        RoutingManager ownership,
-        EntryStore memory,
-        ReplicaWriteHandler owned,
-        PeerClient calls,
-        PauseDetector pauseDetector,
-        CopyDirectory copies,
-        HybridClock clock,
-        TimeProvider time,
-        ReplicationOptions options)
-    {
-        (Ownership, Memory, _owned, Calls, PauseDetector, NearCopies, Clock, Time, Options) = (ownership, memory, owned, calls, pauseDetector, copies, clock, time, options);
-        _queue = new ChangeQueue(batch => new ChangeRound(this, batch).RunAsync());
-    }
+    /// <summary>What the last attempt came to. It is passed on when the attempt has succeeded.</summary>
+    public ChangeReply? Reply { get; set; }
+}
 
-    public RoutingManager Ownership { get; }
+/// <summary>
+/// Leads changes of the keys that this node owns, one batch for each key at a time: see <see cref="ChangeRound"/>. Those that arrive meanwhile are the next batch,
+/// so a hot counter costs no more copies than a cold one.
+/// </summary>
+internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf, RoutingManager ownership, RunningWrites running, TimeProvider time)
+{
+    private readonly Lock _lock = new();
+    private readonly RecentVersions<Task<ChangeReply>> _recent = new();
 
-    public EntryStore Memory { get; }
-
-    public PeerClient Calls { get; }
-
-    public PauseDetector PauseDetector { get; }
-
-    /// <summary>Which members keep copies of the entries that this node leads.</summary>
-    public CopyDirectory NearCopies { get; }
-
-    public HybridClock Clock { get; }
-
-    public TimeProvider Time { get; }
-
-    public ReplicationOptions Options { get; }
-
-    public OvertakenWrites Overtaken => _owned.Overtaken;
-
-    public RecentVersions<EntryVersion> MadeFrom => _owned.MadeFrom;
-
-    /// <summary>This node leaves the cluster, and leads no new change.</summary>
-    public bool IsClosed { get; private set; }
-
-    public bool IsIdle => _queue.IsIdle;
-
-    public long LifetimeNow => Time.GetUtcNow().ToUnixTimeMilliseconds();
-
-    /// <summary>How long a removal is remembered.</summary>
-    public RemainingTime TombstoneTime => new((long)Options.TombstoneLifetime.TotalMilliseconds, 0, 0);
-
-    public void Close() => IsClosed = true;
+    /// <summary>The keys of which a batch runs, with the changes that wait for it to end.</summary>
+    private readonly Dictionary<string, List<PendingChange>> _waiting = [];
 
     /// <summary>Makes a change for a caller on another node, once. A request that arrives again gets the same reply.</summary>
     /// <param name="request">The change.</param>
     /// <param name="isOpen">This node has joined. If not it refuses, and does so again later: the sender has asked another node since.</param>
     public async ValueTask<PeerReply> HandleAsync(ChangeRequest request, bool isOpen)
     {
-        var change = new PendingChange(request, Time.GetTimestamp());
+        var change = new PendingChange(request, time.GetTimestamp());
         var first = _recent.GetOrAdd(request.Id, change.Task);
         if (ReferenceEquals(first, change.Task))
         {
@@ -76,7 +40,7 @@ internal sealed class ChangeLeader
                 return await RunAsync(change).ConfigureAwait(false);
             }
 
-            change.SetResult(new ChangeReply(ChangeOutcome.NotMine, Ownership.Current.Table.Hash));
+            change.SetResult(new ChangeReply(ChangeOutcome.NotMine, ownership.Current.Table.Hash));
         }
 
         // A task of its own: of several callers that wait for one task, only one continues on the thread that completes it.
@@ -84,54 +48,50 @@ internal sealed class ChangeLeader
     }
 
     /// <summary>Makes a change for a caller on this node.</summary>
-    public Task<ChangeReply> RunAsync(ChangeRequest request) => RunAsync(new PendingChange(request, Time.GetTimestamp()));
+    public Task<ChangeReply> RunAsync(ChangeRequest request) => RunAsync(new PendingChange(request, time.GetTimestamp()));
 
     private Task<ChangeReply> RunAsync(PendingChange change)
     {
-        Overtaken.Begin();
-        return _queue.RunAsync(change);
-    }
-
-    /// <summary>The entry in this node's memory. Of a value that is too long for a number only the version matters.</summary>
-    public ChangeState ReadLocal(ReadOnlySpan<byte> key)
-    {
-        Span<byte> text = stackalloc byte[ChangeState.LongestNumber];
-        var outcome = Memory.Read(key, text, renew: true, out var info, out var length);
-        return outcome switch
+        var key = Encoding.Latin1.GetString(change.Request.Key.Span);
+        lock (_lock)
         {
-            LookupOutcome.Hit => new ChangeState(info.Version, Exists: true, info.Expiration, text[..length].ToArray()),
-            LookupOutcome.TooSmall => new ChangeState(info.Version, Exists: true, info.Expiration, default, IsWhole: false),
-            _ => new ChangeState(info.Version, Exists: false, Expiration.None, default),
-        };
+            if (_waiting.TryGetValue(key, out var waiting))
+            {
+                waiting.Add(change);
+                return change.Task;
+            }
+
+            _waiting.Add(key, []);
+        }
+
+        _ = RunAllAsync(key, [change]);
+        return change.Task;
     }
 
-    /// <summary>
-    /// The copies that a change needs: at least a majority, also where a plain write is acknowledged by its primary alone, because the next change is made from it.
-    /// A member that has not answered lately still counts until the membership suspects it. Otherwise two nodes that are slow to answer each other could both go on
-    /// alone.
-    /// </summary>
-    public int CopiesNeeded(RoutingSnapshot routing)
+    private async Task RunAllAsync(string key, List<PendingChange> batch)
     {
-        var alive = routing.LiveMembers.Count(member => routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack));
-        return Math.Min(WriteCoordinator.CopiesNeeded(Options.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority, routing.Table.ReplicaCount), alive);
-    }
-
-    /// <summary>Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.</summary>
-    public ValueTask<int> CountOwnersAsync(RoutingSnapshot routing) => _owned.Answering.CountAsync(routing, routing.Owners);
-
-    /// <summary>Prepares the copies of a changed entry.</summary>
-    /// <param name="entry">The new entry.</param>
-    /// <param name="madeFrom">The version that it was computed from.</param>
-    /// <param name="routing">The routing in which this node leads the key.</param>
-    public ReplicaWriter WriterOf(EntryRecord entry, EntryVersion madeFrom, RoutingSnapshot routing) =>
-        _owned.WriterOf(entry, madeFrom, routing, WriteCoordinator.LimitFor(entry.Value.Length, Options));
-
-    /// <summary>A cache without peers needs no tombstone, because no other node has an older copy.</summary>
-    public void ForgetTombstone(ReadOnlySpan<byte> key, in EntryInfo info)
-    {
-        if (info.IsTombstone && !Memory.KeepsTombstones)
+        running.Begin();
+        while (batch.Count > 0)
         {
-            Memory.Forget(key, info.Version);
+            var round = roundOf(batch).RunAsync();
+            await round.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            var done = batch;
+            lock (_lock)
+            {
+                (batch, _waiting[key]) = (_waiting[key], []);
+                if (batch.Count == 0)
+                {
+                    _waiting.Remove(key);
+                    running.End();
+                }
+            }
+
+            foreach (var change in done)
+            {
+                _ = round.Exception is { } failure ? change.TrySetException(failure.InnerExceptions)
+                    : round.IsCanceled ? change.TrySetCanceled()
+                    : change.TrySetResult(change.Reply!);
+            }
         }
     }
 }

@@ -17,14 +17,25 @@ namespace DistCache.Replication;
 /// <item>If a member has another node's later version, the leader takes that one and makes the changes again on top of it, under a new version.</item>
 /// </list>
 /// </summary>
-internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChange> batch)
+internal sealed class ChangeRound(
+    IReadOnlyList<PendingChange> batch,
+    RoutingManager ownership,
+    EntryStore memory,
+    ReplicaWriteHandler owned,
+    PeerClient calls,
+    PauseDetector pauseDetector,
+    CopyDirectory nearCopies,
+    RunningWrites running,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options)
 {
     /// <summary>A bound for a loop that ends by time: each attempt after a refusal takes at least one answer of another node.</summary>
     private const int MaximumAttempts = 100;
 
     private readonly ReadOnlyMemory<byte> _key = batch[0].Request.Key.ToArray();
     private readonly Slot _slot = Slot.Of(batch[0].Request.Key.Span);
-    private readonly long _startedAt = leader.Time.GetTimestamp();
+    private readonly long _startedAt = time.GetTimestamp();
 
     /// <summary>The versions of earlier attempts. They must be replaced, and nothing may be made from them.</summary>
     private readonly List<EntryVersion> _undone = [];
@@ -50,28 +61,28 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
     {
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
-            leader.PauseDetector.NoticeStandstill();
-            var routing = leader.Ownership.Current;
+            pauseDetector.NoticeStandstill();
+            var routing = ownership.Current;
             var role = routing.StandingOf(_slot);
-            if (role == SlotRole.NonOwner || leader.IsClosed)
+            if (role == SlotRole.NonOwner || running.IsClosed)
             {
                 End(ChangeOutcome.NotMine, routing);
                 return;
             }
 
-            if (leader.Options.MinimumMembers > 1 && await leader.CountOwnersAsync(routing).ConfigureAwait(false) < leader.Options.MinimumMembers)
+            if (await HasTooFewMembersAsync(routing).ConfigureAwait(false))
             {
                 End(ChangeOutcome.TooFewMembers, routing);
                 return;
             }
 
-            if (!await TryReadAsync(routing, role).ConfigureAwait(false) || !leader.Clock.TryMerge(_held.Version.Clock))
+            if (!await TryReadAsync(routing, role).ConfigureAwait(false) || !clock.TryMerge(_held.Version.Clock))
             {
                 End(ChangeOutcome.Refused, routing);
                 return;
             }
 
-            _isGivenUp |= leader.Time.GetElapsedTime(_startedAt) > leader.Options.Timeout / 2;
+            _isGivenUp |= time.GetElapsedTime(_startedAt) > options.Timeout / 2;
             var next = Compute(routing);
             if (next.Version == _held.Version)
             {
@@ -90,15 +101,43 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
             }
         }
 
-        End(ChangeOutcome.Unknown, leader.Ownership.Current);
+        End(ChangeOutcome.Unknown, ownership.Current);
     }
 
-    private long Now => leader.LifetimeNow;
+    private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.</summary>
+    private async ValueTask<bool> HasTooFewMembersAsync(RoutingSnapshot routing) =>
+        options.MinimumMembers > 1 && await owned.Answering.CountAsync(routing, routing.Owners).ConfigureAwait(false) < options.MinimumMembers;
+
+    /// <summary>The entry in this node's memory. Of a value that is too long for a number only the version matters.</summary>
+    private ChangeState ReadLocal()
+    {
+        Span<byte> text = stackalloc byte[ChangeState.LongestNumber];
+        var outcome = memory.Read(_key.Span, text, renew: true, out var info, out var length);
+        return outcome switch
+        {
+            LookupOutcome.Hit => new ChangeState(info.Version, Exists: true, info.Expiration, text[..length].ToArray()),
+            LookupOutcome.TooSmall => new ChangeState(info.Version, Exists: true, info.Expiration, default, IsWhole: false),
+            _ => new ChangeState(info.Version, Exists: false, Expiration.None, default),
+        };
+    }
+
+    /// <summary>
+    /// The copies that a change needs: at least a majority, also where a plain write is acknowledged by its primary alone, because the next change is made from it.
+    /// A member that has not answered lately still counts until the membership suspects it. Otherwise two nodes that are slow to answer each other could both go on
+    /// alone.
+    /// </summary>
+    private int CopiesNeeded(RoutingSnapshot routing)
+    {
+        var alive = routing.LiveMembers.Count(member => routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack));
+        return Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority, routing.Table.ReplicaCount), alive);
+    }
 
     /// <summary>Finds the present entry; false if a member that may have a later one does not answer.</summary>
     private async ValueTask<bool> TryReadAsync(RoutingSnapshot routing, SlotRole role)
     {
-        Take(leader.ReadLocal(_key.Span));
+        Take(ReadLocal());
         if (role == SlotRole.Primary && !_isBehind)
         {
             return _ahead.Count == 0 || (await AskAsync(routing, _ahead).ConfigureAwait(false)).Count == _ahead.Count;
@@ -110,7 +149,7 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
         var earlier = owners.Take(position).Select(owner => routing[owner]).ToArray();
 
         // Also a member that has not answered lately: only the membership can say that it leads no changes any more.
-        var members = routing.LiveMembers.Where(member => !routing.IsSelf(member) && (member.State == MemberState.Alive || leader.Calls.IsUsable(member) || holders.Contains(member.Address)));
+        var members = routing.LiveMembers.Where(member => !routing.IsSelf(member) && (member.State == MemberState.Alive || calls.IsUsable(member) || holders.Contains(member.Address)));
         var answered = await AskAsync(routing, [.. members]).ConfigureAwait(false);
         _first = Array.Find(earlier, owner => answered.Exists(answer => answer.Member == owner));
         if (holders.Any(holder => !answered.Exists(answer => answer.Member.Address == holder))
@@ -123,7 +162,7 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
 
         // As with a read that the primary did not answer: one of these owners has each acknowledged write.
         var complete = 1 + answered.Count(static answer => answer.Role is SlotRole.Primary or SlotRole.Replica);
-        var copies = Math.Min(WriteCoordinator.CopiesNeeded(leader.Options.WriteAck, routing.Table.ReplicaCount), owners.Length);
+        var copies = Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.Table.ReplicaCount), owners.Length);
         return position == 0 || complete + copies > owners.Length;
     }
 
@@ -132,14 +171,14 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
     {
         var request = new ReadRequest(_key, routing.Table.Hash, Renew: false, WithValue: true, AsHolder: true);
         var replies = await Task.WhenAll(members.Select(member =>
-            leader.Calls.SendAsync(member, request, routing, leader.Options.Timeout / 4, CancellationToken.None).AsTask())).ConfigureAwait(false);
+            calls.SendAsync(member, request, routing, options.Timeout / 4, CancellationToken.None).AsTask())).ConfigureAwait(false);
         List<(Member, SlotRole, ulong)> answered = [];
         for (var i = 0; i < replies.Length; i++)
         {
             if (replies[i] is ReadReply { Outcome: not ReadOutcome.NotMine } read)
             {
                 answered.Add((members[i], read.Standing, read.TableHash));
-                if (read.Version > _held.Version && !_undone.Contains(read.Version) && leader.Overtaken.TryInclude(read.Version))
+                if (read.Version > _held.Version && !_undone.Contains(read.Version) && owned.Overtaken.TryInclude(read.Version))
                 {
                     Take(new ChangeState(read.Version, read.Outcome == ReadOutcome.Hit, read.Remaining.ToExpiration(Now), read.Value.ToArray()));
                 }
@@ -165,7 +204,7 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
         var next = _held;
         foreach (var change in batch)
         {
-            if (_isGivenUp || leader.Time.GetElapsedTime(change.StartedAt) > leader.Options.Timeout + change.Request.ExtraTime)
+            if (_isGivenUp || time.GetElapsedTime(change.StartedAt) > options.Timeout + change.Request.ExtraTime)
             {
                 change.Reply = new ChangeReply(_undone.Count == 0 ? ChangeOutcome.Refused : ChangeOutcome.Unknown, routing.Table.Hash);
                 continue;
@@ -180,23 +219,23 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
         return next.Version == _held.Version && _undone.Count > 0 && _held.IsWhole ? next with { Version = NewVersion(routing) } : next;
     }
 
-    private EntryVersion NewVersion(RoutingSnapshot routing) => new(leader.Clock.Next(), routing.ChangeOrigin);
+    private EntryVersion NewVersion(RoutingSnapshot routing) => new(clock.Next(), routing.ChangeOrigin);
 
     /// <summary>Stores the new entry and its copies. False if it must be computed again.</summary>
     private async ValueTask<bool> TryStoreAsync(RoutingSnapshot routing, ChangeState next)
     {
         var isAlone = routing.IsAlone && routing.Owners.Length == 1;
         var now = Now;
-        var expiration = next.Exists ? next.Expiration : leader.TombstoneTime.ToExpiration(now);
+        var expiration = next.Exists ? next.Expiration : new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0).ToExpiration(now);
         var entry = new EntryRecord(_key, next.Version, expiration.ToRemaining(now, now), next.Exists ? EntryFlags.None : EntryFlags.Tombstone, next.Value);
-        using var copies = leader.WriterOf(entry, _held.Version, routing);
+        using var copies = owned.WriterOf(entry, _held.Version, routing, WriteCoordinator.LimitFor(entry.Value.Length, options));
         if (_first is not null)
         {
             copies.SendToHolder(_first);
         }
 
         await copies.WaitAsync(needed: int.MaxValue).ConfigureAwait(false);
-        if (copies.HasFailed || copies.Ahead.Count > 0 || !leader.Ownership.IsCurrent(routing))
+        if (copies.HasFailed || copies.Ahead.Count > 0 || !ownership.IsCurrent(routing))
         {
             if (copies.HasFailed || copies.Stored > 1)
             {
@@ -216,7 +255,7 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
 
         var condition = _first is not null ? ReplaceCondition.None : new ReplaceCondition(_undone.Append(_held.Version).Max());
         var info = new EntryInfo(next.Version, expiration, now, entry.Flags);
-        switch (leader.Memory.Apply(_key.Span, info, new ReadOnlySequence<byte>(copies.Entry.Value), condition, out _))
+        switch (memory.Apply(_key.Span, info, new ReadOnlySequence<byte>(copies.Entry.Value), condition, out _))
         {
             case ApplyOutcome.TooLarge:
                 // The owner before this one may have had room for it.
@@ -226,34 +265,39 @@ internal sealed class ChangeRound(ChangeLeader leader, IReadOnlyList<PendingChan
                 return Undo(next.Version, []);
         }
 
-        var dropped = leader.NearCopies.DropAsync(_key.Span, _slot, isLeading: true);
+        var dropped = nearCopies.DropAsync(_key.Span, _slot, isLeading: true);
 
         // The earlier attempts are in it too.
-        leader.MadeFrom.GetOrAdd(next.Version, _undone.Append(_held.Version).Max());
-        if (isAlone && leader.Ownership.Current.IsAlone)
+        owned.MadeFrom.GetOrAdd(next.Version, _undone.Append(_held.Version).Max());
+        if (isAlone && ownership.Current.IsAlone)
         {
-            leader.ForgetTombstone(_key.Span, info);
+            // A cache without peers needs no tombstone, because no other node has an older copy.
+            if (info.IsTombstone && !memory.KeepsTombstones)
+            {
+                memory.Forget(_key.Span, info.Version);
+            }
+
             return true;
         }
 
-        if (!leader.Ownership.IsCurrent(routing) && _first is null)
+        if (!ownership.IsCurrent(routing) && _first is null)
         {
             // A new owner may have finished its import from this node before the change.
             return Undo(next.Version, []);
         }
 
         copies.SendToOwners(except: _first);
-        await copies.WaitAsync(leader.CopiesNeeded(routing)).ConfigureAwait(false);
+        await copies.WaitAsync(CopiesNeeded(routing)).ConfigureAwait(false);
         await dropped.ConfigureAwait(false);
-        var isSuperseded = leader.ReadLocal(_key.Span).Version != next.Version;
-        if (copies.Ahead.Count > 0 && !isSuperseded && _first is null && leader.Ownership.IsCurrent(routing))
+        var isSuperseded = ReadLocal().Version != next.Version;
+        if (copies.Ahead.Count > 0 && !isSuperseded && _first is null && ownership.IsCurrent(routing))
         {
             return Undo(next.Version, copies.Ahead);
         }
 
         // A member that failed meanwhile is no longer reachable, and not needed either.
-        var hasTooFewCopies = copies.Stored < leader.CopiesNeeded(routing) && !(copies.Ahead.Count > 0 && isSuperseded);
-        if (hasTooFewCopies || (leader.Options.MinimumMembers > 1 && await leader.CountOwnersAsync(routing).ConfigureAwait(false) < leader.Options.MinimumMembers))
+        var hasTooFewCopies = copies.Stored < CopiesNeeded(routing) && !(copies.Ahead.Count > 0 && isSuperseded);
+        if (hasTooFewCopies || await HasTooFewMembersAsync(routing).ConfigureAwait(false))
         {
             End(ChangeOutcome.Unknown, routing);
         }

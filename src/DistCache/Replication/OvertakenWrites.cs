@@ -13,22 +13,11 @@ namespace DistCache.Replication;
 /// </summary>
 internal sealed class OvertakenWrites
 {
-    /// <summary>More than can be on their way to one node in the time of a write.</summary>
-    private const int Capacity = 4_096;
-
-    private readonly RecentVersions<bool> _wasIncluded = new(Capacity);
-    private volatile bool _isInUse;
+    private readonly RecentVersions<bool> _wasIncluded = new();
 
     /// <summary>A change includes this version. False if it was refused before.</summary>
-    public bool TryInclude(EntryVersion version)
-    {
-        _isInUse = true;
-        return _wasIncluded.GetOrAdd(version, true);
-    }
+    public bool TryInclude(EntryVersion version) => _wasIncluded.GetOrAdd(version, true);
 
     /// <summary>The primary has a higher version than this one. False if a change includes it.</summary>
-    public bool TryRefuse(EntryVersion version) => !_isInUse || !_wasIncluded.GetOrAdd(version, false);
-
-    /// <summary>This node leads changes, so from now on refusals matter.</summary>
-    public void Begin() => _isInUse = true;
+    public bool TryRefuse(EntryVersion version) => !_wasIncluded.GetOrAdd(version, false);
 }

@@ -4,9 +4,11 @@ using DistCache.Entries;
 namespace DistCache.Replication;
 
 /// <summary>Remembers something about each of the last versions that it was asked about. Thread-safe.</summary>
-/// <param name="capacity">How many versions it remembers.</param>
-internal sealed class RecentVersions<T>(int capacity)
+internal sealed class RecentVersions<T>
 {
+    /// <summary>More changes, copies or refused writes than one node gets in the time that a message can be under way twice.</summary>
+    private const int Capacity = 4_096;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<EntryVersion, T> _values = [];
     private readonly Queue<EntryVersion> _oldest = new();
@@ -30,7 +32,7 @@ internal sealed class RecentVersions<T>(int capacity)
             }
 
             _oldest.Enqueue(version);
-            if (_oldest.Count > capacity)
+            if (_oldest.Count > Capacity)
             {
                 _values.Remove(_oldest.Dequeue());
             }

@@ -13,11 +13,8 @@ namespace DistCache.Replication;
 internal sealed class ReplicaWriteHandler(
     RoutingManager ownership, EntryStore memory, PeerClient calls, HintedHandoff hints, CopyDirectory copies, RunningWrites running, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
-    /// <summary>More copies than one node gets in the time that a message can be under way twice.</summary>
-    private const int RememberedChanges = 4_096;
-
     /// <summary>The versions of the last changes that this node has stored, each with the version that it was made from.</summary>
-    public RecentVersions<EntryVersion> MadeFrom { get; } = new(RememberedChanges);
+    public RecentVersions<EntryVersion> MadeFrom { get; } = new();
 
     /// <summary>Decides whether this node may acknowledge writes.</summary>
     public AnsweringMembers Answering { get; } = new(calls, time, options);

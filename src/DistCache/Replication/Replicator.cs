@@ -63,8 +63,8 @@ internal sealed class Replicator
         var repair = new ReadRepair(Ownership, Owned, Calls, stable, options);
         Reads = new ReadCoordinator(Ownership, memory, Calls, repair, _accesses, _pauseDetector, Copies, time, options);
         Entries = new EntryReader(Ownership, Reads, _accesses, _pauseDetector, Writes.Led, time);
-        _leader = new ChangeLeader(Ownership, memory, Owned, Calls, _pauseDetector, Copies, clock, time, options);
-        Changes = new ChangeCoordinator(Ownership, _leader, Calls, clock, time, options);
+        _leader = new ChangeLeader(batch => new ChangeRound(batch, Ownership, memory, Owned, Calls, _pauseDetector, Copies, Running, clock, time, options), Ownership, Running, time);
+        Changes = new ChangeCoordinator(Ownership, _leader, Writes, Running, Calls, clock, time, options);
         _rebalancer = new SlotRebalancer(Ownership, memory, Owned, Calls, _sync, _departed, clock, _tasks, time, options, logger);
         _handoff = new SlotHandoff(Ownership, memory, _sync, stable, _tasks, logger);
         _antiEntropy = new AntiEntropy(Ownership, memory, Calls, _sync, _hints, _departed, stable, _tasks, time, random, logger);
@@ -101,7 +101,7 @@ internal sealed class Replicator
     public INearCopies? Near
     {
         get => Reads.Near;
-        set => (Reads.Near, Writes.Near, Changes.Near, Cleaner.Near, Copies.Recall.Near) = (value, value, value, value, value);
+        set => (Reads.Near, Writes.Near, Cleaner.Near, Copies.Recall.Near) = (value, value, value, value);
     }
 
     /// <summary>This node holds no entries that only other nodes own, so it can leave.</summary>
@@ -111,7 +111,7 @@ internal sealed class Replicator
     public void HandOver() => _handoff.Hurry();
 
     /// <summary>No read or write of a caller on this node is in progress.</summary>
-    public bool IsIdle => Reads.IsIdle && Running.IsIdle && Changes.IsIdle;
+    public bool IsIdle => Reads.IsIdle && Running.IsIdle;
 
     /// <summary>Whether this node may stop without a hand-off and without losing data.</summary>
     public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken) => _shutdownCheck.IsSafeAsync(cancellationToken);
@@ -137,7 +137,6 @@ internal sealed class Replicator
         Reads.Close();
         Near?.Close();
         Running.Close();
-        Changes.Close();
     }
 
     public void Stop()

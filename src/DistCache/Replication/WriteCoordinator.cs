@@ -70,7 +70,7 @@ internal sealed class WriteCoordinator(
     /// <summary>The longest time that a write takes.</summary>
     public static TimeSpan LimitFor(int valueLength, ReplicationOptions options) => TimeoutFor(valueLength, options) + ExtraTimeFor(valueLength);
 
-    /// <summary>Called when a write of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
+    /// <summary>Called when a write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
     public Action<ReadOnlySpan<byte>, bool> Written { get; set; } = static (_, _) => { };
 
     /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
