@@ -11,9 +11,6 @@ namespace DistCache.Replication;
 internal sealed class ChangeCoordinator(
     RoutingManager ownership, ChangeLeader leader, WriteCoordinator writes, RunningWrites running, PeerClient calls, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
-    /// <summary>If all owners refuse, the coordinator waits this long before it asks them again. Slot maps become equal by gossip and with time.</summary>
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
-
     /// <summary>The first member that is known not to support changes; null if there is none.</summary>
     public Member? FindReleased()
     {
@@ -52,18 +49,15 @@ internal sealed class ChangeCoordinator(
     private async ValueTask<ChangeReply> AskLeaderAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
         var startedAt = time.GetTimestamp();
-        var slot = Slot.Of(request.Key.Span);
-        var search = new CoordinatorSelector(calls, mayGuess: false, lost: null);
+        var search = new CoordinatorSelector(Slot.Of(request.Key.Span), calls, time, mayGuess: false);
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var routing = ownership.Current;
             var left = options.Timeout - time.GetElapsedTime(startedAt);
-            var target = left > TimeSpan.Zero ? search.Find(routing, slot) : null;
-            if (target is null && left > RetryDelay && search.IsWorthARest)
+            var target = left > TimeSpan.Zero ? search.Find(routing) : null;
+            if (target is null && await search.TryRestAsync(left, valueLength: 0, cancellationToken).ConfigureAwait(false))
             {
-                search.BeginAgain();
-                await Task.Delay(RetryDelay, time, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false);
                 continue;
             }
 
@@ -75,11 +69,8 @@ internal sealed class ChangeCoordinator(
             var reply = await AskAsync(target, routing, request with { TableHash = routing.Table.Hash, Id = new EntryVersion(clock.Next(), routing.Origin) }, left, cancellationToken).ConfigureAwait(false);
             switch (reply)
             {
-                case ChangeReply { Outcome: ChangeOutcome.NotMine } refusal:
-                    search.Refuses(target, routing, refusal.TableHash);
-                    break;
-                case ChangeReply { Outcome: ChangeOutcome.Refused } refusal:
-                    // It lacks an answer of another member, which may come in a moment.
+                case ChangeReply { Outcome: ChangeOutcome.NotMine or ChangeOutcome.Refused } refusal:
+                    // It has another slot map, or lacks an answer of another member. Both may change in a moment.
                     search.Refuses(target, routing, refusal.TableHash);
                     break;
                 case ChangeReply answer:

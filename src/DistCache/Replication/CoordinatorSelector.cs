@@ -4,8 +4,12 @@ using DistCache.Protocol;
 
 namespace DistCache.Replication;
 
-/// <summary>Selects the node that coordinates a write, and remembers which nodes were asked.</summary>
-internal sealed class CoordinatorSelector
+/// <summary>Selects the node that coordinates a write or leads a change, and remembers which nodes were asked.</summary>
+/// <param name="slot">The slot of the key.</param>
+/// <param name="calls">Knows which members are likely to answer.</param>
+/// <param name="time">The clock.</param>
+/// <param name="mayGuess">Whether the value may be sent to members that may own its slot only in another slot map.</param>
+internal sealed class CoordinatorSelector(Slot slot, PeerClient calls, TimeProvider time, bool mayGuess)
 {
     /// <summary>
     /// In one round, at most this many members outside of the writer's slot map are asked, and as many of the next on the ring. The cost of
@@ -14,8 +18,9 @@ internal sealed class CoordinatorSelector
     /// </summary>
     private const int MaximumGuesses = 3;
 
-    private readonly PeerClient _calls;
-    private readonly bool _mayGuess;
+    /// <summary>If all owners refuse, they are asked again after this time. Slot maps become equal by gossip and with time.</summary>
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
+
     private readonly HashSet<NodeIdentity> _lost = [];
 
     /// <summary>
@@ -31,69 +36,27 @@ internal sealed class CoordinatorSelector
     private readonly HashSet<(NodeIdentity Identity, ulong TableHash)> _ahead = [];
     private bool _tablesDiffer;
 
-    /// <param name="calls">Knows which members are likely to answer.</param>
-    /// <param name="mayGuess">Whether the value may be sent to members that may own its slot only in another slot map.</param>
-    /// <param name="lost">The primary and its fault, if it did not answer.</param>
-    public CoordinatorSelector(PeerClient calls, bool mayGuess, (Member Primary, PeerFault Fault)? lost)
-    {
-        (_calls, _mayGuess) = (calls, mayGuess);
-        if (lost is var (primary, fault))
-        {
-            GiveUp(primary, fault);
-        }
-    }
-
     /// <summary>A member was silent for the whole time that it was given. The next coordinator does not wait for it again.</summary>
     public bool HasWaited { get; private set; }
-
-    /// <summary>A member was silent, or could not be asked.</summary>
-    public bool HasLost => _lost.Count > 0;
-
-    /// <summary>A member that refused in this round may accept the write in a moment, or name another slot map.</summary>
-    public bool IsWorthARest => _refused.Count > 0;
 
     /// <summary>
     /// The acting primary: the first owner in ring order that is likely to answer; if there is none, the first that was not asked and may
     /// be alive. If an owner uses another slot map, a node that owns the slot in its own one coordinates: most likely a member that this
     /// slot map lacks, or else the next on the ring. Null if no node is left to ask.
     /// </summary>
-    public Member? Find(RoutingSnapshot routing, Slot slot)
+    public Member? Find(RoutingSnapshot routing)
     {
-        Member? doubtful = null;
-        foreach (var index in routing.Table.Owners(slot))
-        {
-            var owner = routing[index];
-            if (WasAsked(owner, routing) || !RoutingManager.CanHoldData(owner) || (routing.IsDataPossiblyStale && routing.IsSelf(owner)))
-            {
-                continue;
-            }
+        var owners = UnaskedOwners(routing).Where(owner => !(routing.IsDataPossiblyStale && routing.IsSelf(owner))).ToList();
 
-            // An owner whose earlier incarnation was silent may be silent again: nothing is known about the new one yet.
-            if (routing.IsSelf(owner) || (_calls.IsUsable(owner) && !_lost.Any(one => one.Name == owner.Name)))
-            {
-                return owner;
-            }
-
-            doubtful ??= owner;
-        }
-
-        return doubtful is not null || !_tablesDiffer || !_mayGuess ? doubtful : FindByOtherTables(routing, slot);
+        // An owner whose earlier incarnation was silent may be silent again: nothing is known about the new one yet.
+        return owners.Find(owner => calls.IsReachable(owner, routing) && !_lost.Any(one => one.Name == owner.Name))
+            ?? owners.FirstOrDefault()
+            ?? (_tablesDiffer && mayGuess ? FindByOtherTables(routing) : null);
     }
 
-    /// <summary>No other owner could be asked after this one.</summary>
-    public bool IsLast(Member target, RoutingSnapshot routing, Slot slot)
-    {
-        foreach (var index in routing.Table.Owners(slot))
-        {
-            var owner = routing[index];
-            if (owner.Record.Identity != target.Record.Identity && RoutingManager.CanHoldData(owner) && !WasAsked(owner, routing))
-            {
-                return false;
-            }
-        }
-
-        return true;
-    }
+    /// <summary>A member was silent or could not be asked, and no other owner could be asked after this one.</summary>
+    public bool IsLastResort(Member target, RoutingSnapshot routing) =>
+        _lost.Count > 0 && UnaskedOwners(routing).All(owner => owner.Record.Identity == target.Record.Identity);
 
     public void GiveUp(Member member, PeerReply reply)
     {
@@ -132,19 +95,33 @@ internal sealed class CoordinatorSelector
         return anyone;
     }
 
-    /// <summary>Begins a new round: the members that refused may own the slot by now, and slot maps may be equal.</summary>
-    public void BeginAgain()
+    /// <summary>
+    /// Waits, and begins a new round: the members that refused may own the slot by then, and slot maps may be equal. False if none has refused,
+    /// or too little time is left. A large value also waits for as long as its transfer may take, so that it uses at most half of a slow link.
+    /// </summary>
+    public async ValueTask<bool> TryRestAsync(TimeSpan left, int valueLength, CancellationToken cancellationToken)
     {
+        var rest = RetryDelay + PeerLimits.TimeFor(valueLength);
+        if (_refused.Count == 0 || left <= rest)
+        {
+            return false;
+        }
+
         _refused.Clear();
         _tablesDiffer = false;
+        await Task.Delay(rest, time, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false);
+        return true;
     }
+
+    private IEnumerable<Member> UnaskedOwners(RoutingSnapshot routing) =>
+        routing.Table.Owners(slot).ToArray().Select(index => routing[index]).Where(owner => RoutingManager.CanHoldData(owner) && !WasAsked(owner, routing));
 
     /// <summary>
     /// Takes a few candidates first and then checks which were asked, so that a round is limited even if many do not answer.
     /// </summary>
-    private Member? FindByOtherTables(RoutingSnapshot routing, Slot slot) => routing.WaitingFrom(slot).Where(member => !routing.IsSelf(member)).Take(MaximumGuesses)
+    private Member? FindByOtherTables(RoutingSnapshot routing) => routing.WaitingFrom(slot).Where(member => !routing.IsSelf(member)).Take(MaximumGuesses)
         .Concat(routing.Table.Successors(slot).Select(index => routing[index]).Where(RoutingManager.CanHoldData).Take(MaximumGuesses))
-        .FirstOrDefault(member => !routing.IsSelf(member) && _calls.IsUsable(member) && !WasAsked(member, routing));
+        .FirstOrDefault(member => !routing.IsSelf(member) && calls.IsUsable(member) && !WasAsked(member, routing));
 
     private bool WasAsked(Member member, RoutingSnapshot routing)
     {

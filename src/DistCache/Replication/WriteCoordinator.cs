@@ -32,12 +32,6 @@ namespace DistCache.Replication;
 internal sealed class WriteCoordinator(
     RoutingManager ownership, ReplicaWriteHandler owned, PeerClient calls, HintedHandoff hints, CopyDirectory copies, RunningWrites running, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
-    /// <summary>
-    /// If all owners refuse to coordinate a write, it waits this long before it asks them again. Slot maps become equal by gossip and with
-    /// time.
-    /// </summary>
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
-
     /// <summary>How many versions a write gets, if owners have higher ones, before another owner is asked to coordinate it.</summary>
     private const int MaximumStamps = 3;
 
@@ -261,12 +255,13 @@ internal sealed class WriteCoordinator(
         var request = new WriteRequest(
             entry.Key, entry.Flags == EntryFlags.Tombstone, entry.Version, entry.Remaining, entry.Value, options.WriteAck, TableHash: 0, PassedOver: false);
         var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
-
         var total = TimeoutFor(entry.Value.Length, options);
+        var search = new CoordinatorSelector(slot, calls, time, mayGuess: isSmall);
+        if (write.Lost is var (primary, fault))
+        {
+            search.GiveUp(primary, fault);
+        }
 
-        // Before a retry a large value also waits for as long as its transfer may take, so that it uses at most half of a slow link.
-        var rest = RetryDelay + PeerLimits.TimeFor(entry.Value.Length);
-        var search = new CoordinatorSelector(calls, mayGuess: isSmall, write.Lost);
         var stamps = write.NeedsNewVersion ? 1 : 0;
         WriteReply? acknowledged = null;
         WriteReply? lacking = null;
@@ -278,12 +273,10 @@ internal sealed class WriteCoordinator(
 
             // The extra time in this sum is for earlier attempts. The next request adds its own extra time to its timeout.
             var left = total + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
-            var target = left > TimeSpan.Zero ? search.Find(routing, slot) : null;
-            if (target is null && acknowledged is null && left > rest && search.IsWorthARest)
+            var target = left > TimeSpan.Zero ? search.Find(routing) : null;
+            if (target is null && acknowledged is null && await search.TryRestAsync(left, entry.Value.Length, cancellationToken).ConfigureAwait(false))
             {
-                search.BeginAgain();
                 isNew |= isSmall && search.ForgetWhoIsAhead();
-                await Task.Delay(rest, time, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false);
                 continue;
             }
 
@@ -310,7 +303,7 @@ internal sealed class WriteCoordinator(
                 PassedOver = search.HasWaited,
             };
             isNew = false;
-            var timeout = TimeoutOfAttempt(search.HasLost && search.IsLast(target, routing, slot), search.HasWaited, left, total);
+            var timeout = TimeoutOfAttempt(search.IsLastResort(target, routing), search.HasWaited, left, total);
             var reply = routing.IsSelf(target)
                 ? await owned.LeadAsync(routing, slot, request, left + request.ExtraTime).WaitAsync(cancellationToken).ConfigureAwait(false)
                 : await calls.SendAsync(target, request, routing, timeout, cancellationToken).ConfigureAwait(false);
