@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Protocol;
@@ -27,7 +28,7 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
     private readonly Holder?[] _holders = new Holder?[MaximumHolders];
 
     /// <summary>The drops that are not confirmed yet, by bucket. Each later write to the bucket waits for them too.</summary>
-    private readonly Dictionary<int, Task> _underWay = [];
+    private readonly ConcurrentDictionary<int, Task> _underWay = [];
 
     private volatile long[]? _marks;
     private int _dropping;
@@ -74,7 +75,7 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
             if (_holders[number] is not { } known || known.Identity != to || !ReferenceEquals(known.Import, routing.Import))
             {
                 // The mark of the one before stays, which costs at most a message in vain.
-                _holders[number] = known = new Holder(to, member.Address, routing.Import, ++_lastSession) { LeaseEnd = _holders[number]?.LeaseEnd ?? 0 };
+                _holders[number] = known = new Holder(to, member.Address, routing.Import, ++_lastSession);
             }
 
             known.LeaseEnd = now + Ticks(LongestLease);
@@ -138,13 +139,13 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
     {
         var done = new TaskCompletionSource();
         List<(Holder Holder, DropRequest Request, long LeaseEnd)> drops = [];
-        Task? earlier;
+        Task earlier;
         lock (_lock)
         {
-            _underWay.TryGetValue(bucket, out earlier);
+            earlier = _underWay.GetValueOrDefault(bucket, Task.CompletedTask);
             if (Volatile.Read(ref mark) == 0)
             {
-                return earlier ?? Task.CompletedTask;
+                return earlier;
             }
 
             Interlocked.Increment(ref _dropping);
@@ -174,24 +175,10 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
 
         async Task EndAsync()
         {
-            try
-            {
-                await Task.WhenAll(drops.Select(drop => TellAsync(drop.Holder, drop.Request, drop.LeaseEnd)).Append(earlier ?? Task.CompletedTask)).ConfigureAwait(false);
-            }
-            finally
-            {
-                lock (_lock)
-                {
-                    if (_underWay.TryGetValue(bucket, out var last) && last == done.Task)
-                    {
-                        _underWay.Remove(bucket);
-                    }
-
-                    Interlocked.Decrement(ref _dropping);
-                }
-
-                done.SetResult();
-            }
+            await Task.WhenAll(drops.Select(drop => TellAsync(drop.Holder, drop.Request, drop.LeaseEnd)).Append(earlier)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _underWay.TryRemove(new(bucket, done.Task));
+            Interlocked.Decrement(ref _dropping);
+            done.SetResult();
         }
     }
 
@@ -215,17 +202,9 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
 
     private long Ticks(TimeSpan span) => (long)(span.TotalSeconds * time.TimestampFrequency);
 
-    private sealed class Holder(NodeIdentity identity, PeerAddress address, SlotImportState import, ulong session)
+    /// <summary>A member with a lease. Its import tells the time before a change of the slot map or a pause of this node from the time after it.</summary>
+    private sealed record Holder(NodeIdentity Identity, PeerAddress Address, SlotImportState Import, ulong Session)
     {
-        public NodeIdentity Identity { get; } = identity;
-
-        public PeerAddress Address { get; } = address;
-
-        /// <summary>Tells the time before a change of the slot map or a pause of this node from the time after it.</summary>
-        public SlotImportState Import { get; } = import;
-
-        public ulong Session { get; } = session;
-
         public ulong Drops { get; set; }
 
         /// <summary>By this node's clock.</summary>

@@ -157,17 +157,8 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
 
     private async Task EndAsync(TaskCompletionSource done, Member[] others, RecallRequest request, Func<bool> isNeeded)
     {
-        try
-        {
-            if (others.Length > 0)
-            {
-                await Task.WhenAny(Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))), Task.Delay(longestLease, time)).ConfigureAwait(false);
-            }
-        }
-        finally
-        {
-            done.SetResult();
-        }
+        await Task.WhenAny(Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))), Task.Delay(longestLease, time)).ConfigureAwait(false);
+        done.SetResult();
     }
 
     /// <summary>Repeats the message until the member has answered.</summary>
@@ -175,7 +166,7 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
     {
         do
         {
-            var sentAt = time.GetTimestamp();
+            var rest = Task.Delay(longestLease / 4, time);
             switch (await calls.SendAsync(member.Address, request, longestLease, CancellationToken.None).ConfigureAwait(false))
             {
                 case RecallReply reply:
@@ -186,11 +177,7 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
             }
 
             // A fault that comes at once says nothing about the copies there.
-            var rest = (longestLease / 4) - time.GetElapsedTime(sentAt);
-            if (rest > TimeSpan.Zero)
-            {
-                await Task.Delay(rest, time).ConfigureAwait(false);
-            }
+            await rest.ConfigureAwait(false);
         }
         while (isNeeded() && ownership.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
     }

@@ -138,19 +138,10 @@ internal sealed class ReplicaWriter(
 
     private async ValueTask TakeReplyAsync()
     {
-        if (!_sending.Exists(static sending => sending.Reply.IsCompleted))
-        {
-            await Task.WhenAny(_sending.Select(static sending => sending.Reply)).ConfigureAwait(false);
-        }
-
-        var ended = _sending.FindIndex(static sending => sending.Reply.IsCompleted);
-        var (copy, reply) = _sending[ended];
-        _sending.RemoveAt(ended);
-        Take(copy, await reply.ConfigureAwait(false));
-    }
-
-    private void Take(Copy copy, PeerReply reply)
-    {
+        var ended = await Task.WhenAny(_sending.Select(static sending => sending.Reply)).ConfigureAwait(false);
+        var copy = _sending.Find(sending => sending.Reply == ended).Copy;
+        _sending.Remove((copy, ended));
+        var reply = await ended.ConfigureAwait(false);
         switch (reply)
         {
             case ReplicateReply { Outcome: ReplicateOutcome.Applied }:
@@ -224,17 +215,13 @@ internal sealed class ReplicaWriter(
         var interval = timeout < PeerClient.BreakerOpenTime / 2 ? timeout : PeerClient.BreakerOpenTime / 2;
         while (!copy.IsCompleted)
         {
-            var askedAt = time.GetTimestamp();
-            var reply = await calls.SendAsync(member, new TouchRequest([]), routing, timeout, CancellationToken.None).ConfigureAwait(false);
-            if (reply is not PeerFault)
+            var rest = Task.Delay(interval, time);
+            if (await calls.SendAsync(member, new TouchRequest([]), routing, timeout, CancellationToken.None).ConfigureAwait(false) is not PeerFault)
             {
                 return;
             }
 
-            if (interval - time.GetElapsedTime(askedAt) is var rest && rest > TimeSpan.Zero)
-            {
-                await Task.Delay(rest, time, CancellationToken.None).ConfigureAwait(false);
-            }
+            await rest.ConfigureAwait(false);
         }
     }
 
