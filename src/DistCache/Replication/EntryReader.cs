@@ -1,5 +1,4 @@
 using DistCache.Entries;
-using DistCache.Protocol;
 using DistCache.Storage;
 
 namespace DistCache.Replication;
