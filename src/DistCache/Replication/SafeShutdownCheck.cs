@@ -11,7 +11,8 @@ namespace DistCache.Replication;
 /// only one member: otherwise the next write would have one copy.</item>
 /// <item>Each member, asked now, uses the same slot map and has imported all slots that it owns.</item>
 /// <item>Each slot with entries on this node has another owner.</item>
-/// <item>This node has no hints to replay, and holds no entries that only other nodes own.</item>
+/// <item>This node has no hints to replay, and holds no entries that only other nodes own. A temporary replica keeps such entries,
+/// in a quarantine for minutes: there it is enough that the owners have them.</item>
 /// </list>
 /// </summary>
 internal sealed class SafeShutdownCheck(RoutingManager ownership, EntryStore memory, PeerClient calls, HintedHandoff hints, SlotHandoff handoff, ReplicationOptions options)
@@ -39,6 +40,12 @@ internal sealed class SafeShutdownCheck(RoutingManager ownership, EntryStore mem
         if (!routing.Import.IsComplete || !routing.LiveMembers.All(IsAlive) || !routing.Owners.All(IsAlive) || (routing.Owners.Length == 1 && routing.LiveMembers.Length > 1))
         {
             return false;
+        }
+
+        if (routing.IsTemporaryReplica && !routing.IsDataPossiblyStale && handoff.AreOwnersUpToDate)
+        {
+            // Writes since that comparison have a copy at an owner, or they were not acknowledged.
+            return hints.AreNone;
         }
 
         foreach (var slot in memory.HeldSlots())

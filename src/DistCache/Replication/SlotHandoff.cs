@@ -35,6 +35,9 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
     /// <summary>Whether this node owns all slots of which it has entries.</summary>
     public bool IsDone => Foreign(ownership.Current).IsEmpty;
 
+    /// <summary>Whether the last round found all entries that this node does not own at each of their present owners.</summary>
+    public bool AreOwnersUpToDate => ReferenceEquals(_offered.Under, ownership.Current.Import);
+
     public void Start() => _ = tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync);
 
     /// <summary>This node leaves: rounds follow each other closely until no such entry is left.</summary>

@@ -200,6 +200,29 @@ public sealed class NewcomerScenarios
         cluster.Simulation.RunUntil(() => cluster.History.Acknowledged == expected, cluster.Options.Timeout, "all are acknowledged");
     }
 
+    /// <summary>A member in quarantine holds the third copies for five minutes. A rolling restart must not wait for their end.</summary>
+    [Test]
+    public void TemporaryReplica_InQuarantine_MayStopAndLosesNothing([Values(WriteAck.Majority, WriteAck.All)] WriteAck ack)
+    {
+        using var cluster = new CacheCluster(3, options: new ReplicationOptions { ReplicaCount = 2, WriteAck = ack }).Form();
+        var unstable = cluster.Nodes[2];
+        for (var death = 0; death < 2; death++)
+        {
+            unstable.Crash();
+            cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
+            unstable.Start();
+            cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
+        }
+
+        WriteFor(cluster, TimeSpan.FromSeconds(1));
+        Assert.That(CacheCluster.CacheOf(unstable).Replicator.Ownership.Current.IsTemporaryReplica, () => cluster.Simulation.Describe());
+
+        Assert.That(cluster.IsSafeToStop(unstable), "the owners have all its entries");
+        unstable.Crash();
+        CheckAtOnce(cluster);
+        cluster.CheckEverything();
+    }
+
     /// <summary>The first node runs alone; then others join it, and are members at this moment.</summary>
     private static CacheCluster Started(int seed, int newcomers, ReplicationOptions? options = null)
     {
