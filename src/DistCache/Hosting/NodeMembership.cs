@@ -43,7 +43,7 @@ internal static class NodeMembership
     private static ISeedSource SeedsOf(ClusterOptions cluster, ILogger logger)
     {
         var listed = CombinedSeedSource.Parse(cluster.Seeds, logger);
-        return cluster.SeedFinder is { } find ? new CombinedSeedSource([listed, new FunctionSeedSource(find, logger)]) : listed;
+        return cluster.SeedFinder is { } find ? new CombinedSeedSource([listed, PolledSeedSource.OfFunction(find, logger)]) : listed;
     }
 
     /// <summary>The ports of two ranges belong together in their order, as with published container ports.</summary>

@@ -18,28 +18,7 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     /// <c>file:path</c> a file and <c>https://…</c> a page with addresses. Each may have a range of ports, <c>first-last</c>.
     /// </summary>
     /// <exception cref="FormatException">An entry is none of these.</exception>
-    public static ISeedSource Parse(IEnumerable<string> entries, ILogger logger)
-    {
-        List<ISeedSource> sources = [];
-        List<PeerAddressRange> addresses = [];
-        foreach (var entry in entries)
-        {
-            if (IsList(entry))
-            {
-                sources.Add(entry.StartsWith(FilePrefix, StringComparison.Ordinal) ? new FileSeedSource(entry[FilePrefix.Length..], logger) : new HttpSeedSource(new Uri(entry), logger));
-            }
-            else if (PeerAddressRange.Parse(entry) is var address && !IPAddress.TryParse(address.Host, out _))
-            {
-                sources.Add(new DnsSeedSource(address, logger));
-            }
-            else
-            {
-                addresses.Add(address);
-            }
-        }
-
-        return sources.Count == 0 ? new StaticSeedSource(addresses) : new CombinedSeedSource([new StaticSeedSource(addresses), .. sources]);
-    }
+    public static ISeedSource Parse(IEnumerable<string> entries, ILogger logger) => new CombinedSeedSource([.. entries.Select(entry => SourceOf(entry, logger))]);
 
     public bool HasChanged => sources.Any(source => source.HasChanged);
 
@@ -54,5 +33,16 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     {
         var lists = await Task.WhenAll(sources.Select(source => source.ResolveAsync(cancellationToken).AsTask())).ConfigureAwait(false);
         return new SeedList([.. lists.SelectMany(list => list.Ranges).Distinct()], lists.All(list => list.IsComplete));
+    }
+
+    internal static ISeedSource SourceOf(string entry, ILogger logger)
+    {
+        if (IsList(entry))
+        {
+            return entry.StartsWith(FilePrefix, StringComparison.Ordinal) ? PolledSeedSource.OfFile(entry[FilePrefix.Length..], logger) : PolledSeedSource.OfPage(new Uri(entry), logger);
+        }
+
+        var address = PeerAddressRange.Parse(entry);
+        return IPAddress.TryParse(address.Host, out _) ? new StaticSeedSource([address]) : PolledSeedSource.OfName(address, Dns.GetHostAddressesAsync, logger);
     }
 }

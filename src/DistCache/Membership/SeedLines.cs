@@ -9,7 +9,7 @@ internal static class SeedLines
     public const int MaximumBytes = 1 << 20;
 
     /// <summary>A line that is no address takes no other line away.</summary>
-    public static SeedList Parse(string[] lines, SeedSourceState state, int maximumAddresses = int.MaxValue)
+    public static (List<PeerAddressRange> Addresses, string? Problem) Parse(string[] lines, int maximumAddresses = int.MaxValue)
     {
         List<PeerAddressRange> addresses = [];
         string? problem = null;
@@ -39,14 +39,7 @@ internal static class SeedLines
             }
         }
 
-        if (problem is not null)
-        {
-            state.Fails(problem);
-            return new SeedList(addresses, IsComplete: false);
-        }
-
-        state.Works(addresses.Count);
-        return new SeedList(addresses, IsComplete: true);
+        return (addresses, problem);
     }
 
     /// <summary>A list that comes from elsewhere may be anything.</summary>

@@ -20,7 +20,7 @@ internal sealed class CentralSeedTests
     {
         string? text = "10.0.0.5:7600 # first\n\ncache.internal:7600-7601\n";
         using var client = new HttpClient(new Server(() => text));
-        var seeds = new HttpSeedSource(new Uri("https://config.internal/seeds?token=secret"), client, _log);
+        var seeds = PolledSeedSource.OfPage(new Uri("https://config.internal/seeds?token=secret"), _log, client);
         Assert.That((await ReadAsync(seeds)).Hosts, Is.EqualTo(new[] { "10.0.0.5", "cache.internal" }));
 
         foreach (var bad in new[] { null, "", "<!doctype html>\n<title>Sign in</title>", new string('x', 2 << 20) })
@@ -42,7 +42,7 @@ internal sealed class CentralSeedTests
     public async Task Page_ThatIsOfNoUse_IsLoggedWithTheReason(string line, int count, string charset, string reason)
     {
         await using var server = await ServeAsync(string.Concat(Enumerable.Repeat(line, count)), charset);
-        Assert.That((await ReadAsync(new HttpSeedSource(new Uri(server.Urls.Single()), _log))).Hosts, Is.Empty);
+        Assert.That((await ReadAsync(PolledSeedSource.OfPage(new Uri(server.Urls.Single()), _log))).Hosts, Is.Empty);
         Assert.That(_log.Lines, Has.One.Contains(reason));
     }
 
@@ -53,7 +53,7 @@ internal sealed class CentralSeedTests
     {
         string[] lines = [.. Enumerable.Range(0, count).Select(i => $"10.0.{i / 256}.{i % 256}:7600{range}")];
         using var client = new HttpClient(new Server(() => string.Join('\n', lines)));
-        var (hosts, isComplete) = await ReadAsync(new HttpSeedSource(new Uri("https://config.internal/seeds"), client, _log));
+        var (hosts, isComplete) = await ReadAsync(PolledSeedSource.OfPage(new Uri("https://config.internal/seeds"), _log, client));
         Assert.That((hosts.Length, isComplete), Is.EqualTo((used, isWhole)));
         Assert.That(_log.Lines, Has.Exactly(isWhole ? 0 : 1).Contains("more than 1024 addresses"));
     }
@@ -82,7 +82,7 @@ internal sealed class CentralSeedTests
     public async Task Function_ThatThrows_KeepsItsLastAnswer()
     {
         var answer = () => new[] { "10.0.0.5:7600" };
-        var seeds = new FunctionSeedSource(_ => new(answer()), _log);
+        var seeds = PolledSeedSource.OfFunction(_ => new(answer()), _log);
         Assert.That((await ReadAsync(seeds)).Hosts, Is.EqualTo(new[] { "10.0.0.5" }));
         answer = () => throw new InvalidOperationException("no registry");
         Assert.That((await ReadAsync(seeds)).Hosts, Is.EqualTo(new[] { "10.0.0.5" }));
@@ -106,7 +106,7 @@ internal sealed class CentralSeedTests
         return server;
     }
 
-    private static async Task<(string[] Hosts, bool IsComplete)> ReadAsync(ISeedSource seeds)
+    private static async Task<(string[] Hosts, bool IsComplete)> ReadAsync(PolledSeedSource seeds)
     {
         var list = await seeds.ResolveAsync(CancellationToken.None);
         return ([.. list.Ranges.Select(static range => range.Host)], list.IsComplete);

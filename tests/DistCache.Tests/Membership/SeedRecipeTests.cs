@@ -69,7 +69,7 @@ internal sealed class SeedRecipeTests
             await second.StopAsync(token);
             await first.StopAsync(token);
 
-            var byName = new DnsSeedSource(PeerAddressRange.Parse($"shop-cache.service.consul:{address.Port}"), (name, end) => ResolveAsync(ports[1], name, end), new LineLogger());
+            var byName = PolledSeedSource.OfName(PeerAddressRange.Parse($"shop-cache.service.consul:{address.Port}"), (name, end) => ResolveAsync(ports[1], name, end), new LineLogger());
             Assert.That((await byName.ResolveAsync(token)).Addresses, Is.EqualTo(new[] { address }));
         }
         finally

@@ -24,7 +24,7 @@ public sealed class SeedSourceTests
     public async Task Dns_NameOfManyNodes_GivesEachOnceWithThePortAndAsksAgain()
     {
         IPAddress[] answer = [IPAddress.Parse("10.0.0.1"), IPAddress.Parse("10.0.0.2"), IPAddress.Parse("10.0.0.1")];
-        var seeds = new DnsSeedSource(PeerAddress.Parse("cache.svc:7600"), (_, _) => Task.FromResult(answer), _log);
+        var seeds = PolledSeedSource.OfName(PeerAddress.Parse("cache.svc:7600"), (_, _) => Task.FromResult(answer), _log);
 
         Assert.That(Text(await seeds.ResolveAsync(default)), Is.EqualTo(new[] { "10.0.0.1:7600", "10.0.0.2:7600" }));
         answer = [IPAddress.Parse("fd00::7")];
@@ -35,7 +35,7 @@ public sealed class SeedSourceTests
     public async Task Dns_NameComesAndGoes_LoggedOncePerChange()
     {
         var isKnown = false;
-        var seeds = new DnsSeedSource(
+        var seeds = PolledSeedSource.OfName(
             PeerAddress.Parse("cache.svc:7600"),
             (_, _) => isKnown ? Task.FromResult<IPAddress[]>([IPAddress.Loopback]) : throw new SocketException((int)SocketError.HostNotFound),
             _log);
@@ -62,7 +62,7 @@ public sealed class SeedSourceTests
     public async Task Dns_FailsNowThisWayAndNowThat_LoggedOnce()
     {
         var dial = 0;
-        var seeds = new DnsSeedSource(
+        var seeds = PolledSeedSource.OfName(
             PeerAddress.Parse("cache.svc:7600"),
             (_, _) => throw new SocketException((int)(dial++ % 2 == 0 ? SocketError.HostNotFound : SocketError.TryAgain)),
             _log);
@@ -81,7 +81,7 @@ public sealed class SeedSourceTests
     public void Dns_ResolverThatIgnoresCancellation_IsNotWaitedFor(CancellationToken token)
     {
         var answer = new TaskCompletionSource<IPAddress[]>();
-        var seeds = new DnsSeedSource(PeerAddress.Parse("cache.svc:7600"), (_, _) => answer.Task, _log);
+        var seeds = PolledSeedSource.OfName(PeerAddress.Parse("cache.svc:7600"), (_, _) => answer.Task, _log);
         using var caller = new CancellationTokenSource();
         var resolving = seeds.ResolveAsync(caller.Token).AsTask();
 
@@ -96,7 +96,7 @@ public sealed class SeedSourceTests
         await using var network = new MemoryNetwork();
         var isKnown = false;
         var dials = 0;
-        var source = new DnsSeedSource(
+        var source = PolledSeedSource.OfName(
             PeerAddress.Parse("cache.svc:1"),
             (_, _) =>
             {
@@ -128,7 +128,7 @@ public sealed class SeedSourceTests
     public async Task File_WithCommentsAndBlankLines_GivesTheAddressesAndSeesChanges()
     {
         await File.WriteAllTextAsync(_path, "# the cluster\n10.0.0.1:7600\n\n  [fd00::7]:7601  # west\n");
-        var seeds = new FileSeedSource(_path, _log);
+        var seeds = PolledSeedSource.OfFile(_path, _log);
 
         Assert.That(Text(await seeds.ResolveAsync(default)), Is.EqualTo(new[] { "10.0.0.1:7600", "[fd00::7]:7601" }));
         await File.WriteAllTextAsync(_path, "10.0.0.9:7600");
@@ -154,7 +154,7 @@ public sealed class SeedSourceTests
             Directory.CreateSymbolicLink(data, Path.Combine(folder, "1"));
             var link = Path.Combine(folder, "seeds");
             File.CreateSymbolicLink(link, Path.Combine(data, "seeds"));
-            var seeds = new FileSeedSource(link, _log);
+            var seeds = PolledSeedSource.OfFile(link, _log);
             Assert.That(seeds.HasChanged, Is.False, "nothing was read yet");
             await seeds.ResolveAsync(default);
             Assert.That(seeds.HasChanged, Is.False);
@@ -192,7 +192,7 @@ public sealed class SeedSourceTests
     [Test]
     public async Task File_Missing_IncompleteAndLoggedOnceUntilItIsThere()
     {
-        var seeds = new FileSeedSource(_path, _log);
+        var seeds = PolledSeedSource.OfFile(_path, _log);
 
         Assert.That((await seeds.ResolveAsync(default)).IsComplete, Is.False);
         Assert.That((await seeds.ResolveAsync(default)).IsComplete, Is.False);
@@ -210,7 +210,7 @@ public sealed class SeedSourceTests
     {
         await File.WriteAllTextAsync(_path, $"10.0.0.5:7600\n{line}\n10.0.0.6:7600\n");
 
-        var list = await new FileSeedSource(_path, _log).ResolveAsync(default);
+        var list = await PolledSeedSource.OfFile(_path, _log).ResolveAsync(default);
 
         Assert.That(Text(list), Is.EqualTo(new[] { "10.0.0.5:7600", "10.0.0.6:7600" }));
         Assert.That(list.IsComplete, Is.False);
@@ -225,7 +225,7 @@ public sealed class SeedSourceTests
             file.SetLength(1L << 30);
         }
 
-        Assert.That((await new FileSeedSource(_path, _log).ResolveAsync(default)).IsComplete, Is.False);
+        Assert.That((await PolledSeedSource.OfFile(_path, _log).ResolveAsync(default)).IsComplete, Is.False);
     }
 
     [Test]
@@ -243,8 +243,8 @@ public sealed class SeedSourceTests
     [Test]
     public void Entries_NameAndAddress_NameIsResolvedAndAddressIsNot()
     {
-        Assert.That(CombinedSeedSource.Parse(["10.0.0.1:7600", "[::1]:7600"], _log), Is.InstanceOf<StaticSeedSource>());
-        Assert.That(CombinedSeedSource.Parse(["cache.svc:7600"], _log), Is.InstanceOf<CombinedSeedSource>());
+        Assert.That(new[] { "10.0.0.1:7600", "[::1]:7600" }.Select(entry => CombinedSeedSource.SourceOf(entry, _log)), Is.All.InstanceOf<StaticSeedSource>());
+        Assert.That(CombinedSeedSource.SourceOf("cache.svc:7600", _log), Is.InstanceOf<PolledSeedSource>());
         Assert.That(() => CombinedSeedSource.Parse(["no port"], _log), Throws.InstanceOf<FormatException>());
     }
 

@@ -1,0 +1,137 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Net;
+using System.Security.Authentication;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Membership;
+
+/// <summary>
+/// Seeds that change, and are therefore read again at each attempt to find them. Logs when the source starts to fail and when it works again, instead of at
+/// each attempt.
+/// </summary>
+/// <param name="name">The source as the log shows it.</param>
+/// <param name="read">Reads the seeds, and says why some are missing. Throws if the source is of no use.</param>
+/// <param name="logger">The node's logger.</param>
+/// <param name="keepsLast">While the source fails, its last seeds count.</param>
+/// <param name="hasChanged">See <see cref="ISeedSource.HasChanged"/>.</param>
+internal sealed class PolledSeedSource(
+    string name, Func<CancellationToken, Task<(ISeedSource Seeds, string? Problem)>> read, ILogger logger, bool keepsLast = false, Func<bool>? hasChanged = null) : ISeedSource
+{
+    /// <summary>A node that is alone dials all addresses of a page at once. A cluster has at most 256 members.</summary>
+    private const int MaximumPageAddresses = 1_024;
+
+    /// <summary>Limits how long a slow source can delay the addresses of the others.</summary>
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
+
+    private static readonly Lazy<HttpClient> SharedClient = new(static () => new() { MaxResponseContentBufferSize = SeedLines.MaximumBytes });
+
+    private volatile ISeedSource _last = StaticSeedSource.None;
+    private bool _isFailing;
+
+    public bool HasChanged => hasChanged?.Invoke() ?? false;
+
+    /// <summary>A DNS name of any number of nodes, such as a headless service of Kubernetes.</summary>
+    public static PolledSeedSource OfName(PeerAddressRange name, Func<string, CancellationToken, Task<IPAddress[]>> resolve, ILogger logger) => new(
+        name.ToString(),
+        async token =>
+        {
+            var addresses = await resolve(name.Host, token).ConfigureAwait(false);
+            return (new StaticSeedSource(addresses.Distinct().Select(address => name with { Host = address.ToString() })), null);
+        },
+        logger);
+
+    /// <summary>A file with an address on each line. Each tick checks its time and length, because file notifications are unreliable for mounted files.</summary>
+    public static PolledSeedSource OfFile(string path, ILogger logger)
+    {
+        FileMark? seen = null;
+        return new(path, ReadAsync, logger, hasChanged: () => Volatile.Read(ref seen) is { } mark && mark != Look(path));
+
+        async Task<(ISeedSource, string?)> ReadAsync(CancellationToken token)
+        {
+            // Before reading, so that a write during the read is detected as a change.
+            seen = Look(path);
+            if (seen.Length > SeedLines.MaximumBytes)
+            {
+                throw new InvalidDataException($"The file has more than {SeedLines.MaximumBytes} bytes.");
+            }
+
+            var (addresses, problem) = SeedLines.Parse(await File.ReadAllLinesAsync(path, token).ConfigureAwait(false));
+            return (new StaticSeedSource(addresses), problem);
+        }
+    }
+
+    /// <summary>A central list with an address on each line.</summary>
+    public static PolledSeedSource OfPage(Uri address, ILogger logger, HttpClient? client = null) => new(
+        CombinedSeedSource.WithoutSecrets(address.OriginalString),
+        async token =>
+        {
+            var text = await (client ?? SharedClient.Value).GetStringAsync(address, token).ConfigureAwait(false);
+            var (addresses, problem) = SeedLines.Parse(text.Split('\n'), MaximumPageAddresses);
+            return addresses.Count > 0 ? (new StaticSeedSource(addresses), problem) : throw new InvalidDataException(problem ?? "The page has no address.");
+        },
+        logger,
+        keepsLast: true);
+
+    /// <summary>A function of the application.</summary>
+    public static PolledSeedSource OfFunction(Func<CancellationToken, ValueTask<IEnumerable<string>>> find, ILogger logger) =>
+        new("Cluster.FindSeeds", async token => (CombinedSeedSource.Parse(await find(token).ConfigureAwait(false), logger), null), logger, keepsLast: true);
+
+    public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
+    {
+        var (seeds, problem) = await TryReadAsync(cancellationToken).ConfigureAwait(false);
+        _last = seeds;
+        var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
+        var wasFailing = Interlocked.Exchange(ref _isFailing, problem is not null);
+        if (problem is not null && !wasFailing)
+        {
+            Log.SeedSourceFails(logger, name, problem);
+        }
+        else if (problem is null && wasFailing)
+        {
+            Log.SeedSourceWorks(logger, name, list.Ranges.Count);
+        }
+
+        return list with { IsComplete = list.IsComplete && problem is null };
+    }
+
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "It may be the application's code, and the node goes on without it.")]
+    private async Task<(ISeedSource Seeds, string? Problem)> TryReadAsync(CancellationToken cancellationToken)
+    {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(Timeout);
+        try
+        {
+            // On Linux a DNS lookup that has begun ignores its cancellation. It ends later, and its exception then counts as observed.
+            var reading = read(timeout.Token);
+            _ = reading.ContinueWith(
+                static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            return await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+
+            // Why a certificate is not trusted stands only in the inner exception.
+            var cause = exception.InnerException as AuthenticationException ?? exception;
+            return (keepsLast ? _last : StaticSeedSource.None, cause is OperationCanceledException ? $"It did not respond within {Timeout.TotalSeconds} s." : cause.Message);
+        }
+    }
+
+    /// <summary>Follows symbolic links: Kubernetes updates a ConfigMap by replacing a link.</summary>
+    private static FileMark Look(string path)
+    {
+        try
+        {
+            var file = File.ResolveLinkTarget(path, returnFinalTarget: true) as FileInfo ?? new FileInfo(path);
+            return new FileMark(file.LastWriteTimeUtc, file.Exists ? file.Length : 0);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return new FileMark(default, 0);
+        }
+    }
+
+    private sealed record FileMark(DateTime WrittenAt, long Length);
+}
