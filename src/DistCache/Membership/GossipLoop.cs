@@ -17,14 +17,12 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     private readonly Lock _lock = new();
     private readonly Swim _swim;
     private readonly SwimTiming _timing;
-    private readonly TimeSpan _joinTimeout;
+    private readonly MembershipSettings _settings;
     private readonly IPeerTransport _transport;
-    private readonly InFlightRequests _requests;
+    private readonly CancellationTokenSource _stopping = new();
     private readonly TimeProvider _time;
     private readonly long _startedAt;
     private readonly SeedConnector _seedConnector;
-    private readonly OwnAddress? _ownAddress;
-    private readonly bool _isNamedByAddress;
     private readonly MembershipLog _log;
     private readonly ViewPublisher _views;
     private readonly ConcurrentDictionary<NodeName, long> _heard = new();
@@ -42,14 +40,11 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         _time = time;
         _startedAt = time.GetTimestamp();
         _timing = SwimTiming.Of(settings.Profile);
-        _joinTimeout = settings.JoinTimeout;
+        _settings = settings;
         _swim = new Swim(settings, time.GetUtcNow().ToUnixTimeMilliseconds(), random, Now());
         _log = new MembershipLog(logger);
-        _requests = new InFlightRequests(transport, time, _log);
         _views = new ViewPublisher(_swim.BuildView(Now()), logger);
         _seedConnector = new SeedConnector(seeds, logger);
-        _ownAddress = settings.OwnAddress;
-        _isNamedByAddress = settings.IsNamedByAddress;
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
         using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
         {
@@ -91,27 +86,24 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     /// </summary>
     public async Task JoinAsync(CancellationToken cancellationToken)
     {
-        var startedAt = _time.GetTimestamp();
-        var lookedRound = LookRoundAsync();
+        var over = Task.WhenAny(_joined.Task, LookRoundAsync(), Delay(_settings.JoinTimeout));
         Step(_ => _isStarted = true);
-        while (!_joined.Task.IsCompleted && !lookedRound.IsCompleted && !_isStopped)
+        do
         {
             var dialled = DialSeedsAsync(cancellationToken);
-            var left = _joinTimeout - _time.GetElapsedTime(startedAt);
-            await Task.WhenAny(_joined.Task, lookedRound, dialled, Delay(left)).ConfigureAwait(false);
+            await Task.WhenAny(over, dialled).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-            left = _joinTimeout - _time.GetElapsedTime(startedAt);
-            if (left <= TimeSpan.Zero || (dialled.IsCompleted && (await dialled.ConfigureAwait(false) || _met.Task.IsCompleted)))
+            if (over.IsCompleted || await dialled.ConfigureAwait(false) || _met.Task.IsCompleted)
             {
                 break;
             }
 
-            var pause = TimeSpan.FromMilliseconds(Math.Min(_timing.ProbeTimeout, left.TotalMilliseconds));
-            await Task.WhenAny(_joined.Task, lookedRound, Delay(pause)).ConfigureAwait(false);
+            await Task.WhenAny(over, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
         }
+        while (!over.IsCompleted);
 
-        Step(now => _swim.EndJoin(now));
+        Step(_swim.EndJoin);
     }
 
     /// <summary>Tells every member directly that this node is about to leave. Completes when each has replied or timed out.</summary>
@@ -142,7 +134,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     {
         if (request is IndirectProbeRequest indirect)
         {
-            return ProbeForAsync(from, indirect, cancellationToken);
+            return ProbeForAsync(from, indirect);
         }
 
         PeerReply reply = NotAMember;
@@ -163,24 +155,20 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     }
 
     /// <summary>Stops the loop at once. To the others this looks like a crash, unless <see cref="LeftAsync"/> was called before.</summary>
-    public async ValueTask DisposeAsync()
+    [SuppressMessage("Performance", "CA1849:Call async methods when in an async method", Justification = "CancelAsync would run the callbacks on another thread, which the simulation cannot replay.")]
+    public ValueTask DisposeAsync()
     {
         _transport.Broken -= Broke;
         _transport.Connected -= Connected;
         lock (_lock)
         {
-            if (_isStopped)
-            {
-                return;
-            }
-
             _isStopped = true;
         }
 
         _timer.Dispose();
-        _met.TrySetResult();
         _joined.TrySetResult();
-        await _requests.DisposeAsync().ConfigureAwait(false);
+        _stopping.Cancel();
+        return default;
     }
 
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "An exception on the timer's thread would end the process.")]
@@ -201,7 +189,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
             });
             if (_seedConnector.HasChanged)
             {
-                Forget(DialSeedsAsync(_requests.Stopping));
+                Forget(DialSeedsAsync(_stopping.Token));
             }
         }
         catch (Exception exception)
@@ -216,14 +204,14 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     /// <summary>Runs on the thread of the handshake, which continues with the address and name that are decided here.</summary>
     private void Connected(IPAddress local, bool isDialled)
     {
-        if (_ownAddress is null || _met.Task.IsCompleted)
+        if (_settings.OwnAddress is null || _met.Task.IsCompleted)
         {
             return;
         }
 
         Step(_ =>
         {
-            if (_ownAddress.Decide(local, isDialled) is { } address && _swim.TryMove(address))
+            if (_settings.OwnAddress.Decide(local, isDialled) is { } address && _swim.TryMove(address))
             {
                 _log.Moved(_swim.Self);
             }
@@ -257,7 +245,8 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 
             hasMet = _swim.HasMet;
             hasJoined = _swim.HasJoined || !_swim.IsTakingPart;
-            Arm(now);
+            var due = _isStarted ? _swim.NextDue(now) : long.MaxValue;
+            _timer.Change(due == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(due - now.Elapsed), Timeout.InfiniteTimeSpan);
         }
 
         _log.Write(effects, self);
@@ -279,19 +268,8 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 
         if (effects.IsRedialDue)
         {
-            Forget(DialSeedsAsync(_requests.Stopping));
+            Forget(DialSeedsAsync(_stopping.Token));
         }
-    }
-
-    private void Arm(SwimTime now)
-    {
-        if (!_isStarted)
-        {
-            return;
-        }
-
-        var due = _swim.NextDue(now);
-        _timer.Change(due == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(due - now.Elapsed), Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Completes one probe timeout after the first member was found, so that the other seeds have had time to reply.</summary>
@@ -303,7 +281,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 
     private async Task<PeerReply> SendAsync(SwimRequest send)
     {
-        if (send.Kind == SendKind.Exchange && !_met.Task.IsCompleted && (_ownAddress is not null || !_isNamedByAddress))
+        if (send.Kind == SendKind.Exchange && !_met.Task.IsCompleted && (_settings.OwnAddress is not null || !_settings.IsNamedByAddress))
         {
             if (await IntroduceAsync(send).ConfigureAwait(false) is { } obstacle)
             {
@@ -314,7 +292,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
             Step(now => send = _swim.ExchangeWith(send.To, now));
         }
 
-        var reply = await _requests.RequestAsync(send, CancellationToken.None).ConfigureAwait(false);
+        var reply = await RequestAsync(send).ConfigureAwait(false);
         Step(now => _swim.Replied(send, reply, now));
         return reply;
     }
@@ -327,10 +305,10 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         Step(now =>
         {
             sends = _swim.IsTakingPart ? _swim.Dial(seeds.Addresses, now) : [];
-            _ownAddress?.BeginRound();
+            _settings.OwnAddress?.BeginRound();
         });
         var replies = await Task.WhenAll(sends.Select(SendAsync)).ConfigureAwait(false);
-        Step(_ => _ownAddress?.EndRound());
+        Step(_ => _settings.OwnAddress?.EndRound());
         var isNoOtherNodeThere = seeds.IsComplete;
         Step(_ => isNoOtherNodeThere &= !_swim.HasOthers);
         for (var i = 0; i < replies.Length; i++)
@@ -348,7 +326,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     /// </summary>
     private async Task<PeerFault?> IntroduceAsync(SwimRequest exchange)
     {
-        var members = await _requests.RequestAsync(exchange with { Request = new ExchangeRequest([]) }, CancellationToken.None).ConfigureAwait(false);
+        var members = await RequestAsync(exchange with { Request = new ExchangeRequest([]) }).ConfigureAwait(false);
         if (members is PeerFault fault)
         {
             return fault;
@@ -357,7 +335,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         SwimRequest? check = null;
         Step(_ => check = _swim.CheckName(members));
         if (check is not { Request: ProbeRequest { Target: var namesake } }
-            || !Prober.IsAnswerOf(namesake, await _requests.RequestAsync(check, CancellationToken.None).ConfigureAwait(false)))
+            || !Prober.IsAnswerOf(namesake, await RequestAsync(check).ConfigureAwait(false)))
         {
             return null;
         }
@@ -381,11 +359,10 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     {
         IReadOnlyList<SwimRequest> sends = [];
         Step(now => sends = _swim.Leave(state, now));
-        await Task.WhenAll(sends.Select(send => _requests.RequestAsync(send, cancellationToken))).ConfigureAwait(false);
-        cancellationToken.ThrowIfCancellationRequested();
+        await Task.WhenAll(sends.Select(RequestAsync)).WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    private async ValueTask<PeerReply> ProbeForAsync(NodeIdentity from, IndirectProbeRequest request, CancellationToken cancellationToken)
+    private async ValueTask<PeerReply> ProbeForAsync(NodeIdentity from, IndirectProbeRequest request)
     {
         SwimRequest? send = null;
         Step(now => send = _swim.IsTakingPart && _swim.MayAnswer(request) ? _swim.AskedToProbe(from, request, now) : null);
@@ -394,19 +371,34 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
             return NotAMember;
         }
 
-        var heard = await _requests.RequestAsync(send, cancellationToken).ConfigureAwait(false);
+        var heard = await RequestAsync(send).ConfigureAwait(false);
         PeerReply reply = PeerFault.TimedOut;
         Step(now => reply = _swim.AnswerFor(from, request.Target, heard, now));
         return reply;
     }
 
-    /// <summary>
-    /// A delay without cancellation, because a cancelled one would continue on another thread. It is rounded up to milliseconds, because
-    /// <see cref="Task.Delay(TimeSpan, TimeProvider)"/> rounds down: a remainder below a millisecond would end at once, and a loop that waits for it would spin.
-    /// </summary>
-    private Task Delay(TimeSpan time) => time <= TimeSpan.Zero
-        ? Task.CompletedTask
-        : Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(time.TotalMilliseconds)), _time, CancellationToken.None);
+    /// <summary>Sends a request. Every failure becomes a <see cref="PeerFault"/>.</summary>
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "A peer's fault, or a transport's, must not stop the loop.")]
+    private async Task<PeerReply> RequestAsync(SwimRequest send)
+    {
+        try
+        {
+            _stopping.Token.ThrowIfCancellationRequested();
+            return await _transport.SendAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds), _stopping.Token).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is OperationCanceledException || _isStopped)
+        {
+            return new PeerFault(FaultKind.Unreachable, "This node has stopped.");
+        }
+        catch (Exception exception)
+        {
+            _log.LoopFailed(exception);
+            return new PeerFault(FaultKind.Failed, exception.Message);
+        }
+    }
+
+    /// <summary>A delay without cancellation, because a cancelled one would continue on another thread.</summary>
+    private Task Delay(TimeSpan time) => Task.Delay(time, _time, CancellationToken.None);
 
     /// <summary>Runs the task in the background and logs unexpected exceptions.</summary>
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "No caller awaits this task.")]

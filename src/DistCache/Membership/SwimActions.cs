@@ -53,16 +53,7 @@ internal sealed class SwimActions
     /// <summary>Returns the collected actions and clears them.</summary>
     public SwimActions Take()
     {
-        var taken = new SwimActions
-        {
-            Sends = Sends,
-            Changes = Changes,
-            Rejections = Rejections,
-            AddressProblems = AddressProblems,
-            IsRedialDue = IsRedialDue,
-            NameLostTo = NameLostTo,
-            IsViewStale = IsViewStale,
-        };
+        var taken = (SwimActions)MemberwiseClone();
         (Sends, Changes, Rejections, AddressProblems) = ([], [], [], []);
         (IsRedialDue, NameLostTo, IsViewStale) = (false, null, false);
         return taken;
