@@ -235,6 +235,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
             }
 
             var now = Now();
+            _swim.NoticePause(now.Elapsed);
             decide(now);
             effects = _swim.TakeEffects();
             self = _swim.Self.Identity.Name;

@@ -93,9 +93,29 @@ internal sealed class Swim
         return new MembershipView(members.First(member => member.Name == Self.Identity.Name), members);
     }
 
+    /// <summary>
+    /// Detects that this process was paused or starved of processor time, and so missed replies and refutations. Its running probes are abandoned, its
+    /// suspicions are extended by the pause, and its local health gets worse. Must be called before each other input.
+    /// </summary>
+    public void NoticePause(long now)
+    {
+        var slept = _wakeAt == long.MaxValue ? 0 : now - _wakeAt;
+        if (slept <= _timing.ProbeTimeout / 2)
+        {
+            return;
+        }
+
+        _wakeAt = now;
+        _health.Worsen(1 + (int)Math.Min(SwimTiming.HealthMaximum, slept / _timing.ProbeInterval));
+        _prober.AbandonAll();
+        foreach (var entry in _memberTable.Entries)
+        {
+            entry.Suspicion?.Postpone(slept);
+        }
+    }
+
     public void Tick(SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         if (!IsTakingPart)
         {
             return;
@@ -143,7 +163,6 @@ internal sealed class Swim
 
     public PeerReply Probed(NodeIdentity from, ProbeRequest request, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         _nameConflicts.Addressed(request.Target, now);
         if (request.Target.Name == Self.Identity.Name)
         {
@@ -155,7 +174,6 @@ internal sealed class Swim
 
     public PeerReply Gossiped(NodeIdentity from, GossipRequest request, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         _memberTable.SelfReached(now.Elapsed);
         return Answer(from, request.Rumours, now);
     }
@@ -163,7 +181,6 @@ internal sealed class Swim
     /// <summary>An empty request is that of a newcomer, which only asks for the members (<see cref="CheckName"/>).</summary>
     public PeerReply Exchanged(NodeIdentity from, ExchangeRequest request, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         if (_nameConflicts.FindNamesake(request.Members) is { } namesake)
         {
             // The reply would make this node a member. Introduce it there instead, which checks the name first.
@@ -184,7 +201,6 @@ internal sealed class Swim
     /// <summary>The probe that this node sends as a helper on behalf of <paramref name="from"/>.</summary>
     public SwimRequest AskedToProbe(NodeIdentity from, IndirectProbeRequest request, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         _merger.Merge(request.Rumours, from, now);
         var records = _messageBuilder.Compose(request.Target.Name, request.Target.Incarnation, now.Elapsed);
         return new SwimRequest(SendKind.Probe, request.Address, new ProbeRequest(request.Target, records), _timing.HelperTimeout);
@@ -193,7 +209,6 @@ internal sealed class Swim
     /// <summary>The reply of a helper to <paramref name="from"/>, once the target has responded or the helper's probe has failed.</summary>
     public IndirectProbeReply AnswerFor(NodeIdentity from, NodeIdentity target, PeerReply reply, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         _merger.MergeReply(reply, now);
         var records = _messageBuilder.Compose(from.Name, from.Incarnation, now.Elapsed);
         return new IndirectProbeReply(Prober.IsAnswerOf(target, reply), Prober.IsRefusal(target, reply), records);
@@ -202,7 +217,6 @@ internal sealed class Swim
     /// <summary>The reply to one of <see cref="SwimActions.Sends"/>.</summary>
     public void Replied(SwimRequest send, PeerReply reply, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         if (reply is PeerFault && send.Told is { } told)
         {
             _broadcasts.GiveBack(told, _memberTable.LiveCount);
@@ -233,7 +247,6 @@ internal sealed class Swim
     /// <summary>A connection to this address was lost or could not be opened: probes the member at once.</summary>
     public void Broke(PeerAddress address, SwimTime now)
     {
-        NoticeSleep(now.Elapsed);
         if (IsTakingPart && _memberTable.LiveOthers.FirstOrDefault(entry => entry.Record.Address == address) is { } entry)
         {
             _prober.Start(entry, now.Elapsed);
@@ -391,27 +404,6 @@ internal sealed class Swim
 
     private SwimRequest ExchangeWith(PeerAddress address, long now) =>
         new(SendKind.Exchange, address, new ExchangeRequest(_messageBuilder.ComposeAll(now)), 2 * _timing.ProbeInterval);
-
-    /// <summary>
-    /// Detects that this process was paused or starved of processor time, and so missed replies and refutations. Its running probes are abandoned, its
-    /// suspicions are extended by the pause, and its local health gets worse.
-    /// </summary>
-    private void NoticeSleep(long now)
-    {
-        var slept = _wakeAt == long.MaxValue ? 0 : now - _wakeAt;
-        if (slept <= _timing.ProbeTimeout / 2)
-        {
-            return;
-        }
-
-        _wakeAt = now;
-        _health.Worsen(1 + (int)Math.Min(SwimTiming.HealthMaximum, slept / _timing.ProbeInterval));
-        _prober.AbandonAll();
-        foreach (var entry in _memberTable.Entries)
-        {
-            entry.Suspicion?.Postpone(slept);
-        }
-    }
 
     private long EarliestDue(long now)
     {

@@ -183,6 +183,7 @@ public sealed class SwimTests
         Tick(1);
 
         _ = _swim.NextDue(At(2));
+        _swim.NoticePause(60_000);
         Tick(60_000);
         Assert.That(Believed(), Is.EqualTo("Suspect 10.5"));
         Assert.That(_swim.HealthScore, Is.GreaterThan(0));
