@@ -2,61 +2,87 @@ using DistCache.Protocol;
 
 namespace DistCache.Membership;
 
-/// <summary>Builds the member records of a message: the sender's own record, the receiver's record if it has to refute something, then the updates that were sent least often.</summary>
-internal sealed class GossipMessageBuilder(MemberTable memberTable, BroadcastQueue broadcasts)
+/// <summary>
+/// Builds the member records of a message: the sender's own record, the receiver's record if it has to refute something, then the updates that were sent least
+/// often. An update is dropped after <see cref="SwimTiming.RetransmitLimit"/> gossip messages to random members. Updates on probes are extra and do not count:
+/// when many members die at once, a storm of probes would use up the limit on a few receivers.
+/// </summary>
+internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming timing)
 {
-    /// <summary>Gossip is sent only while there are updates.</summary>
-    public bool HasNews => !broadcasts.IsEmpty;
+    public const int MaximumRecords = 64;
 
-    /// <summary>The records of a probe or a reply. The updates in it do not count as sent.</summary>
-    /// <param name="to">The receiver. It gets its own record if that may be new to it, because only the receiver can refute it.</param>
-    /// <param name="heardAs">The incarnation by which the receiver knows itself.</param>
+    /// <summary>Failed sends do not count towards the retransmit limit. This factor limits all attempts, so that an update ends even if no member can be reached.</summary>
+    private const int MaximumAttemptsFactor = 4;
+
+    /// <summary>Gossip is sent only while there are updates.</summary>
+    public bool HasNews => memberTable.Entries.Any(static entry => entry.Broadcast is not null);
+
+    /// <summary>The records of a probe or a reply.</summary>
+    /// <param name="to">The receiver, with the incarnation by which it knows itself.</param>
     /// <param name="now">Elapsed milliseconds.</param>
-    public IReadOnlyList<MemberRecord> Compose(NodeName to, long heardAs, long now)
+    public IReadOnlyList<MemberRecord> Compose(NodeIdentity to, long now) => Compose(to, now, out _);
+
+    /// <summary>A gossip message. Its updates count as sent, unless it fails and they are given back.</summary>
+    public SwimRequest GossipTo(MemberEntry to, long now)
     {
-        var records = Begin(to, heardAs, now);
-        Append(records, broadcasts.Peek(BroadcastQueue.MaximumPerMessage - records.Count, name => name == to || name == memberTable.Self.Name), now);
-        return records;
+        var records = Compose(to.Record.Identity, now, out var told);
+        var limit = SwimTiming.RetransmitLimit(memberTable.LiveCount);
+        foreach (var broadcast in told)
+        {
+            broadcast.Attempts++;
+            if (++broadcast.Told >= limit || broadcast.Attempts >= limit * MaximumAttemptsFactor)
+            {
+                broadcast.Entry.Broadcast = null;
+            }
+        }
+
+        return new SwimRequest(SendKind.Gossip, to.Record.Address, new GossipRequest(records), timing.ProbeInterval, told);
     }
 
-    /// <summary>The records of a gossip message. Its updates count as sent, unless the message fails and they are given back.</summary>
-    public IReadOnlyList<MemberRecord> ComposeGossip(MemberEntry to, out IReadOnlyList<Broadcast> told, long now)
+    /// <summary>A message did not arrive: its updates are sent again, unless there are newer ones.</summary>
+    public void GiveBack(IReadOnlyList<Broadcast> told)
     {
-        var records = Begin(to.Name, to.Record.Identity.Incarnation, now);
-        told = broadcasts.Take(BroadcastQueue.MaximumPerMessage - records.Count, memberTable.LiveCount, name => name == to.Name);
-        Append(records, told, now);
-        return records;
+        foreach (var broadcast in told.Where(broadcast => broadcast.Attempts < SwimTiming.RetransmitLimit(memberTable.LiveCount) * MaximumAttemptsFactor))
+        {
+            broadcast.Told--;
+            broadcast.Entry.Broadcast ??= broadcast;
+        }
     }
 
     /// <summary>The records of all members, this node's first.</summary>
-    public IReadOnlyList<MemberRecord> ComposeAll(long now)
-    {
-        List<MemberRecord> records = [memberTable.Tell(memberTable.Self, now)];
-        records.AddRange(memberTable.Entries.Where(entry => entry != memberTable.Self).Select(entry => memberTable.Tell(entry, now)));
-        return records;
-    }
+    public IReadOnlyList<MemberRecord> ComposeAll(long now) =>
+        [.. memberTable.Entries.Where(entry => entry != memberTable.Self).Prepend(memberTable.Self).Select(entry => memberTable.Tell(entry, now))];
 
-    private List<MemberRecord> Begin(NodeName to, long heardAs, long now)
+    /// <summary>A full exchange (push/pull).</summary>
+    public SwimRequest ExchangeWith(PeerAddress address, long now) => new(SendKind.Exchange, address, new ExchangeRequest(ComposeAll(now)), 2 * timing.ProbeInterval);
+
+    private List<MemberRecord> Compose(NodeIdentity to, long now, out Broadcast[] told)
     {
         List<MemberRecord> records = [memberTable.Tell(memberTable.Self, now)];
-        if (memberTable.Find(to) is { } receiver && IsNews(receiver, heardAs, now))
+
+        // The receiver gets its own record if that may be new to it, because only the receiver can refute it.
+        var receiver = memberTable.Find(to.Name);
+        if (receiver is not null && IsNews(receiver, to.Incarnation, now))
         {
             records.Add(memberTable.Tell(receiver, now));
         }
 
+        var updates = memberTable.Entries.Where(entry => entry.Broadcast is not null && entry != receiver).Select(static entry => entry.Broadcast!);
+        told = [.. updates.OrderBy(static update => update.Told).Take(MaximumRecords - records.Count)];
+        records.AddRange(told.Where(update => update.Entry != memberTable.Self).Select(update => memberTable.Settling.Tell(update.Record, update.Entry, now)));
         return records;
     }
 
-    private void Append(List<MemberRecord> records, IReadOnlyList<Broadcast> chosen, long now)
-    {
-        foreach (var broadcast in chosen.Where(broadcast => broadcast.Record.Identity.Name != memberTable.Self.Name))
-        {
-            var entry = memberTable.Find(broadcast.Record.Identity.Name);
-            records.Add(entry is null ? broadcast.Record : memberTable.Settling.Tell(broadcast.Record, entry, now));
-        }
-    }
-
     /// <summary>True if the receiver is suspected or declared dead, is known with a higher incarnation, or is in a quarantine that it may not know of.</summary>
-    private bool IsNews(MemberEntry receiver, long heardAs, long now) =>
+    private static bool IsNews(MemberEntry receiver, long heardAs, long now) =>
         receiver.State != MemberState.Alive || receiver.Record.Identity.Incarnation > heardAs || receiver.QuarantinedUntil > now;
+}
+
+/// <summary>An update about a member, and how often it was sent.</summary>
+internal sealed record Broadcast(MemberEntry Entry, MemberRecord Record)
+{
+    public int Attempts { get; set; }
+
+    /// <summary>The attempts that have not failed.</summary>
+    public int Told { get; set; }
 }

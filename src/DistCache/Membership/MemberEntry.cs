@@ -8,6 +8,9 @@ internal sealed class MemberEntry(MemberRecord record, long since)
     /// <summary>The current record. <see cref="MemberTable.Tell"/> adds the accuser and the debounce times for messages.</summary>
     public MemberRecord Record { get; set; } = record;
 
+    /// <summary>The update that is still to be gossiped. A newer one replaces it.</summary>
+    public Broadcast? Broadcast { get; set; }
+
     /// <summary>When the member entered its current state.</summary>
     public long Since { get; set; } = since;
 

@@ -10,7 +10,6 @@ internal sealed class MemberTable
 {
     private readonly SwimTiming _timing;
     private readonly MembershipDebouncer _settling;
-    private readonly BroadcastQueue _broadcasts;
     private readonly LocalHealthMultiplier _health;
     private readonly SwimActions _effects;
     private readonly Random _random;
@@ -19,11 +18,10 @@ internal sealed class MemberTable
     /// <summary>Cached, because it is read far more often than it changes.</summary>
     private int _aliveOthers;
 
-    public MemberTable(MemberRecord self, SwimTiming timing, BroadcastQueue broadcasts, LocalHealthMultiplier health, SwimActions effects, Random random, long now)
+    public MemberTable(MemberRecord self, SwimTiming timing, LocalHealthMultiplier health, SwimActions effects, Random random, long now)
     {
         _timing = timing;
         _settling = new MembershipDebouncer(timing);
-        _broadcasts = broadcasts;
         _health = health;
         _effects = effects;
         _random = random;
@@ -110,7 +108,7 @@ internal sealed class MemberTable
         {
             if (running.Confirm(accuser) && entry.State == MemberState.Suspect)
             {
-                _broadcasts.Add(entry.Record with { Accuser = accuser });
+                entry.Broadcast = new Broadcast(entry, entry.Record with { Accuser = accuser });
             }
 
             return;
@@ -433,7 +431,7 @@ internal sealed class MemberTable
     private void Spread(MemberEntry entry)
     {
         Recount();
-        _broadcasts.Add(entry.State == MemberState.Suspect ? entry.Record with { Accuser = entry.Accuser } : entry.Record);
+        entry.Broadcast = new Broadcast(entry, entry.State == MemberState.Suspect ? entry.Record with { Accuser = entry.Accuser } : entry.Record);
     }
 
     private bool HasRoom()
@@ -471,14 +469,12 @@ internal sealed class MemberTable
             _entries.Remove(name);
         }
 
-        _broadcasts.Clear();
         MembersToProbe.Clear();
     }
 
     private void Forget(MemberEntry entry)
     {
         _entries.Remove(entry.Name);
-        _broadcasts.Remove(entry.Name);
         MembersToProbe.Remove(entry.Name);
         Recount();
     }
@@ -493,7 +489,6 @@ internal sealed class MemberTable
     private void Rename(NodeName name, PeerAddress address)
     {
         _entries.Remove(Self.Name);
-        _broadcasts.Remove(Self.Name);
         Self.Record = Self.Record with { Address = address, Identity = Self.Record.Identity with { Name = name } };
         _entries.Add(name, Self);
         Spread(Self);

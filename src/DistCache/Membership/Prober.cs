@@ -68,7 +68,7 @@ internal sealed class Prober(
         var interval = timing.ProbeInterval * health.Multiplier;
         var probe = new Probe(entry.Record.Identity, entry.Record.Address, now + (timing.ProbeTimeout * health.Multiplier), now + interval);
         _running.Add(entry.Name, probe);
-        var records = messageBuilder.Compose(entry.Name, entry.Record.Identity.Incarnation, now);
+        var records = messageBuilder.Compose(entry.Record.Identity, now);
         effects.Sends.Add(new SwimRequest(SendKind.Probe, probe.Address, new ProbeRequest(probe.Target, records), interval, Probe: probe));
     }
 
@@ -229,7 +229,7 @@ internal sealed class Prober(
 
         var helper = candidates[random.Next(candidates.Length)];
         probe.Helpers.Add(helper.Name);
-        var records = messageBuilder.Compose(helper.Name, helper.Record.Identity.Incarnation, now);
+        var records = messageBuilder.Compose(helper.Record.Identity, now);
         var request = new IndirectProbeRequest(probe.Target, probe.Address, records);
         effects.Sends.Add(
             new SwimRequest(SendKind.IndirectProbe, helper.Record.Address, request, Math.Max(1, probe.EndsAt - now), Probe: probe, Helper: helper.Name));

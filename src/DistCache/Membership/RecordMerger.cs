@@ -22,9 +22,9 @@ internal sealed class RecordMerger(MemberTable memberTable, NameConflictDetector
     /// <summary>Merges the updates of a gossip message or a probe. Returns a fault if there are too many.</summary>
     public PeerFault? Merge(IReadOnlyList<MemberRecord> updates, NodeIdentity from, SwimTime now)
     {
-        if (updates.Count > BroadcastQueue.MaximumPerMessage)
+        if (updates.Count > GossipMessageBuilder.MaximumRecords)
         {
-            return TooMany(updates, BroadcastQueue.MaximumPerMessage);
+            return TooMany(updates, GossipMessageBuilder.MaximumRecords);
         }
 
         Apply(updates, from, now);

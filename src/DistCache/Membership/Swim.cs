@@ -12,7 +12,6 @@ internal sealed class Swim
     private readonly SwimTiming _timing;
     private readonly bool _isNamedByAddress;
     private readonly Random _random;
-    private readonly BroadcastQueue _broadcasts = new();
     private readonly LocalHealthMultiplier _health = new();
     private readonly SwimActions _effects = new();
     private readonly GossipMessageBuilder _messageBuilder;
@@ -40,8 +39,8 @@ internal sealed class Swim
         _random = random;
         var identity = new NodeIdentity(settings.Name, incarnation);
         var self = new MemberRecord(identity, 0, MemberState.Alive, settings.Address, settings.Zone, settings.ReplicaCount);
-        _memberTable = new MemberTable(self, _timing, _broadcasts, _health, _effects, random, now.Elapsed);
-        _messageBuilder = new GossipMessageBuilder(_memberTable, _broadcasts);
+        _memberTable = new MemberTable(self, _timing, _health, _effects, random, now.Elapsed);
+        _messageBuilder = new GossipMessageBuilder(_memberTable, _timing);
         _prober = new Prober(_memberTable, _messageBuilder, _timing, _health, _effects, random);
         _nameConflicts = new NameConflictDetector(_memberTable, _timing, _effects, settings.IsNamedByAddress);
         _merger = new RecordMerger(_memberTable, _nameConflicts, _effects);
@@ -134,20 +133,23 @@ internal sealed class Swim
         {
             _nextGossip = now.Elapsed + _timing.GossipInterval;
             _prober.ProbeUnclearMembers(now.Elapsed);
-            Gossip(now.Elapsed);
+            foreach (var entry in RandomOthers(SwimTiming.FanOut).TakeWhile(_ => _messageBuilder.HasNews))
+            {
+                _effects.Sends.Add(_messageBuilder.GossipTo(entry, now.Elapsed));
+            }
         }
 
         if (_nextExchange <= now.Elapsed)
         {
             _nextExchange = now.Elapsed + Jittered(_timing.ExchangeInterval);
             _memberTable.Reap(now.Elapsed);
-            ExchangeWithAnyone(now.Elapsed);
+            _effects.Sends.AddRange(RandomOthers(1).Select(entry => ExchangeWith(entry.Record.Address, now)));
         }
 
         if (_nextLook <= now.Elapsed)
         {
             _nextLook = now.Elapsed + _timing.ProbeInterval;
-            _effects.Sends.AddRange(_seedSelector.ChooseDead(now.Elapsed).Select(address => ExchangeWith(address, now.Elapsed)));
+            _effects.Sends.AddRange(_seedSelector.ChooseDead(now.Elapsed).Select(address => ExchangeWith(address, now)));
         }
 
         if (_nextRedial <= now.Elapsed)
@@ -202,7 +204,7 @@ internal sealed class Swim
     public SwimRequest AskedToProbe(NodeIdentity from, IndirectProbeRequest request, SwimTime now)
     {
         _merger.Merge(request.Rumours, from, now);
-        var records = _messageBuilder.Compose(request.Target.Name, request.Target.Incarnation, now.Elapsed);
+        var records = _messageBuilder.Compose(request.Target, now.Elapsed);
         return new SwimRequest(SendKind.Probe, request.Address, new ProbeRequest(request.Target, records), _timing.HelperTimeout);
     }
 
@@ -210,7 +212,7 @@ internal sealed class Swim
     public IndirectProbeReply AnswerFor(NodeIdentity from, NodeIdentity target, PeerReply reply, SwimTime now)
     {
         _merger.MergeReply(reply, now);
-        var records = _messageBuilder.Compose(from.Name, from.Incarnation, now.Elapsed);
+        var records = _messageBuilder.Compose(from, now.Elapsed);
         return new IndirectProbeReply(Prober.IsAnswerOf(target, reply), Prober.IsRefusal(target, reply), records);
     }
 
@@ -219,7 +221,7 @@ internal sealed class Swim
     {
         if (reply is PeerFault && send.Told is { } told)
         {
-            _broadcasts.GiveBack(told, _memberTable.LiveCount);
+            _messageBuilder.GiveBack(told);
         }
 
         if (!IsTakingPart)
@@ -273,9 +275,9 @@ internal sealed class Swim
 
     /// <summary>Full exchanges (push/pull) with the seeds that <see cref="SeedSelector"/> chooses.</summary>
     public IReadOnlyList<SwimRequest> Dial(IEnumerable<PeerAddress> seeds, SwimTime now) =>
-        [.. _seedSelector.Choose(seeds).Select(address => ExchangeWith(address, now.Elapsed))];
+        [.. _seedSelector.Choose(seeds).Select(address => ExchangeWith(address, now))];
 
-    public SwimRequest ExchangeWith(PeerAddress address, SwimTime now) => ExchangeWith(address, now.Elapsed);
+    public SwimRequest ExchangeWith(PeerAddress address, SwimTime now) => _messageBuilder.ExchangeWith(address, now.Elapsed);
 
     /// <summary>The search for the cluster is over. A node that found no other member owns all slots.</summary>
     public void EndJoin(SwimTime now)
@@ -318,18 +320,18 @@ internal sealed class Swim
         }
 
         _memberTable.LeaveSelf(state, now.Elapsed);
-        return [.. _memberTable.LiveOthers.Select(entry => GossipTo(entry, now.Elapsed))];
+        return [.. _memberTable.LiveOthers.Select(entry => _messageBuilder.GossipTo(entry, now.Elapsed))];
     }
 
     private PeerReply Answer(NodeIdentity from, IReadOnlyList<MemberRecord> updates, SwimTime now) =>
-        _merger.Merge(updates, from, now) ?? (PeerReply)new ProbeReply(_messageBuilder.Compose(from.Name, from.Incarnation, now.Elapsed));
+        _merger.Merge(updates, from, now) ?? (PeerReply)new ProbeReply(_messageBuilder.Compose(from, now.Elapsed));
 
     private void RetryPushPull(long now)
     {
         if (_merger.TakeMemberToAskAgain() is { } address)
         {
             _askedAgain = address;
-            _effects.Sends.Add(ExchangeWith(address, now));
+            _effects.Sends.Add(_messageBuilder.ExchangeWith(address, now));
         }
     }
 
@@ -369,41 +371,12 @@ internal sealed class Swim
         }
     }
 
-    private void Gossip(long now)
+    private IEnumerable<MemberEntry> RandomOthers(int count)
     {
-        if (!_messageBuilder.HasNews)
-        {
-            return;
-        }
-
         var others = _memberTable.LiveOthers.ToArray();
         _random.Shuffle(others);
-        foreach (var entry in others.Take(SwimTiming.FanOut))
-        {
-            if (_messageBuilder.HasNews)
-            {
-                _effects.Sends.Add(GossipTo(entry, now));
-            }
-        }
+        return others.Take(count);
     }
-
-    private SwimRequest GossipTo(MemberEntry entry, long now)
-    {
-        var records = _messageBuilder.ComposeGossip(entry, out var told, now);
-        return new SwimRequest(SendKind.Gossip, entry.Record.Address, new GossipRequest(records), _timing.ProbeInterval, told);
-    }
-
-    private void ExchangeWithAnyone(long now)
-    {
-        var others = _memberTable.LiveOthers.ToArray();
-        if (others.Length > 0)
-        {
-            _effects.Sends.Add(ExchangeWith(others[_random.Next(others.Length)].Record.Address, now));
-        }
-    }
-
-    private SwimRequest ExchangeWith(PeerAddress address, long now) =>
-        new(SendKind.Exchange, address, new ExchangeRequest(_messageBuilder.ComposeAll(now)), 2 * _timing.ProbeInterval);
 
     private long EarliestDue(long now)
     {
