@@ -17,9 +17,6 @@ internal sealed class MemberEntry(MemberRecord record, long since)
     /// <summary>Set while the member is Suspect, and while a Leaving member does not respond.</summary>
     public Suspicion? Suspicion { get; set; }
 
-    /// <summary>The first member that reported this one as unresponsive.</summary>
-    public NodeName Accuser { get; set; }
-
     /// <summary>Another member declared this one dead, and this node has not verified that yet.</summary>
     public bool IsClaimedDead { get; set; }
 

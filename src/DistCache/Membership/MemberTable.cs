@@ -9,7 +9,6 @@ namespace DistCache.Membership;
 internal sealed class MemberTable
 {
     private readonly SwimTiming _timing;
-    private readonly MembershipDebouncer _settling;
     private readonly LocalHealthMultiplier _health;
     private readonly SwimActions _effects;
     private readonly Random _random;
@@ -21,18 +20,18 @@ internal sealed class MemberTable
     public MemberTable(MemberRecord self, SwimTiming timing, LocalHealthMultiplier health, SwimActions effects, Random random, long now)
     {
         _timing = timing;
-        _settling = new MembershipDebouncer(timing);
+        Settling = new MembershipDebouncer(Entries, timing);
         _health = health;
         _effects = effects;
         _random = random;
-        Reachability = new Reachability(timing, effects);
+        Reachability = new Reachability(this, timing, effects);
         Self = new MemberEntry(self, now);
         _entries.Add(self.Identity.Name, Self);
     }
 
     public MemberEntry Self { get; }
 
-    public MembershipDebouncer Settling => _settling;
+    public MembershipDebouncer Settling { get; }
 
     public Reachability Reachability { get; }
 
@@ -54,8 +53,7 @@ internal sealed class MemberTable
     public MemberEntry? Find(NodeName name) => _entries.GetValueOrDefault(name);
 
     /// <summary>The record as this node sends it to others.</summary>
-    public MemberRecord Tell(MemberEntry entry, long now) => _settling.Tell(
-        entry.Record with { Accuser = entry.State == MemberState.Suspect ? entry.Accuser : default }, entry, now);
+    public MemberRecord Tell(MemberEntry entry, long now) => Settling.Tell(WithAccuser(entry), entry, now);
 
     /// <summary>Merges a record that <paramref name="source"/> sent.</summary>
     public void Apply(MemberRecord record, NodeName source, SwimTime now)
@@ -79,7 +77,7 @@ internal sealed class MemberTable
             return;
         }
 
-        if (_settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now.Elapsed))
+        if (Settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now.Elapsed))
         {
             Spread(entry);
         }
@@ -87,7 +85,7 @@ internal sealed class MemberTable
         switch (CompareIncarnations(record, entry.Record))
         {
             case > 0 when Reachability.HoldsBack(entry, record, now.Elapsed):
-                Verify(entry, now.Elapsed);
+                Reachability.Verify(entry, now.Elapsed);
                 break;
             case > 0 when record.Identity.Incarnation > entry.Record.Identity.Incarnation:
                 Restart(entry, record, source, now.Elapsed);
@@ -115,10 +113,9 @@ internal sealed class MemberTable
         }
 
         entry.Suspicion = new Suspicion(accuser, now);
-        entry.Accuser = accuser;
         if (entry.State == MemberState.Alive)
         {
-            Become(entry, entry.Record with { State = MemberState.Suspect }, $"it did not respond to {accuser}", now, keepsSuspicion: true);
+            Mark(entry, MemberState.Suspect, $"it did not respond to {accuser}", now);
         }
 
         // About three members probe the suspect at once, whatever the size of the cluster, so that the suspicion is confirmed or refuted sooner.
@@ -128,13 +125,7 @@ internal sealed class MemberTable
         }
     }
 
-    public void MarkDead(MemberEntry entry, string why, long now) => Become(entry, entry.Record with { State = MemberState.Dead }, why, now);
-
-    /// <summary>The member was leaving and no longer responds.</summary>
-    public void MarkLeft(MemberEntry entry, string why, long now) => Become(entry, entry.Record with { State = MemberState.Left }, why, now);
-
-    /// <summary>Marks this node as <see cref="MemberState.Leaving"/>, and later as <see cref="MemberState.Left"/>.</summary>
-    public void LeaveSelf(MemberState state, long now) => Become(Self, Self.Record with { State = state }, "it leaves the cluster", now);
+    public void Mark(MemberEntry entry, MemberState state, string why, long now) => Become(entry, entry.Record with { State = state }, why, now);
 
     /// <summary>
     /// Takes an incarnation above <paramref name="incarnation"/>, because that one was an earlier run of this node or lost a name conflict, or because this node has
@@ -157,16 +148,13 @@ internal sealed class MemberTable
         Become(Self, Self.Record with { Identity = new NodeIdentity(Self.Name, now.Clock), Refutation = 0 }, "its clock was set right", now.Elapsed);
     }
 
-    /// <summary>Changes this node's advertised address and name. False if the address is the same, or if this node has met another member, which knows the old ones.</summary>
-    public bool TryMove(PeerAddress address, NodeName name)
+    /// <summary>Changes this node's name and advertised address.</summary>
+    public void Rename(NodeName name, PeerAddress address)
     {
-        if (HasMet || address == Self.Record.Address)
-        {
-            return false;
-        }
-
-        Rename(name, address);
-        return true;
+        _entries.Remove(Self.Name);
+        Self.Record = Self.Record with { Address = address, Identity = Self.Record.Identity with { Name = name } };
+        _entries.Add(name, Self);
+        Spread(Self);
     }
 
     /// <summary>Another node responds at this node's advertised address, and both are named after it. This node takes another name and owns no slots.</summary>
@@ -175,37 +163,8 @@ internal sealed class MemberTable
         Namesake = null;
         Rename(name, Self.Record.Address);
         _effects.Changes.Add(new MemberChange(Self.Record.Identity, Self.State, Self.State, "another node responds at the address that it advertises and has the name of that address"));
-        Reachability.HoldSelfBack(Self, sharer: null, now);
-        StepBack();
-    }
-
-    /// <summary>A member got this node's refutation and still reports it as dead.</summary>
-    public void NotBelieved(long now)
-    {
-        Reachability.NotBelieved(Self, SharerOf(Self), now);
-        StepBack();
-    }
-
-    /// <summary>
-    /// Removes this node from its own slot map while the others cannot reach it. Otherwise it would answer reads from its own entries, while the others write to
-    /// different owners.
-    /// </summary>
-    public void StepBack()
-    {
-        if (Self.IsHeldBack)
-        {
-            (Self.IsSettled, Self.UnsettledSince, _effects.IsViewStale) = (false, null, true);
-        }
-    }
-
-    /// <summary>A message arrived at the address that this node advertises.</summary>
-    public void SelfReached(long now)
-    {
-        if (Reachability.SelfReached(Self))
-        {
-            Settling.Note(Self, now);
-            _effects.IsViewStale = true;
-        }
+        Reachability.HoldSelfBack(now);
+        Reachability.Report(Self, sharer: null);
     }
 
     /// <summary>Another member that advertises the same address and may be alive there.</summary>
@@ -213,7 +172,7 @@ internal sealed class MemberTable
         other => other != entry && other.Record.Address == entry.Record.Address && (other.IsLive || other.Misses > 0));
 
     /// <summary>Forgets all other members. This node works alone from now on.</summary>
-    public void Abandon(long now)
+    public void Abandon()
     {
         ForgetOthers();
         MembershipDebouncer.Count(Self);
@@ -265,13 +224,10 @@ internal sealed class MemberTable
         HasMet = true;
         _entries.Add(entry.Name, entry);
         _effects.Changes.Add(new MemberChange(alive.Identity, null, alive.State, $"{source} reported it"));
-        _settling.Note(entry, now.Elapsed);
-        _settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now.Elapsed);
+        Settling.Note(entry, now.Elapsed);
+        Settling.MergeQuarantine(entry, record.UnsettledMilliseconds, now.Elapsed);
         Spread(entry);
-        if (record.State == MemberState.Suspect)
-        {
-            Suspect(entry, AccuserOf(record, source), now.Elapsed);
-        }
+        Advance(entry, record, source, now.Elapsed);
     }
 
     private void Restart(MemberEntry entry, MemberRecord record, NodeName source, long now)
@@ -281,10 +237,7 @@ internal sealed class MemberTable
         entry.RefusedAt = long.MinValue;
         var state = record.State == MemberState.Suspect ? MemberState.Alive : record.State;
         Become(entry, record with { State = state }, "it has a new incarnation", now);
-        if (record.State == MemberState.Suspect)
-        {
-            Suspect(entry, AccuserOf(record, source), now);
-        }
+        Advance(entry, record, source, now);
     }
 
     private void Refute(MemberEntry entry, MemberRecord record, NodeName source, long now)
@@ -302,10 +255,7 @@ internal sealed class MemberTable
 
         var state = record.State is MemberState.Leaving or MemberState.Left ? record.State : MemberState.Alive;
         Become(entry, record with { State = state }, "it says that it is alive", now);
-        if (record.State is MemberState.Suspect or MemberState.Dead)
-        {
-            Advance(entry, record, source, now);
-        }
+        Advance(entry, record, source, now);
     }
 
     /// <summary>Merges a record with the same incarnation and refutation: the later state wins.</summary>
@@ -318,16 +268,16 @@ internal sealed class MemberTable
                 break;
             case MemberState.Alive when entry.State == MemberState.Dead:
                 // Another node still considers it alive. The probe carries the record that it is dead, so that it can refute.
-                Verify(entry, now);
+                Reachability.Verify(entry, now);
                 break;
             case MemberState.Suspect when entry.State is MemberState.Alive or MemberState.Suspect:
-                Suspect(entry, AccuserOf(record, source), now);
+                Suspect(entry, record.Accuser == default ? source : record.Accuser, now);
                 break;
             case MemberState.Leaving when entry.State is MemberState.Alive or MemberState.Suspect:
                 Become(entry, record, "it leaves the cluster", now);
                 break;
             case MemberState.Dead when entry.IsLive && entry.Suspicion is not null:
-                MarkDead(entry, $"{source} declared it dead, and it did not respond to others either", now);
+                Mark(entry, MemberState.Dead, $"{source} declared it dead, and it did not respond to others either", now);
                 break;
             case MemberState.Dead when entry.IsLive:
                 // This node has no sign of a failure yet, so it probes the member before it accepts the claim.
@@ -342,7 +292,7 @@ internal sealed class MemberTable
 
     private void ApplyToSelf(MemberRecord record, SwimTime now)
     {
-        if (_settling.MergeQuarantine(Self, record.UnsettledMilliseconds, now.Elapsed))
+        if (Settling.MergeQuarantine(Self, record.UnsettledMilliseconds, now.Elapsed))
         {
             Spread(Self);
         }
@@ -372,19 +322,10 @@ internal sealed class MemberTable
     private bool IsOwnRecord(MemberRecord record) =>
         record.Address == Self.Record.Address && record.Refutation <= Self.Record.Refutation;
 
-    private void Verify(MemberEntry entry, long now)
-    {
-        if (Reachability.IsWorthAProbe(entry, now))
-        {
-            MembersToProbe.Add(entry.Name);
-        }
-    }
-
     private void RefuteSelf(MemberRecord accusation, long now)
     {
-        if (!Reachability.MayRefute(Self, SharerOf(Self), now))
+        if (!Reachability.MayRefute(now))
         {
-            StepBack();
             return;
         }
 
@@ -397,7 +338,7 @@ internal sealed class MemberTable
         Spread(Self);
     }
 
-    private void Become(MemberEntry entry, MemberRecord record, string why, long now, bool keepsSuspicion = false)
+    private void Become(MemberEntry entry, MemberRecord record, string why, long now)
     {
         var from = entry.State;
         if (record.Address != entry.Record.Address)
@@ -408,12 +349,6 @@ internal sealed class MemberTable
         entry.Record = Clean(record);
         entry.IsClaimedDead = false;
         MembersToProbe.Remove(entry.Name);
-        if (!keepsSuspicion)
-        {
-            entry.Suspicion = null;
-            entry.Accuser = default;
-        }
-
         if (from != entry.State)
         {
             entry.Since = now;
@@ -422,7 +357,8 @@ internal sealed class MemberTable
         _effects.Changes.Add(new MemberChange(entry.Record.Identity, from, entry.State, why));
         if (entry.State != MemberState.Suspect)
         {
-            _settling.Note(entry, now);
+            entry.Suspicion = null;
+            Settling.Note(entry, now);
         }
 
         Spread(entry);
@@ -431,7 +367,7 @@ internal sealed class MemberTable
     private void Spread(MemberEntry entry)
     {
         Recount();
-        entry.Broadcast = new Broadcast(entry, entry.State == MemberState.Suspect ? entry.Record with { Accuser = entry.Accuser } : entry.Record);
+        entry.Broadcast = new Broadcast(entry, WithAccuser(entry));
     }
 
     private bool HasRoom()
@@ -441,7 +377,7 @@ internal sealed class MemberTable
             return true;
         }
 
-        var oldest = _entries.Values.Where(entry => !entry.IsLive && !IsCounted(entry)).MinBy(entry => entry.Since);
+        var oldest = _entries.Values.Where(entry => !entry.IsLive && !entry.IsSettled).MinBy(entry => entry.Since);
         if (oldest is null)
         {
             return false;
@@ -451,15 +387,13 @@ internal sealed class MemberTable
         return true;
     }
 
-    private bool IsReapable(MemberEntry entry, long now) => !IsCounted(entry) && entry.State switch
+    /// <summary>A member that the slot map still includes must not be removed, even if it is dead.</summary>
+    private bool IsReapable(MemberEntry entry, long now) => !entry.IsSettled && entry.State switch
     {
         MemberState.Dead => Math.Max(entry.Since, entry.HeldBackAt) <= now - SwimTiming.DeadRetention,
         MemberState.Left => entry.Since <= now - SwimTiming.LeftRetention,
         _ => false,
     };
-
-    /// <summary>The slot map still includes the member, so it must not be removed, even if it is dead.</summary>
-    private static bool IsCounted(MemberEntry entry) => entry.IsSettled;
 
     private void ForgetOthers()
     {
@@ -486,16 +420,9 @@ internal sealed class MemberTable
         _aliveOthers = LiveOthers.Count(entry => entry.State == MemberState.Alive);
     }
 
-    private void Rename(NodeName name, PeerAddress address)
-    {
-        _entries.Remove(Self.Name);
-        Self.Record = Self.Record with { Address = address, Identity = Self.Record.Identity with { Name = name } };
-        _entries.Add(name, Self);
-        Spread(Self);
-    }
-
     private static bool IsOtherAddress(MemberRecord record, MemberRecord known) =>
         record.Address != known.Address && string.CompareOrdinal(record.Address.ToString(), known.Address.ToString()) > 0;
 
-    private static NodeName AccuserOf(MemberRecord record, NodeName source) => record.Accuser == default ? source : record.Accuser;
+    private static MemberRecord WithAccuser(MemberEntry entry) =>
+        entry.State == MemberState.Suspect ? entry.Record with { Accuser = entry.Suspicion!.Accuser } : entry.Record;
 }

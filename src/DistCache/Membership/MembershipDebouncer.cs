@@ -6,7 +6,7 @@ namespace DistCache.Membership;
 /// Decides which members the slot map includes ("settled" members). A member is added or removed one settle window after it came or went, so that ten pods
 /// that start together move data once. Each further change restarts the window, for at most <see cref="SwimTiming.MaximumSettleWindows"/> windows.
 /// </summary>
-internal sealed class MembershipDebouncer(SwimTiming timing)
+internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entries, SwimTiming timing)
 {
     private long _lastChange = long.MinValue;
     private bool _hasAdopted;
@@ -108,39 +108,49 @@ internal sealed class MembershipDebouncer(SwimTiming timing)
         return entry.QuarantinedUntil > now ? Math.Min(due, entry.QuarantinedUntil) : due;
     }
 
-    /// <summary>Adds the member to the slot map or removes it, if its window is over. True if it did.</summary>
-    /// <param name="entry">The member.</param>
-    /// <param name="isMajority">
-    /// This node sees most of the members. Only then does a removal count towards a quarantine: a partitioned node declares all others dead, and must not
-    /// quarantine them when it is back.
-    /// </param>
-    /// <param name="withSuspects">Also settles a suspected member. Otherwise that waits until the suspicion ends.</param>
-    /// <param name="now">Elapsed milliseconds.</param>
-    public bool Settle(MemberEntry entry, bool isMajority, bool withSuspects, long now)
+    /// <summary>Adds the members whose window is over to the slot map, or removes them, and ends quarantines. True if anything changed.</summary>
+    public bool Settle(long now)
     {
-        if (entry.UnsettledSince is null || (entry.State == MemberState.Suspect && !withSuspects) || Due(entry) > now)
+        // A removal counts towards a quarantine only if this node sees most of the members: a partitioned node declares all others dead, and must not
+        // quarantine them when it is back.
+        var live = entries.Count(static entry => entry.IsLive);
+        var recently = now - (2 * timing.SuspicionMaximum(live));
+        var isMajority = live > entries.Count(entry => entry.State == MemberState.Dead && entry.Since > recently);
+        var countedAll = !Settled(now).Exists(static entry => entry.IsLive);
+        var hasChanged = false;
+        foreach (var entry in entries.Where(entry => entry.QuarantinedUntil != long.MinValue && entry.QuarantinedUntil <= now))
         {
-            return false;
+            (entry.QuarantinedUntil, hasChanged) = (long.MinValue, true);
         }
 
-        entry.IsSettled = entry.State is MemberState.Alive or MemberState.Suspect;
-        entry.UnsettledSince = null;
-        if (!entry.IsSettled && isMajority)
+        // A suspected member waits until the suspicion ends.
+        var due = entries.Where(entry => entry.UnsettledSince is not null && Due(entry) <= now).ToList();
+        foreach (var entry in due.Where(static entry => entry.State != MemberState.Suspect))
         {
-            entry.Removals.RemoveAll(at => at <= now - SwimTiming.RemovalMemory);
-            entry.Removals.Add(now);
+            (entry.IsSettled, entry.UnsettledSince, hasChanged) = (entry.State == MemberState.Alive, null, true);
+            if (!entry.IsSettled && isMajority)
+            {
+                entry.Removals.RemoveAll(at => at <= now - SwimTiming.RemovalMemory);
+                entry.Removals.Add(now);
+            }
         }
 
-        return true;
+        // While no settled member was alive, the slot map included all live members, suspects too. Settle the suspects now, or they would drop out of it.
+        if (countedAll && Settled(now).Exists(static entry => entry.IsLive))
+        {
+            due.FindAll(static entry => entry.State == MemberState.Suspect).ForEach(Count);
+        }
+
+        return hasChanged;
     }
 
     /// <summary>
     /// The members that the slot map includes. Quarantines are ignored if they concern half of the live members or more, because the others could not carry the
     /// load. If no settled member is alive, for example when all nodes start together, the slot map includes all live members instead.
     /// </summary>
-    public static HashSet<NodeName> SettledNames(IReadOnlyCollection<MemberEntry> entries, long now)
+    public HashSet<NodeName> SettledNames(long now)
     {
-        var settled = Settled(entries, now);
+        var settled = Settled(now);
         if (settled.Exists(static entry => entry.IsLive))
         {
             return Names(settled);
@@ -149,10 +159,6 @@ internal sealed class MembershipDebouncer(SwimTiming timing)
         var alive = Names(entries.Where(static entry => (entry.State is MemberState.Alive or MemberState.Suspect) && !entry.IsHeldBack));
         return alive.Count > 0 ? alive : Names(entries.Where(static entry => entry.IsLive));
     }
-
-    /// <summary>True if a settled member is alive. Otherwise the slot map includes all live members.</summary>
-    public static bool IsAnyLiveMemberSettled(IReadOnlyCollection<MemberEntry> entries, long now) =>
-        Settled(entries, now).Exists(static entry => entry.IsLive);
 
     private int Remaining(MemberEntry entry, long now)
     {
@@ -175,7 +181,7 @@ internal sealed class MembershipDebouncer(SwimTiming timing)
         return entry.IsSettled == entry.IsLive ? 0 : (int)timing.SettleWindow;
     }
 
-    private static List<MemberEntry> Settled(IReadOnlyCollection<MemberEntry> entries, long now)
+    private List<MemberEntry> Settled(long now)
     {
         var live = entries.Count(entry => entry.IsLive);
         var quarantined = entries.Count(entry => entry.IsLive && entry.QuarantinedUntil > now);

@@ -82,7 +82,7 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
         {
             IsNameLost = true;
             effects.NameLostTo = namesake.Address;
-            memberTable.Abandon(now.Elapsed);
+            memberTable.Abandon();
         }
         else if (namesake.Identity != self.Identity || namesake.Address != self.Address)
         {

@@ -245,7 +245,7 @@ internal sealed class Prober(
         if (probe.IsRefused && (entry.IsClaimedDead || probe.HelpersRefused >= needed))
         {
             _running.Remove(probe.Target.Name);
-            memberTable.Reachability.Missed(entry, memberTable.SharerOf(entry));
+            memberTable.Reachability.Missed(entry);
             End(entry, "its address refuses connections", now);
         }
         else if (probe.IsOver)
@@ -264,7 +264,7 @@ internal sealed class Prober(
             return;
         }
 
-        memberTable.Reachability.Missed(entry, memberTable.SharerOf(entry));
+        memberTable.Reachability.Missed(entry);
         if (!probe.IsRefused)
         {
             // Helpers that replied "not reached" show that this node's own network works. Helpers that did not reply, or none to ask, suggest that it does not.
@@ -292,11 +292,11 @@ internal sealed class Prober(
     {
         if (entry.State == MemberState.Leaving)
         {
-            memberTable.MarkLeft(entry, $"it was leaving, and {why}", now);
+            memberTable.Mark(entry, MemberState.Left, $"it was leaving, and {why}", now);
         }
         else if (entry.IsLive)
         {
-            memberTable.MarkDead(entry, why, now);
+            memberTable.Mark(entry, MemberState.Dead, why, now);
         }
     }
 

@@ -8,7 +8,7 @@ namespace DistCache.Membership;
 /// no slots. The member notices that replies still report it as dead after it has refuted, and removes itself from its own slot map. Both sides wait for a
 /// response from that address.
 /// </summary>
-internal sealed class Reachability(SwimTiming timing, SwimActions effects)
+internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, SwimActions effects)
 {
     /// <summary>The number of failed probes after which a member that has never responded is held back.</summary>
     private const int Misses = 2;
@@ -25,28 +25,26 @@ internal sealed class Reachability(SwimTiming timing, SwimActions effects)
     public static void Answered(MemberEntry entry) => (entry.HasAnswered, entry.Misses, entry.HeldBackAt) = (true, 0, long.MinValue);
 
     /// <summary>A probe of the member failed.</summary>
-    /// <param name="entry">The member.</param>
-    /// <param name="sharer">Another member that advertises the same address.</param>
-    public void Missed(MemberEntry entry, MemberEntry? sharer)
+    public void Missed(MemberEntry entry)
     {
         entry.Misses += entry.HasAnswered ? 0 : 1;
         if (entry.IsHeldBack)
         {
-            Report(entry, sharer);
+            Report(entry, memberTable.SharerOf(entry));
         }
     }
 
     /// <summary>The member sent a message, so its process is running and the record is not from an earlier run.</summary>
-    public void Speaks(MemberEntry entry, MemberEntry self, long now)
+    public void Speaks(MemberEntry entry, long now)
     {
         if (entry.State == MemberState.Dead && !entry.HasAnswered)
         {
             entry.HeldBackAt = now;
         }
 
-        if (entry.Record.Address == self.Record.Address)
+        if (entry.Record.Address == memberTable.Self.Record.Address)
         {
-            Report(entry, self);
+            Report(entry, memberTable.Self);
         }
     }
 
@@ -54,8 +52,7 @@ internal sealed class Reachability(SwimTiming timing, SwimActions effects)
     public static bool HoldsBack(MemberEntry entry, MemberRecord record, long now)
     {
         // A member that has left is not probed, so it could never show that it is back.
-        var isHeldBack = !entry.HasAnswered
-            && entry.State != MemberState.Left
+        var isHeldBack = entry.State != MemberState.Left
             && entry.Misses >= Misses
             && record.Address == entry.Record.Address
             && record.State is not (MemberState.Leaving or MemberState.Left);
@@ -63,59 +60,62 @@ internal sealed class Reachability(SwimTiming timing, SwimActions effects)
         return isHeldBack;
     }
 
-    /// <summary>Whether to probe a member that this node considers dead and that seems to be alive. Addresses that have never responded are probed less often.</summary>
-    public bool IsWorthAProbe(MemberEntry entry, long now)
+    /// <summary>Probes a member that this node considers dead and that seems to be alive. Addresses that have never responded are probed less often.</summary>
+    public void Verify(MemberEntry entry, long now)
     {
-        if (entry.HasAnswered || entry.Misses < Misses)
+        if (entry.Misses < Misses)
         {
-            return true;
+            memberTable.MembersToProbe.Add(entry.Name);
         }
-
-        if (now < entry.NextProbeAt)
+        else if (now >= entry.NextProbeAt)
         {
-            return false;
+            entry.NextProbeAt = now + (entry.IsReported ? timing.RedialInterval : timing.ProbeInterval);
+            memberTable.MembersToProbe.Add(entry.Name);
         }
-
-        entry.NextProbeAt = now + (entry.IsReported ? timing.RedialInterval : timing.ProbeInterval);
-        return true;
     }
 
-    /// <summary>A message arrived at the address that this node advertises. True if this node was held back until now.</summary>
-    public bool SelfReached(MemberEntry self)
+    /// <summary>A message arrived at the address that this node advertises.</summary>
+    public void SelfReached(long now)
     {
-        var wasHeldBack = self.IsHeldBack;
-        Answered(self);
+        if (memberTable.Self.IsHeldBack)
+        {
+            memberTable.Settling.Note(memberTable.Self, now);
+            effects.IsViewStale = true;
+        }
+
+        Answered(memberTable.Self);
         (_accusations, WasSelfReached) = (0, true);
-        return wasHeldBack;
     }
 
-    /// <summary>Whether this node refutes a record that reports it as suspect or dead.</summary>
-    public bool MayRefute(MemberEntry self, MemberEntry? sharer, long now)
+    /// <summary>Counts a record that reports this node as suspect or dead. False if there were too many: this node is then held back, and logs that.</summary>
+    public bool MayRefute(long now)
     {
         if (++_accusations <= Refutations)
         {
             return true;
         }
 
-        HoldSelfBack(self, sharer, now);
+        HoldSelfBack(now);
+        var sharer = memberTable.SharerOf(memberTable.Self);
+        Report(sharer ?? memberTable.Self, sharer is null ? null : memberTable.Self);
         return false;
     }
 
     /// <summary>A member got this node's refutation and still reports it as dead. This is logged only if it happens repeatedly, not after a short network failure.</summary>
-    public void NotBelieved(MemberEntry self, MemberEntry? sharer, long now)
+    public void NotBelieved(long now)
     {
-        self.HeldBackAt = now;
-        if (++_accusations > Refutations)
-        {
-            HoldSelfBack(self, sharer, now);
-        }
+        HoldSelfBack(now);
+        _ = MayRefute(now);
     }
 
-    /// <summary>The others cannot reach this node at the address that it advertises.</summary>
-    public void HoldSelfBack(MemberEntry self, MemberEntry? sharer, long now)
+    /// <summary>
+    /// Removes this node from its own slot map while the others cannot reach it. Otherwise it would answer reads from its own entries, while the others write to
+    /// different owners.
+    /// </summary>
+    public void HoldSelfBack(long now)
     {
-        self.HeldBackAt = now;
-        Report(sharer ?? self, sharer is null ? null : self);
+        memberTable.Self.HeldBackAt = now;
+        (memberTable.Self.IsSettled, memberTable.Self.UnsettledSince, effects.IsViewStale) = (false, null, true);
     }
 
     /// <summary>Reports a problem once for each member and address, and once for two members that share an address.</summary>
@@ -127,10 +127,7 @@ internal sealed class Reachability(SwimTiming timing, SwimActions effects)
         }
 
         entry.IsReported = true;
-        if (sharer is not null)
-        {
-            sharer.IsReported = true;
-        }
+        sharer?.IsReported = true;
     }
 }
 

@@ -71,7 +71,7 @@ internal sealed class RecordMerger(MemberTable memberTable, NameConflictDetector
         _ = reply is ExchangeReply ? MergeExchange(records, speaker.Identity, now) : Merge(records, speaker.Identity, now);
         if (sent is not null && RecordsOf(sent.Request) is [var told, ..] && records.Any(record => IsDeadBefore(record, told)))
         {
-            memberTable.NotBelieved(now.Elapsed);
+            memberTable.Reachability.NotBelieved(now.Elapsed);
         }
     }
 
@@ -120,7 +120,7 @@ internal sealed class RecordMerger(MemberTable memberTable, NameConflictDetector
         // Take the sender's name from its own record, which is the first: a connection keeps the name that the node had when it was opened.
         if (records is [var own, ..] && own.Identity.Name != memberTable.Self.Name && memberTable.Find(own.Identity.Name) is { } speaker)
         {
-            memberTable.Reachability.Speaks(speaker, memberTable.Self, now.Elapsed);
+            memberTable.Reachability.Speaks(speaker, now.Elapsed);
         }
 
         nameConflicts.Check(now);

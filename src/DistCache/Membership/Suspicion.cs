@@ -12,6 +12,9 @@ internal sealed class Suspicion(NodeName accuser, long startedAt)
 
     private long _startedAt = startedAt;
 
+    /// <summary>The first member that reported the suspect as unresponsive.</summary>
+    public NodeName Accuser { get; } = accuser;
+
     /// <summary>Adds an accuser. False if it was counted before, or if there are enough.</summary>
     public bool Confirm(NodeName other) => _accusers.Count <= SwimTiming.SuspicionConfirmations && _accusers.Add(other);
 

@@ -84,7 +84,7 @@ internal sealed class Swim
 
     public MembershipView BuildView(SwimTime now)
     {
-        var settled = MembershipDebouncer.SettledNames(_memberTable.Entries, now.Elapsed);
+        var settled = _memberTable.Settling.SettledNames(now.Elapsed);
         var members = _memberTable.Entries
             .Select(entry => new Member(entry.Record, settled.Contains(entry.Name), entry.IsHeldBack))
             .OrderBy(member => member.Name)
@@ -122,7 +122,13 @@ internal sealed class Swim
 
         _prober.Tick(now.Elapsed);
         EndSuspicions(now.Elapsed);
-        Settle(now.Elapsed);
+        if (_memberTable.Self.IsHeldBack)
+        {
+            // An exchange or a new incarnation may have begun to settle this node again.
+            _memberTable.Reachability.HoldSelfBack(now.Elapsed);
+        }
+
+        _effects.IsViewStale |= _memberTable.Settling.Settle(now.Elapsed);
         if (_nextProbe <= now.Elapsed)
         {
             _nextProbe = now.Elapsed + (_timing.ProbeInterval * _health.Multiplier);
@@ -168,7 +174,7 @@ internal sealed class Swim
         _nameConflicts.Addressed(request.Target, now);
         if (request.Target.Name == Self.Identity.Name)
         {
-            _memberTable.SelfReached(now.Elapsed);
+            _memberTable.Reachability.SelfReached(now.Elapsed);
         }
 
         return Answer(from, request.Rumours, now);
@@ -176,7 +182,7 @@ internal sealed class Swim
 
     public PeerReply Gossiped(NodeIdentity from, GossipRequest request, SwimTime now)
     {
-        _memberTable.SelfReached(now.Elapsed);
+        _memberTable.Reachability.SelfReached(now.Elapsed);
         return Answer(from, request.Rumours, now);
     }
 
@@ -295,8 +301,17 @@ internal sealed class Swim
         }
     }
 
-    /// <summary>Changes the advertised address, see <see cref="MemberTable.TryMove"/>. If the options set no node name, the name follows the address.</summary>
-    public bool TryMove(PeerAddress address) => _memberTable.TryMove(address, _isNamedByAddress ? NodeName.Parse(address.ToString()) : Self.Identity.Name);
+    /// <summary>Changes the advertised address, and a name that follows it. False if it is the same, or if this node has met another member, which knows the old one.</summary>
+    public bool TryMove(PeerAddress address)
+    {
+        if (_memberTable.HasMet || address == Self.Address)
+        {
+            return false;
+        }
+
+        _memberTable.Rename(_isNamedByAddress ? NodeName.Parse(address.ToString()) : Self.Identity.Name, address);
+        return true;
+    }
 
     /// <summary>This node has cleared its data and takes a new incarnation: the present time if its own is one that others reject.</summary>
     public void ResetAndRejoin(SwimTime now)
@@ -319,7 +334,7 @@ internal sealed class Swim
             return [];
         }
 
-        _memberTable.LeaveSelf(state, now.Elapsed);
+        _memberTable.Mark(_memberTable.Self, state, "it leaves the cluster", now.Elapsed);
         return [.. _memberTable.LiveOthers.Select(entry => _messageBuilder.GossipTo(entry, now.Elapsed))];
     }
 
@@ -339,35 +354,7 @@ internal sealed class Swim
     {
         foreach (var entry in _memberTable.Entries.Where(entry => entry.Suspicion is not null && _memberTable.SuspicionDeadline(entry, now) <= now).ToArray())
         {
-            _memberTable.MarkDead(entry, "it did not respond until the suspicion expired", now);
-        }
-    }
-
-    private void Settle(long now)
-    {
-        _memberTable.StepBack();
-        var recently = now - (2 * _timing.SuspicionMaximum(_memberTable.LiveCount));
-        var lost = _memberTable.Entries.Count(entry => entry.State == MemberState.Dead && entry.Since > recently);
-        var isMajority = _memberTable.LiveCount > lost;
-        var countedAll = !MembershipDebouncer.IsAnyLiveMemberSettled(_memberTable.Entries, now);
-        foreach (var entry in _memberTable.Entries)
-        {
-            var wasQuarantined = entry.QuarantinedUntil != long.MinValue && entry.QuarantinedUntil <= now;
-            if (wasQuarantined)
-            {
-                entry.QuarantinedUntil = long.MinValue;
-            }
-
-            _effects.IsViewStale |= _memberTable.Settling.Settle(entry, isMajority, withSuspects: false, now) || wasQuarantined;
-        }
-
-        // While no settled member was alive, the slot map included all live members, suspects too. Settle the suspects now, or they would drop out of it.
-        if (countedAll && MembershipDebouncer.IsAnyLiveMemberSettled(_memberTable.Entries, now))
-        {
-            foreach (var entry in _memberTable.Entries)
-            {
-                _memberTable.Settling.Settle(entry, isMajority, withSuspects: true, now);
-            }
+            _memberTable.Mark(entry, MemberState.Dead, "it did not respond until the suspicion expired", now);
         }
     }
 
