@@ -146,7 +146,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     private async ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, bool isForChange)
     {
         Check(key.Span);
-        if (!await node.Cache.IsReadyToReadAsync(CancellationToken.None).ConfigureAwait(false))
+        if (!await node.Cache.Gate.WaitToReadAsync(CancellationToken.None).ConfigureAwait(false))
         {
             return isForChange ? throw Unanswered : default;
         }
@@ -220,7 +220,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
 
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
-        await node.Cache.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
+        await node.Cache.Gate.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
         var reply = await node.Replicator.Changes.ChangeAsync(request, CancellationToken.None).ConfigureAwait(false);
         return reply.Outcome switch
         {

@@ -6,62 +6,49 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache;
 
 /// <summary>
-/// Makes each operation wait until the node has joined, and records metrics and traces if there is a listener. Otherwise it calls the inner cache directly.
-/// Recording has separate methods, because a lambda would allocate on the direct path as well.
+/// The <see cref="IDistributedCache"/> that applications get. Makes each operation wait until the node has joined, and records metrics and traces if there is a
+/// listener. Asynchronous operations have separate methods for that, so that the direct path needs no state machine.
 /// </summary>
-internal sealed class InstrumentedCache(DistributedCache inner) : IBufferDistributedCache, IDisposable
+/// <param name="inner">Does the operations.</param>
+/// <param name="gate">Knows whether the node has joined.</param>
+/// <param name="ignored">Takes the failures of sets and refreshes; null if they throw.</param>
+/// <param name="prefix">What stands before each key of a keyed cache.</param>
+internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, IgnoredWrites? ignored = null, string? prefix = null) : IBufferDistributedCache, IDisposable
 {
-    private volatile StartGate? _gate;
-    private volatile bool _isDisposed;
     private int _heldLocks;
-
-    /// <summary>The gate at which operations wait for the node to join; null once it has joined.</summary>
-    public StartGate? Gate
-    {
-        set
-        {
-            _gate = value;
-            if (_isDisposed)
-            {
-                // Calls must reach the inner cache, which throws ObjectDisposedException.
-                _gate = null;
-            }
-        }
-    }
 
     /// <summary>The locks that callers on this node hold.</summary>
     public int HeldLocks => Volatile.Read(ref _heldLocks);
 
+    public StartGate Gate => gate;
+
     /// <summary>True for nearly every operation, which then costs no more than this check.</summary>
-    private bool IsDirect => _gate is null && !Operation.IsObserved;
+    private bool IsDirect => gate.IsOpen && !Operation.IsObserved;
+
+    /// <summary>The part of this cache whose keys begin with a prefix.</summary>
+    public InstrumentedCache WithPrefix(string added) => new(inner, gate, ignored, added);
 
     public byte[]? Get(string key)
     {
-        if (IsDirect)
-        {
-            return inner.Get(key);
-        }
-
-        using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(_gate?.WaitToRead() == false ? null : inner.Get(key));
+        using var operation = Observe(Operation.Get);
+        var value = gate.WaitToRead() ? inner.Get(FullKey(key)) : null;
+        operation?.Found(value);
+        return value;
     }
 
     public Task<byte[]?> GetAsync(string key, CancellationToken token = default) =>
-        IsDirect ? inner.GetAsync(key, token) : ObserveGetAsync(key, token);
+        IsDirect ? inner.GetAsync(FullKey(key), token) : ObserveGetAsync(FullKey(key), token);
 
     public bool TryGet(string key, IBufferWriter<byte> destination)
     {
-        if (IsDirect)
-        {
-            return inner.TryGet(key, destination);
-        }
-
-        using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(_gate?.WaitToRead() != false && inner.TryGet(key, destination));
+        using var operation = Observe(Operation.Get);
+        var isHit = gate.WaitToRead() && inner.TryGet(FullKey(key), destination);
+        operation?.Found(isHit);
+        return isHit;
     }
 
     public ValueTask<bool> TryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token = default) =>
-        IsDirect ? inner.TryGetAsync(key, destination, token) : ObserveTryGetAsync(key, destination, token);
+        IsDirect ? inner.TryGetAsync(FullKey(key), destination, token) : ObserveTryGetAsync(FullKey(key), destination, token);
 
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options)
     {
@@ -71,16 +58,17 @@ internal sealed class InstrumentedCache(DistributedCache inner) : IBufferDistrib
 
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options)
     {
-        if (IsDirect)
+        using var operation = Observe(Operation.Set);
+        try
         {
-            inner.Set(key, value, options);
-            return;
+            gate.WaitToWrite();
+            inner.Set(FullKey(key), value, options);
+            operation?.Succeeded();
         }
-
-        using var operation = Operation.Begin(Operation.Set);
-        _gate?.WaitToWrite();
-        inner.Set(key, value, options);
-        operation.Succeeded();
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
     }
 
     public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
@@ -90,99 +78,111 @@ internal sealed class InstrumentedCache(DistributedCache inner) : IBufferDistrib
     }
 
     public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
-        IsDirect ? inner.SetAsync(key, value, options, token) : ObserveSetAsync(key, value, options, token);
+        IsDirect && ignored is null ? inner.SetAsync(FullKey(key), value, options, token) : ObserveSetAsync(FullKey(key), value, options, token);
 
     public void Refresh(string key)
     {
-        if (IsDirect)
+        using var operation = Observe(Operation.Refresh);
+        try
         {
-            inner.Refresh(key);
-            return;
-        }
+            if (gate.WaitToRead())
+            {
+                inner.Refresh(FullKey(key));
+            }
 
-        using var operation = Operation.Begin(Operation.Refresh);
-        if (_gate?.WaitToRead() != false)
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
         {
-            inner.Refresh(key);
+            ignored.Add(exception);
         }
-
-        operation.Succeeded();
     }
 
     public Task RefreshAsync(string key, CancellationToken token = default) =>
-        IsDirect ? inner.RefreshAsync(key, token) : ObserveRefreshAsync(key, token);
+        IsDirect && ignored is null ? inner.RefreshAsync(FullKey(key), token) : ObserveRefreshAsync(FullKey(key), token);
 
     public void Remove(string key)
     {
-        if (IsDirect)
-        {
-            inner.Remove(key);
-            return;
-        }
-
-        using var operation = Operation.Begin(Operation.Remove);
-        _gate?.WaitToWrite();
-        inner.Remove(key);
-        operation.Succeeded();
+        using var operation = Observe(Operation.Remove);
+        gate.WaitToWrite();
+        inner.Remove(FullKey(key));
+        operation?.Succeeded();
     }
 
     public Task RemoveAsync(string key, CancellationToken token = default) =>
-        IsDirect ? inner.RemoveAsync(key, token) : ObserveRemoveAsync(key, token);
+        IsDirect ? inner.RemoveAsync(FullKey(key), token) : ObserveRemoveAsync(FullKey(key), token);
 
+    /// <summary>Only the node's own cache ends all others: a service provider may dispose one of these while services still use the rest.</summary>
     public void Dispose()
     {
-        inner.Dispose();
-        _isDisposed = true;
-        _gate = null;
+        if (prefix is null && ignored is null)
+        {
+            // Calls must reach the inner cache, which throws ObjectDisposedException.
+            inner.Dispose();
+            gate.KeepOpen();
+        }
     }
-
-    /// <summary>Waits until the node has joined; false if it cannot start and reads are misses then.</summary>
-    public ValueTask<bool> IsReadyToReadAsync(CancellationToken token) => _gate?.WaitToReadAsync(token) ?? new(true);
-
-    /// <summary>Waits until the node has joined.</summary>
-    public ValueTask WaitToWriteAsync(CancellationToken token) => _gate?.WaitToWriteAsync(token) ?? default;
 
     /// <summary>Writes at once if this node has started and is the only member. It does not count as an operation of the application.</summary>
     public bool TryWriteLocal(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
-        _gate is null && inner.TryWriteLocal(key, value, expiration, EntryFlags.None);
+        gate.IsOpen && inner.TryWriteLocal(key, value, expiration, EntryFlags.None);
 
     public void CountLocks(int change) => Interlocked.Add(ref _heldLocks, change);
+
+    /// <summary>Begins to record an operation; null if there is no listener.</summary>
+    public static Operation? Observe(string name) => Operation.IsObserved ? Operation.Begin(name) : null;
+
+    private string FullKey(string key) => prefix is null ? key : prefix + (key ?? throw new ArgumentNullException(nameof(key)));
 
     private async Task<byte[]?> ObserveGetAsync(string key, CancellationToken token)
     {
         using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(await IsReadyToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null);
+        return operation.Found(await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null);
     }
 
     private async ValueTask<bool> ObserveTryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token)
     {
         using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(await IsReadyToReadAsync(token).ConfigureAwait(false) && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false));
+        return operation.Found(await gate.WaitToReadAsync(token).ConfigureAwait(false) && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false));
     }
 
     private async ValueTask ObserveSetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token)
     {
-        using var operation = Operation.Begin(Operation.Set);
-        await WaitToWriteAsync(token).ConfigureAwait(false);
-        await inner.SetAsync(key, value, options, token).ConfigureAwait(false);
-        operation.Succeeded();
+        using var operation = Observe(Operation.Set);
+        try
+        {
+            await gate.WaitToWriteAsync(token).ConfigureAwait(false);
+            await inner.SetAsync(key, value, options, token).ConfigureAwait(false);
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
     }
 
     private async Task ObserveRefreshAsync(string key, CancellationToken token)
     {
-        using var operation = Operation.Begin(Operation.Refresh);
-        if (await IsReadyToReadAsync(token).ConfigureAwait(false))
+        using var operation = Observe(Operation.Refresh);
+        try
         {
-            await inner.RefreshAsync(key, token).ConfigureAwait(false);
-        }
+            if (await gate.WaitToReadAsync(token).ConfigureAwait(false))
+            {
+                await inner.RefreshAsync(key, token).ConfigureAwait(false);
+            }
 
-        operation.Succeeded();
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
     }
 
     private async Task ObserveRemoveAsync(string key, CancellationToken token)
     {
         using var operation = Operation.Begin(Operation.Remove);
-        await WaitToWriteAsync(token).ConfigureAwait(false);
+        await gate.WaitToWriteAsync(token).ConfigureAwait(false);
         await inner.RemoveAsync(key, token).ConfigureAwait(false);
         operation.Succeeded();
     }

@@ -32,8 +32,6 @@ internal sealed class VersionedCache(
     private static readonly TimeSpan LongestLockPoll = TimeSpan.FromMilliseconds(100);
     private static readonly DistributedCacheEntryOptions Default = new();
 
-    private readonly string _prefix = prefix;
-
     /// <summary>The same cache for keys that begin with a prefix.</summary>
     public VersionedCache WithPrefix(string added) => new(plain, inner, entries, changes, cleaner, time, added);
 
@@ -46,8 +44,8 @@ internal sealed class VersionedCache(
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         var bytes = Encode(key);
-        using var operation = Observe(Operation.Get);
-        var item = await plain.IsReadyToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
+        using var operation = InstrumentedCache.Observe(Operation.Get);
+        var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
         operation?.Found(item is not null);
         return item;
     }
@@ -143,20 +141,20 @@ internal sealed class VersionedCache(
     {
         ArgumentNullException.ThrowIfNull(entries);
         return WriteManyAsync(
-            entries, static entry => entry.Key, entry => plain.SetAsync(_prefix + Checked(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken));
+            entries, static entry => entry.Key, entry => plain.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken));
     }
 
     public ValueTask RemoveManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(keys);
-        return WriteManyAsync(keys, static key => key, key => new ValueTask(plain.RemoveAsync(_prefix + Checked(key), cancellationToken)));
+        return WriteManyAsync(keys, static key => key, key => new ValueTask(plain.RemoveAsync(FullKey(key), cancellationToken)));
     }
 
     public async ValueTask ClearAsync(string prefix, CancellationToken cancellationToken = default)
     {
         var bytes = Encode(prefix);
-        using var operation = Observe(Operation.Clear);
-        await plain.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        using var operation = InstrumentedCache.Observe(Operation.Clear);
+        await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         if (changes.FindReleased() is not null)
         {
             throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.NotUpgraded, 0), valueLength: 0);
@@ -172,15 +170,9 @@ internal sealed class VersionedCache(
         operation?.Succeeded();
     }
 
-    private byte[] Encode(string key) => mark is not null ? [.. mark, .. inner.Encode(_prefix + Checked(key))] : inner.Encode(_prefix + Checked(key));
+    private byte[] Encode(string key) => mark is not null ? [.. mark, .. inner.Encode(FullKey(key))] : inner.Encode(FullKey(key));
 
-    private static string Checked(string key)
-    {
-        ArgumentNullException.ThrowIfNull(key);
-        return key;
-    }
-
-    private static Operation? Observe(string name) => Operation.IsObserved ? Operation.Begin(name) : null;
+    private string FullKey(string key) => prefix + (key ?? throw new ArgumentNullException(nameof(key)));
 
     private RemainingTime RemainingOf(DistributedCacheEntryOptions? options, long valueLength)
     {
@@ -221,8 +213,8 @@ internal sealed class VersionedCache(
     /// <summary>Makes a change. Returns a reply that it was made, or that the entry was not the expected one.</summary>
     private async ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken)
     {
-        using var operation = Observe(name);
-        await plain.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        using var operation = InstrumentedCache.Observe(name);
+        await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         var change = changes.ChangeAsync(request, cancellationToken);
         var hasWaited = !change.IsCompleted;
         var reply = await change.ConfigureAwait(false);

@@ -36,7 +36,8 @@ public sealed class WriteFailureTests
     {
         var (time, log) = (new ManualTime(), new LineLogger());
         time.Advance(TimeSpan.FromSeconds(1));
-        var cache = new LenientCache(new FailingCache(() => new DistCacheUnavailableException("The cable is out.")), time, log);
+        using var cluster = new InMemoryCluster("a");
+        using var cache = FailingCache(cluster, () => new DistCacheUnavailableException("The cable is out."), new IgnoredWrites(time, log));
 
         cache.Set("key", [1], Forever);
         cache.Set("key", new ReadOnlySequence<byte>([1]), Forever);
@@ -61,7 +62,8 @@ public sealed class WriteFailureTests
     public void Ignore_OfWhatTheApplicationDidWrong_DoesNotHappen(Type type)
     {
         var log = new LineLogger();
-        var cache = new LenientCache(new FailingCache(() => (Exception)Activator.CreateInstance(type, "wrong")!), TimeProvider.System, log);
+        using var cluster = new InMemoryCluster("a");
+        using var cache = FailingCache(cluster, () => (Exception)Activator.CreateInstance(type, "wrong")!, new IgnoredWrites(TimeProvider.System, log));
 
         Assert.That(() => cache.Set("key", [1], Forever), Throws.TypeOf(type));
         Assert.That(() => cache.SetAsync("key", [1], Forever), Throws.TypeOf(type));
@@ -125,30 +127,11 @@ public sealed class WriteFailureTests
         return cache;
     }
 
-    private sealed class FailingCache(Func<Exception> fail) : IBufferDistributedCache
+    /// <summary>Each operation fails at its first step.</summary>
+    private static InstrumentedCache FailingCache(InMemoryCluster cluster, Func<Exception> fail, IgnoredWrites ignored)
     {
-        public byte[]? Get(string key) => throw fail();
-
-        public Task<byte[]?> GetAsync(string key, CancellationToken token = default) => Task.FromException<byte[]?>(fail());
-
-        public bool TryGet(string key, IBufferWriter<byte> destination) => throw fail();
-
-        public ValueTask<bool> TryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token = default) => ValueTask.FromException<bool>(fail());
-
-        public void Set(string key, byte[] value, DistributedCacheEntryOptions options) => throw fail();
-
-        public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options) => throw fail();
-
-        public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) => Task.FromException(fail());
-
-        public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default) => ValueTask.FromException(fail());
-
-        public void Refresh(string key) => throw fail();
-
-        public Task RefreshAsync(string key, CancellationToken token = default) => Task.FromException(fail());
-
-        public void Remove(string key) => throw fail();
-
-        public Task RemoveAsync(string key, CancellationToken token = default) => Task.FromException(fail());
+        var gate = new StartGate(new DistCacheOptions());
+        gate.Close(() => throw fail());
+        return new InstrumentedCache(CacheOf(cluster, cluster.Nodes[0]), gate, ignored);
     }
 }

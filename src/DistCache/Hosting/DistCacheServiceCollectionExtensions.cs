@@ -100,7 +100,7 @@ public static class DistCacheServiceCollectionExtensions
         }
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
-        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) => new PrefixedCache(provider.GetRequiredService<NodeLife>().MakeCache(), keyPrefix));
+        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().MakeCache().WithPrefix(keyPrefix));
         services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().MakeItems().WithPrefix(keyPrefix));
 
         // A cache that the application has registered without a service key stays the one that it uses.

@@ -13,7 +13,6 @@ using DistCache.Storage;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Transport;
-using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
@@ -107,24 +106,24 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
         var cache = new DistributedCache(_replicator.Ownership, _memory, _replicator.Reads, _replicator.Writes, clock, lifetimeClock, _options, _logger);
         _replicator.Reads.Unanswered = cache.Unanswered;
-        Cache = new InstrumentedCache(cache);
+        Cache = new InstrumentedCache(cache, new StartGate(_options));
         Items = new VersionedCache(Cache, cache, _replicator.Entries, _replicator.Changes, _replicator.Cleaner, lifetimeClock);
-        ApplicationCache = _options.Replication.OnWriteFailure == OnWriteFailure.Ignore ? new LenientCache(Cache, time, _logger) : Cache;
+        ApplicationCache = _options.Replication.OnWriteFailure == OnWriteFailure.Ignore ? new InstrumentedCache(cache, Cache.Gate, new IgnoredWrites(time, _logger)) : Cache;
         var objects = new ObjectMemory(forObjects);
         Hybrid = MakeHybridStore(ApplicationCache);
         SourceStore = MakeHybridStore(Cache);
         AbandonedWrites = new AbandonedWrites(_replicator.Ownership, _memory, clock, AbandonedWrites.OldAge);
         _messages = new MessageBus(_replicator, time, _options.Replication.Timeout, _logger);
-        Cluster = new DistCacheCluster(_replicator, _messages, Cache.WaitToWriteAsync, _logger);
+        Cluster = new DistCacheCluster(_replicator, _messages, Cache.Gate.WaitToWriteAsync, _logger);
         Imbalance = new ImbalanceDetector(_replicator, _memory, time, _logger);
         Metrics.Nodes.Add(this, Read);
 
-        HybridStore MakeHybridStore(IBufferDistributedCache writes) => new(
+        HybridStore MakeHybridStore(InstrumentedCache writes) => new(
             writes,
             _replicator,
             _memory.Cleared.Tags,
             clock,
-            Cache.IsReadyToReadAsync,
+            Cache.Gate.WaitToReadAsync,
             objects,
             lifetimeClock,
             applicationTime == TimeProvider.System,
@@ -139,7 +138,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public VersionedCache Items { get; }
 
     /// <summary>The same cache as the application sees it.</summary>
-    public IBufferDistributedCache ApplicationCache { get; }
+    public InstrumentedCache ApplicationCache { get; }
 
     public HybridStore Hybrid { get; }
 

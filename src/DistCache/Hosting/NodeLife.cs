@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Hybrid;
 using DistCache.Sources;
-using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Hosting;
 
@@ -55,7 +54,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
 
-    public IBufferDistributedCache MakeCache()
+    public InstrumentedCache MakeCache()
     {
         _isCacheMade = true;
         return _node.ApplicationCache;
@@ -416,11 +415,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     private string EmptySections() => string.Concat(_sections.Where(static section => section.IsEmpty).Select(static section => section.Path).Distinct()
         .Select(static path => path.Length == 0 ? ", and the configuration has no keys" : $", and the configuration section {path} has no keys"));
 
-    private void CloseGate() => _node.Cache.Gate = new StartGate(WaitForCacheAsync, _node.Options);
+    private void CloseGate() => _node.Cache.Gate.Close(WaitForCacheAsync);
 
     private void OpenGate(NodePhase phase)
     {
         _phase = phase;
-        _node.Cache.Gate = null;
+        _node.Cache.Gate.Open();
     }
 }
