@@ -13,7 +13,7 @@ using Microsoft.Extensions.Logging;
 namespace DistCache;
 
 /// <summary>
-/// The cache that applications use. Validates the arguments, encodes the key and completes the operation locally if possible. Otherwise it uses
+/// The operations behind <see cref="InstrumentedCache"/>. Validates the arguments, encodes the key and completes the operation locally if possible. Otherwise it uses
 /// <see cref="ReadCoordinator"/> and <see cref="WriteCoordinator"/>. Values are copied in both directions.
 /// </summary>
 [SkipLocalsInit] // Each call reserves stack space for the longest key, which need not be cleared.
@@ -34,8 +34,7 @@ internal sealed class DistributedCache(
     {
         var bytes = Encode(key, stackalloc byte[EntryKey.MaximumBytes]);
         WaitForOwnWrite(bytes);
-        return reads.CanReadLocally(bytes, out var slot) ? GetLocal(bytes)
-            : TryGetNear(bytes, slot, out var near) ? near
+        return TryGetHere(bytes, out var slot, out var value) ? value
             : ReadCoordinator.ToArray(BlockRead(reads.Begin(bytes, slot, renew: true, withValue: true)));
     }
 
@@ -55,9 +54,8 @@ internal sealed class DistributedCache(
         ArgumentNullException.ThrowIfNull(destination);
         var bytes = Encode(key, stackalloc byte[EntryKey.MaximumBytes]);
         WaitForOwnWrite(bytes);
-        return reads.CanReadLocally(bytes, out var slot)
-            ? TryGetLocal(bytes, destination)
-            : TryGetNear(bytes, slot, destination) || TryWrite(BlockRead(reads.Begin(bytes, slot, renew: true, withValue: true)), destination);
+        return TryGetHere(bytes, destination, out var slot, out var isHit) ? isHit
+            : TryWrite(BlockRead(reads.Begin(bytes, slot, renew: true, withValue: true)), destination);
     }
 
     public ValueTask<bool> TryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token = default)
@@ -187,13 +185,11 @@ internal sealed class DistributedCache(
     }
 
     private Task<byte[]?> GetAsync(ReadOnlySpan<byte> key, CancellationToken token) =>
-        reads.CanReadLocally(key, out var slot) ? Task.FromResult(GetLocal(key))
-        : TryGetNear(key, slot, out var near) ? Task.FromResult<byte[]?>(near)
+        TryGetHere(key, out var slot, out var value) ? Task.FromResult(value)
         : ToArrayAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token)).AsTask();
 
     private ValueTask<bool> TryGetAsync(ReadOnlySpan<byte> key, IBufferWriter<byte> destination, CancellationToken token) =>
-        reads.CanReadLocally(key, out var slot) ? new(TryGetLocal(key, destination))
-        : TryGetNear(key, slot, destination) ? new(true)
+        TryGetHere(key, destination, out var slot, out var isHit) ? new(isHit)
         : TryWriteAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token), destination);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -224,90 +220,47 @@ internal sealed class DistributedCache(
         }
     }
 
-    private byte[]? GetLocal(ReadOnlySpan<byte> key)
+    /// <summary>Answers from this node's own entries, or from a near copy that is certainly up to date. False if another node must be asked.</summary>
+    private bool TryGetHere(ReadOnlySpan<byte> key, out Slot slot, out byte[]? value)
     {
+        var isOwn = reads.CanReadLocally(key, out slot);
         var scratch = _scratch ??= GC.AllocateUninitializedArray<byte>(ScratchBytes);
-        var outcome = reads.ReadLocal(key, scratch, renew: true, out _, out var length);
-        if (outcome == LookupOutcome.Hit)
-        {
-            return scratch.AsSpan(0, length).ToArray();
-        }
-
+        var buffer = scratch;
+        var outcome = ReadHere(key, slot, isOwn, buffer, out var length);
         while (outcome == LookupOutcome.TooSmall)
         {
-            var value = GC.AllocateUninitializedArray<byte>(length);
-            outcome = reads.ReadLocal(key, value, renew: true, out _, out length);
-            if (outcome == LookupOutcome.Hit)
-            {
-                return length == value.Length ? value : value[..length];
-            }
+            buffer = GC.AllocateUninitializedArray<byte>(length);
+            outcome = ReadHere(key, slot, isOwn, buffer, out length);
         }
 
-        return null;
+        value = outcome != LookupOutcome.Hit ? null
+            : buffer != scratch && length == buffer.Length ? buffer
+            : buffer.AsSpan(0, length).ToArray();
+        return isOwn || value is not null;
     }
 
-    private bool TryGetLocal(ReadOnlySpan<byte> key, IBufferWriter<byte> destination)
+    private bool TryGetHere(ReadOnlySpan<byte> key, IBufferWriter<byte> destination, out Slot slot, out bool isHit)
     {
+        var isOwn = reads.CanReadLocally(key, out slot);
+
         // GetSpan does not change the output. Only Advance does, after a hit.
-        var outcome = reads.ReadLocal(key, destination.GetSpan(), renew: true, out _, out var length);
+        var outcome = ReadHere(key, slot, isOwn, destination.GetSpan(), out var length);
         while (outcome == LookupOutcome.TooSmall)
         {
-            outcome = reads.ReadLocal(key, destination.GetSpan(length), renew: true, out _, out length);
+            outcome = ReadHere(key, slot, isOwn, destination.GetSpan(length), out length);
         }
 
-        if (outcome == LookupOutcome.Hit)
+        isHit = outcome == LookupOutcome.Hit;
+        if (isHit)
         {
             destination.Advance(length);
         }
 
-        return outcome == LookupOutcome.Hit;
+        return isOwn || isHit;
     }
 
-    /// <summary>Reads this node's copy of another node's entry; false if it has none that is certainly up to date.</summary>
-    private bool TryGetNear(ReadOnlySpan<byte> key, Slot slot, [NotNullWhen(true)] out byte[]? value)
-    {
-        value = null;
-        if (reads.Near is null)
-        {
-            return false;
-        }
-
-        var scratch = _scratch ??= GC.AllocateUninitializedArray<byte>(ScratchBytes);
-        var outcome = reads.ReadNear(key, slot, scratch, out _, out var length, out _);
-        if (outcome == LookupOutcome.TooSmall)
-        {
-            scratch = GC.AllocateUninitializedArray<byte>(length);
-            outcome = reads.ReadNear(key, slot, scratch, out _, out length, out _);
-        }
-
-        if (outcome == LookupOutcome.Hit)
-        {
-            value = scratch.AsSpan(0, length).ToArray();
-        }
-
-        return value is not null;
-    }
-
-    private bool TryGetNear(ReadOnlySpan<byte> key, Slot slot, IBufferWriter<byte> destination)
-    {
-        if (reads.Near is null)
-        {
-            return false;
-        }
-
-        var outcome = reads.ReadNear(key, slot, destination.GetSpan(), out _, out var length, out _);
-        if (outcome == LookupOutcome.TooSmall)
-        {
-            outcome = reads.ReadNear(key, slot, destination.GetSpan(length), out _, out length, out _);
-        }
-
-        if (outcome == LookupOutcome.Hit)
-        {
-            destination.Advance(length);
-        }
-
-        return outcome == LookupOutcome.Hit;
-    }
+    private LookupOutcome ReadHere(ReadOnlySpan<byte> key, Slot slot, bool isOwn, Span<byte> destination, out int length) =>
+        isOwn ? reads.ReadLocal(key, destination, renew: true, out _, out length) : reads.ReadNear(key, slot, destination, out _, out length, out _);
 
     private bool TryRefreshLocal(ReadOnlySpan<byte> key)
     {
@@ -354,14 +307,6 @@ internal sealed class DistributedCache(
             return false;
         }
 
-        ApplyLocal(routing, key, value, expiration, flags);
-        return CanWriteLocally(ownership.Current);
-    }
-
-    private bool CanWriteLocally(RoutingSnapshot routing) => routing.IsAlone && options.Replication.MinimumMembers <= 1 && !writes.HasSaved;
-
-    private void ApplyLocal(RoutingSnapshot routing, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration, EntryFlags flags)
-    {
         while (true)
         {
             var info = new EntryInfo(new EntryVersion(clock.Next(), routing.Origin), expiration, Now, flags);
@@ -371,7 +316,7 @@ internal sealed class DistributedCache(
                     writes.Near?.Forget(key);
                     writes.AddHints(routing, key, info.Version);
                     writes.Written(key, true);
-                    return;
+                    return CanWriteLocally(ownership.Current);
                 case ApplyOutcome.TooLarge:
                     throw TooLarge(value.Length);
                 case ApplyOutcome.Older when !clock.TryMerge(held.Clock):
@@ -379,6 +324,8 @@ internal sealed class DistributedCache(
             }
         }
     }
+
+    private bool CanWriteLocally(RoutingSnapshot routing) => routing.IsAlone && options.Replication.MinimumMembers <= 1 && !writes.HasSaved;
 
     /// <summary>Handles a read that no owner answered: a miss or an exception, depending on <see cref="ReplicationOptions.OnReadFailure"/>.</summary>
     public ReadReply? Unanswered(string reason)
@@ -398,22 +345,17 @@ internal sealed class DistributedCache(
     /// <summary>
     /// Copies a large value before it is sent, because a blocked caller may time out and reuse its buffer while the value is still being sent.
     /// </summary>
-    private ValueTask SetCopiedAsync(byte[] key, in ReadOnlySequence<byte> value, Expiration expiration)
+    private async ValueTask SetCopiedAsync(byte[] key, ReadOnlySequence<byte> value, Expiration expiration)
     {
         var rented = ValueBufferPool.Rent((int)value.Length);
-        value.CopyTo(rented);
-        return SetAsync(new ReadOnlySequence<byte>(rented, 0, (int)value.Length));
-
-        async ValueTask SetAsync(ReadOnlySequence<byte> copy)
+        try
         {
-            try
-            {
-                await SetRemoteAsync(key, copy, expiration, default).ConfigureAwait(false);
-            }
-            finally
-            {
-                ValueBufferPool.Return(rented);
-            }
+            value.CopyTo(rented);
+            await SetRemoteAsync(key, new ReadOnlySequence<byte>(rented, 0, (int)value.Length), expiration, default).ConfigureAwait(false);
+        }
+        finally
+        {
+            ValueBufferPool.Return(rented);
         }
     }
 
@@ -425,14 +367,11 @@ internal sealed class DistributedCache(
     private async ValueTask AcknowledgedAsync(ValueTask<WriteReply> write, bool isRemoval, long valueLength)
     {
         var reply = await write.ConfigureAwait(false);
-        if (reply.Outcome == WriteOutcome.Acknowledged)
-        {
-            return;
-        }
-
         var operation = isRemoval ? "remove" : "set";
         switch (reply.Outcome)
         {
+            case WriteOutcome.Acknowledged:
+                return;
             case WriteOutcome.TooLarge:
                 throw TooLarge(valueLength);
             case WriteOutcome.TooFewMembers:
