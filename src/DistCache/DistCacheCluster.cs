@@ -8,14 +8,13 @@ namespace DistCache;
 /// <summary>The cluster as this node sees it. Inject this class to show or to watch the members, to send them messages, and to hear which keys change.</summary>
 public sealed class DistCacheCluster
 {
-    private readonly RoutingManager _ownership;
     private readonly Replicator _replicator;
     private readonly MessageBus _messages;
     private readonly Func<CancellationToken, ValueTask> _joined;
     private readonly ILogger _logger;
-    private readonly Lock _lock = new();
-    private bool _isRaising;
-    private bool _isStale;
+
+    // The changes for which no event has ended yet. The first one starts the work item that raises events.
+    private int _changes;
 
     // The function starts the node if necessary, and waits until it has joined.
     internal DistCacheCluster(Replicator replicator, MessageBus messages, Func<CancellationToken, ValueTask> joined, ILogger logger)
@@ -23,9 +22,8 @@ public sealed class DistCacheCluster
         _messages = messages;
         _joined = joined;
         _replicator = replicator;
-        _ownership = replicator.Ownership;
         _logger = logger;
-        _ownership.RoutingChanged += Publish;
+        _replicator.Ownership.RoutingChanged += Publish;
     }
 
     /// <summary>
@@ -35,7 +33,7 @@ public sealed class DistCacheCluster
     public event EventHandler<ClusterView>? ViewChanged;
 
     /// <summary>The current view. A node without peers is its only member.</summary>
-    public ClusterView View => new(_ownership.Current);
+    public ClusterView View => new(_replicator.Ownership.Current);
 
     /// <summary>
     /// Checks whether this node could stop or crash now without a loss of entries. Call it before the next step of a rolling restart.
@@ -150,40 +148,16 @@ public sealed class DistCacheCluster
     // Called by the node's own loops, which handlers must not block.
     private void Publish()
     {
-        if (ViewChanged is null)
+        if (ViewChanged is not null && Interlocked.Increment(ref _changes) == 1)
         {
-            return;
+            ThreadPool.UnsafeQueueUserWorkItem(static cluster => cluster.RaiseWhileStale(), this, preferLocal: false);
         }
-
-        lock (_lock)
-        {
-            _isStale = true;
-            if (_isRaising)
-            {
-                return;
-            }
-
-            _isRaising = true;
-        }
-
-        ThreadPool.UnsafeQueueUserWorkItem(static cluster => cluster.RaiseWhileStale(), this, preferLocal: false);
     }
 
     private void RaiseWhileStale()
     {
-        while (true)
+        for (var changes = Volatile.Read(ref _changes); changes > 0; changes = Interlocked.Add(ref _changes, -changes))
         {
-            lock (_lock)
-            {
-                if (!_isStale)
-                {
-                    _isRaising = false;
-                    return;
-                }
-
-                _isStale = false;
-            }
-
             try
             {
                 ViewChanged?.Invoke(this, View);

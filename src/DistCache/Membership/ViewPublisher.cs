@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using Microsoft.Extensions.Logging;
@@ -10,8 +11,7 @@ namespace DistCache.Membership;
 /// </summary>
 internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
 {
-    private readonly Lock _lock = new();
-    private readonly Queue<MembershipView> _waiting = [];
+    private readonly ConcurrentQueue<MembershipView> _waiting = [];
     private volatile MembershipView _current = initial;
     private bool _isRaising;
 
@@ -20,29 +20,28 @@ internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
     /// <summary>The latest view. It may not have been raised yet.</summary>
     public MembershipView Current => _current;
 
-    /// <summary>Must be called in the order of the views. A view that equals the previous one is dropped.</summary>
+    /// <summary>Must be called by one thread at a time, in the order of the views. A view that equals the previous one is dropped.</summary>
     public void Enqueue(MembershipView view)
     {
-        lock (_lock)
+        if (view.Self != _current.Self || !view.Members.SequenceEqual(_current.Members))
         {
-            if (view.Self != _current.Self || !view.Members.SequenceEqual(_current.Members))
-            {
-                _current = view;
-                _waiting.Enqueue(view);
-            }
+            _current = view;
+            _waiting.Enqueue(view);
         }
     }
 
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "An exception of one subscriber must not keep the view from the others, or stop the loop.")]
     public void Raise()
     {
-        while (Next() is { } view)
+        while (!_waiting.IsEmpty && !Interlocked.Exchange(ref _isRaising, true))
         {
-            foreach (var subscriber in Changed?.GetInvocationList() ?? [])
+            // Another thread may have taken the view since the check.
+            var subscribers = _waiting.TryDequeue(out var view) ? Changed : null;
+            foreach (var subscriber in Delegate.EnumerateInvocationList(subscribers))
             {
                 try
                 {
-                    ((Action<MembershipView>)subscriber)(view);
+                    subscriber(view!);
                 }
                 catch (Exception exception)
                 {
@@ -50,24 +49,7 @@ internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
                 }
             }
 
-            lock (_lock)
-            {
-                _isRaising = false;
-            }
-        }
-    }
-
-    private MembershipView? Next()
-    {
-        lock (_lock)
-        {
-            if (_isRaising || !_waiting.TryDequeue(out var view))
-            {
-                return null;
-            }
-
-            _isRaising = true;
-            return view;
+            Interlocked.Exchange(ref _isRaising, false);
         }
     }
 }
