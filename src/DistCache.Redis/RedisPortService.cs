@@ -17,7 +17,7 @@ internal sealed class RedisPortService(NodeLife life, Node node, TimeProvider ap
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        life.MakeItems();
+        life.Use();
         var endPoint = new IPEndPoint(IPAddress.TryParse(listen.Host, out var address) ? address : (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[0], listen.Port);
         if (!IPAddress.IsLoopback(endPoint.Address) && options.Password is null)
         {

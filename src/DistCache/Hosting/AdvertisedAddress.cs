@@ -61,7 +61,7 @@ internal static class AdvertisedAddress
                     return (new PeerAddress(local.ToString(), bound.Port), false);
                 }
 
-                loopback ??= IPAddress.IsLoopback(local) && IsLiteralLoopback(seed) ? local : null;
+                loopback ??= IPAddress.IsLoopback(local) && IsLoopback(seed) ? local : null;
             }
         }
 
@@ -77,8 +77,8 @@ internal static class AdvertisedAddress
     private static bool IsServed(IPAddress local, IPAddress listening) =>
         local.AddressFamily == AddressFamily.InterNetwork || listening.Equals(IPAddress.IPv6Any);
 
-    private static bool IsLiteralLoopback(PeerAddress seed) =>
-        seed.Host == "localhost" || (IPAddress.TryParse(seed.Host, out var ip) && IPAddress.IsLoopback(ip));
+    public static bool IsLoopback(PeerAddress address) =>
+        address.Host == "localhost" || (IPAddress.TryParse(address.Host, out var ip) && IPAddress.IsLoopback(ip));
 
     /// <summary>
     /// Finds an address of an active network interface, for a node without a route to a seed. Prefers interfaces with a gateway, which lead to other machines, unlike

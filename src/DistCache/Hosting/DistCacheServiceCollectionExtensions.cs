@@ -32,7 +32,7 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton<NodeLife>();
         services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Cluster);
-        services.TryAddSingleton<IDistCache>(static provider => provider.GetRequiredService<NodeLife>().MakeItems());
+        services.TryAddSingleton<IDistCache>(static provider => provider.GetRequiredService<NodeLife>().Use().Items);
 
         // The last writes to databases need the node. The generic host stops its services in the reverse order, WebHost in this one.
         services.TryAddSingleton<SourceService>();
@@ -100,8 +100,8 @@ public static class DistCacheServiceCollectionExtensions
         }
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
-        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().MakeCache().WithPrefix(keyPrefix));
-        services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().MakeItems().WithPrefix(keyPrefix));
+        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().Use().ApplicationCache.WithPrefix(keyPrefix));
+        services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().Use().Items.WithPrefix(keyPrefix));
 
         // A cache that the application has registered without a service key stays the one that it uses.
         return services.Any(static service => service.ImplementationFactory == CacheFactory) ? new DistCacheBuilder(services) : services.AddDistCache();
@@ -180,8 +180,8 @@ public static class DistCacheServiceCollectionExtensions
         // AddOutputCache adds a store only if there is none.
         return services.AddNodeIfNone(configure: null).AddHttpContextAccessor().RemoveAll<IOutputCacheStore>().AddSingleton<IOutputCacheStore>(static provider =>
         {
-            var node = provider.GetRequiredService<NodeLife>();
-            return new OutputCacheStore(node.MakeCache(), node.MakeHybrid(), provider.GetRequiredService<IHttpContextAccessor>());
+            var node = provider.GetRequiredService<NodeLife>().Use();
+            return new OutputCacheStore(node.ApplicationCache, node.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
         });
     }
 
@@ -196,5 +196,5 @@ public static class DistCacheServiceCollectionExtensions
         return services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
     }
 
-    private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().MakeCache();
+    private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().ApplicationCache;
 }

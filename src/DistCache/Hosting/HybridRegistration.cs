@@ -18,11 +18,11 @@ internal static class HybridRegistration
     private const string SourcePrefix = "source";
 
     public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey) => new(
-        provider.GetRequiredService<NodeLife>().MakeHybrid(), SerializersOf(provider), serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}");
+        provider.GetRequiredService<NodeLife>().Use().Hybrid, SerializersOf(provider), serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}");
 
     /// <summary>The cache of a source. Its writes fail where they are not acknowledged, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
     public static ClusterHybridCache CreateForSource(IServiceProvider provider, string name) =>
-        new(provider.GetRequiredService<NodeLife>().MakeSourceStore(), SerializersOf(provider), $"{SourcePrefix}/{name}{End}");
+        new(provider.GetRequiredService<NodeLife>().Use().SourceStore, SerializersOf(provider), $"{SourcePrefix}/{name}{End}");
 
     public static SerializerTable SerializersOf(IServiceProvider provider) => new(
         provider.GetService, type => provider.GetKeyedService<JsonSerializerOptions>(type), provider.GetServices<IHybridCacheSerializerFactory>());

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net;
 using System.Reflection;
 using System.Text;
 using DistCache.Diagnostics;
@@ -300,15 +299,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _replicator.Ownership.Update(NodeMembership.Alone(_options, _time));
     }
 
-    /// <summary>Logs why the cache is local.</summary>
-    public void LogLocal(string reason) => Log.LocalCache(_logger, reason);
-
-    public void LogPrivate() => Log.PrivateCache(_logger);
-
-    public void LogPortTaken(PortTakenException exception) => Log.PortTaken(_logger, exception.Message);
-
-    public void LogNotStarted(Exception exception) => Log.NodeNotStarted(_logger, exception.Message);
-
     /// <inheritdoc/>
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
         (request is StatusRequest status ? new ValueTask<PeerReply>(NodeStatus.Read(this, status.EventsAfter).ToReply()) : default(ValueTask<PeerReply>?))
@@ -416,7 +406,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
     /// <summary>True if other machines may reach the port and clients need not authenticate.</summary>
     internal static bool IsOpen(ClusterOptions cluster, PeerAddress bound) =>
-        !IsLoopback(bound) && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
+        !AdvertisedAddress.IsLoopback(bound) && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
 
     /// <summary>To what a Hello has room for. Each character takes at most three bytes.</summary>
     private static string Shorten(string application)
@@ -424,7 +414,4 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         const int Maximum = TransportLimits.ApplicationNameBytes / 3;
         return application.Length <= Maximum ? application : application[..(char.IsHighSurrogate(application[Maximum - 1]) ? Maximum - 1 : Maximum)];
     }
-
-    private static bool IsLoopback(PeerAddress address) =>
-        address.Host == "localhost" || (IPAddress.TryParse(address.Host, out var ip) && IPAddress.IsLoopback(ip));
 }

@@ -1,6 +1,4 @@
-using System.Diagnostics.CodeAnalysis;
-using DistCache.Hybrid;
-using DistCache.Sources;
+using DistCache.Diagnostics;
 
 namespace DistCache.Hosting;
 
@@ -31,7 +29,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     private readonly IEnumerable<ConfiguredSection> _sections;
     private volatile NodePhase _phase;
     private volatile bool _isCacheMade;
-    private Task? _step;
+    private volatile Task _step = Task.CompletedTask;
     private bool _isHosted;
     private bool _hasFailed;
     private volatile PortTakenException? _portTaken;
@@ -54,38 +52,19 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
 
-    public InstrumentedCache MakeCache()
+    /// <summary>The node, for a service that gives the application one of its caches. The host then starts it.</summary>
+    public Node Use()
     {
         _isCacheMade = true;
-        return _node.ApplicationCache;
+        return _node;
     }
-
-    public VersionedCache MakeItems()
-    {
-        _isCacheMade = true;
-        return _node.Items;
-    }
-
-    public HybridStore MakeHybrid()
-    {
-        _isCacheMade = true;
-        return _node.Hybrid;
-    }
-
-    public HybridStore MakeSourceStore()
-    {
-        _isCacheMade = true;
-        return _node.SourceStore;
-    }
-
-    public AbandonedWrites AbandonedWrites => _node.AbandonedWrites;
 
     /// <summary>Called when the host starts but its application uses another cache.</summary>
     public void LeaveUnused()
     {
         lock (_lock)
         {
-            if (_step is not null || (_node.HasPort && _phase != NodePhase.Starting))
+            if (!_step.IsCompleted || (_node.HasPort && _phase != NodePhase.Starting))
             {
                 return;
             }
@@ -115,7 +94,6 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>Announces that this node leaves, and hands over its entries. Cancels a running start; a node that has not started cannot start any more.</summary>
     public async Task LeaveAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
-        Task? step;
         lock (_lock)
         {
             if (_isEnding || !_node.HasPort)
@@ -124,27 +102,20 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             }
 
             (_isEnding, _phase) = (true, NodePhase.Leaving);
-            step = _step;
         }
 
         await _ending.CancelAsync().ConfigureAwait(false);
-        await EndOf(step).ConfigureAwait(false);
+        await EndOf(_step).ConfigureAwait(false);
         await _node.LeaveAsync(limit, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits for running operations, at most for <paramref name="limit"/>, and closes the port.</summary>
     public async Task StopAsync(TimeSpan limit)
     {
-        Task? step;
-        lock (_lock)
-        {
-            step = _step;
-        }
-
         try
         {
             // The host of another provider may be stopping this node at the same time.
-            await EndOf(step).ConfigureAwait(false);
+            await EndOf(_step).ConfigureAwait(false);
             await _node.StopAsync(limit).ConfigureAwait(false);
         }
         finally
@@ -207,13 +178,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     }
 
     /// <summary>Starts the node if necessary.</summary>
-    private Task UseAsync() => UseAsync(early: null);
-
-    private Task UseAsync(NodeLife? early)
+    private Task UseAsync(NodeLife? early = null)
     {
         lock (_lock)
         {
-            if (_step is not null)
+            if (!_step.IsCompleted)
             {
                 return _step;
             }
@@ -243,7 +212,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             else
             {
                 OpenGate(NodePhase.Private);
-                _node.LogPrivate();
+                Log.PrivateCache(_node.Logger);
             }
 
             return Task.CompletedTask;
@@ -271,7 +240,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             _place.Leave(this);
             if ((!_isHosted || _phase == NodePhase.PortTaken) && !Interlocked.Exchange(ref _hasFailed, true))
             {
-                _node.LogNotStarted(exception);
+                Log.NodeNotStarted(_node.Logger, exception.Message);
             }
 
             throw;
@@ -300,7 +269,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             _phase = NodePhase.PortTaken;
         }
 
-        _node.LogPortTaken(exception);
+        Log.PortTaken(_node.Logger, exception.Message);
         _ = TryAgainAsync();
     }
 
@@ -317,7 +286,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                     return;
                 }
 
-                attempt = _step ?? Begin(() => JoinAsync(early: null));
+                attempt = _step.IsCompleted ? Begin(() => JoinAsync(early: null)) : _step;
             }
 
             await EndOf(attempt).ConfigureAwait(false);
@@ -348,7 +317,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 lock (_lock)
                 {
                     OpenGate(NodePhase.Private);
-                    _node.LogPrivate();
+                    Log.PrivateCache(_node.Logger);
                 }
             });
         }
@@ -359,55 +328,27 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// their own context for host builders, such as <c>WebApplicationFactory</c>, must not mistake the node's inner server for the application. Callers that wait continue
     /// asynchronously, because an application may block there.
     /// </summary>
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "The callers that wait for the step get the exception.")]
     private Task Begin(Func<Task> step)
     {
-        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _step = ended.Task;
         using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
         {
-            _ = Task.Run(RunAsync);
+            _step = Task.Run(step).ContinueWith(
+                static ended => ended.GetAwaiter().GetResult(), CancellationToken.None, TaskContinuationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
         }
 
-        return ended.Task;
-
-        async Task RunAsync()
-        {
-            Exception? failure = null;
-            try
-            {
-                await step().ConfigureAwait(false);
-            }
-            catch (Exception exception)
-            {
-                failure = exception;
-            }
-
-            lock (_lock)
-            {
-                _step = _step == ended.Task ? null : _step;
-            }
-
-            if (failure is null)
-            {
-                ended.SetResult();
-                return;
-            }
-
-            // Marks the exception as observed, because no caller may be waiting any more.
-            ended.SetException(failure);
-            _ = ended.Task.Exception;
-        }
+        // Marks an exception as observed, because no caller may be waiting any more.
+        _ = EndOf(_step);
+        return _step;
     }
 
-    private static async Task EndOf(Task? step) => await (step ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    private static async Task EndOf(Task step) => await step.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     private void LogLocalOnce(string reason)
     {
         if (!_hasLoggedLocal)
         {
             _hasLoggedLocal = true;
-            _node.LogLocal(reason);
+            Log.LocalCache(_node.Logger, reason);
         }
     }
 

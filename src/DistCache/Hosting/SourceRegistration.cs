@@ -43,9 +43,8 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
-        var life = provider.GetRequiredService<NodeLife>();
-        var node = provider.GetRequiredService<Node>();
-        var records = life.MakeItems().RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
+        var node = provider.GetRequiredService<NodeLife>().Use();
+        var records = node.Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
         var cache = new SourcedCache<TKey, TValue>(
             name,
             HybridRegistration.CreateForSource(provider, name),
@@ -53,7 +52,7 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             calls,
             options,
             (save, forget) => new SourceWriter(
-                name, records, records.IsAbsentAsync, save, forget, () => life.AbandonedWrites.Self, options, TimeProvider.System, node.Logger));
+                name, records, records.IsAbsentAsync, save, forget, () => node.AbandonedWrites.Self, options, TimeProvider.System, node.Logger));
         node.Sources.Enqueue(cache);
         return cache;
     }

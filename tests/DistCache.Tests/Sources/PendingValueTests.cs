@@ -181,7 +181,7 @@ internal sealed class PendingValueTests
 
     private static SourcedCache<int, Product> CacheOf(IServiceProvider services) => services.GetRequiredService<SourcedCache<int, Product>>();
 
-    private static VersionedCache RecordsOf(IServiceProvider services) => services.GetRequiredService<NodeLife>().MakeItems().RecordsWithPrefix("products:");
+    private static VersionedCache RecordsOf(IServiceProvider services) => services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("products:");
 
     /// <summary>Stores the record of a writer that has died.</summary>
     private static async Task LeavePendingAsync(IServiceProvider services, int id, CancellationToken token) =>
