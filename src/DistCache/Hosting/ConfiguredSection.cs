@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Reflection;
 using Microsoft.Extensions.Configuration;
 
 namespace DistCache.Hosting;
@@ -6,50 +7,22 @@ namespace DistCache.Hosting;
 /// <summary>A configuration section from which options are read. Finds the keys in it that are not options.</summary>
 internal sealed class ConfiguredSection(IConfiguration configuration)
 {
-    /// <summary>The names of all options, by section.</summary>
-    internal static readonly IReadOnlyDictionary<string, string[]> Known = new Dictionary<string, string[]>
+    /// <summary>All options, by section. Each type is named here, so that trimming keeps its properties.</summary>
+    internal static readonly IReadOnlyDictionary<string, PropertyInfo[]> Known = new Dictionary<string, PropertyInfo[]>
     {
-        [""] =
-        [
-            nameof(DistCacheOptions.Cluster), nameof(DistCacheOptions.Memory), nameof(DistCacheOptions.Near), nameof(DistCacheOptions.Replication),
-            nameof(DistCacheOptions.Hybrid), nameof(DistCacheOptions.Persistence),
-        ],
-        ["Cluster"] =
-        [
-            nameof(ClusterOptions.Name), nameof(ClusterOptions.Listen), nameof(ClusterOptions.Advertise), nameof(ClusterOptions.Seeds),
-            nameof(ClusterOptions.NodeName), nameof(ClusterOptions.Zone), nameof(ClusterOptions.SharedSecret), nameof(ClusterOptions.Tls),
-            nameof(ClusterOptions.Profile), nameof(ClusterOptions.JoinTimeout), nameof(ClusterOptions.LeaveTimeout),
-        ],
-        ["Cluster:Tls"] =
-        [
-            nameof(TlsOptions.CertificatePath), nameof(TlsOptions.KeyPath), nameof(TlsOptions.Password), nameof(TlsOptions.AuthorityPath),
-            nameof(TlsOptions.PeerName), nameof(TlsOptions.RequireClientCertificate),
-        ],
-        ["Memory"] =
-        [
-            nameof(MemoryOptions.SizeLimit), nameof(MemoryOptions.Eviction), nameof(MemoryOptions.MaximumKeyBytes),
-            nameof(MemoryOptions.MaximumValueBytes), nameof(MemoryOptions.DefaultExpiration),
-        ],
-        ["Near"] = [nameof(NearOptions.Enabled), nameof(NearOptions.SizeLimit), nameof(NearOptions.Expiration)],
-        ["Persistence"] = [nameof(PersistenceOptions.Folder)],
-        ["Replication"] =
-        [
-            nameof(ReplicationOptions.ReplicaCount), nameof(ReplicationOptions.WriteAck), nameof(ReplicationOptions.ReadFrom),
-            nameof(ReplicationOptions.OnReadFailure), nameof(ReplicationOptions.OnWriteFailure), nameof(ReplicationOptions.Timeout),
-            nameof(ReplicationOptions.TombstoneLifetime), nameof(ReplicationOptions.MinimumMembers),
-        ],
-        ["Hybrid"] =
-        [
-            nameof(HybridOptions.Expiration), nameof(HybridOptions.FactoryTimeout), nameof(HybridOptions.MaximumWait), nameof(HybridOptions.RefreshAhead),
-            nameof(HybridOptions.StaleIfError),
-        ],
+        [""] = typeof(DistCacheOptions).GetProperties(),
+        ["Cluster"] = typeof(ClusterOptions).GetProperties(),
+        ["Cluster:Tls"] = typeof(TlsOptions).GetProperties(),
+        ["Memory"] = typeof(MemoryOptions).GetProperties(),
+        ["Near"] = typeof(NearOptions).GetProperties(),
+        ["Persistence"] = typeof(PersistenceOptions).GetProperties(),
+        ["Replication"] = typeof(ReplicationOptions).GetProperties(),
+        ["Hybrid"] = typeof(HybridOptions).GetProperties(),
     };
 
-    private static readonly string[] Times =
-    [
-        "Cluster:JoinTimeout", "Cluster:LeaveTimeout", "Memory:DefaultExpiration", "Near:Expiration", "Replication:Timeout", "Replication:TombstoneLifetime",
-        "Hybrid:Expiration", "Hybrid:FactoryTimeout", "Hybrid:MaximumWait", "Hybrid:StaleIfError",
-    ];
+    private static IEnumerable<string> Times => Known.SelectMany(static section => section.Value
+        .Where(static option => option.PropertyType == typeof(TimeSpan) || option.PropertyType == typeof(TimeSpan?))
+        .Select(option => Join(section.Key, option.Name)));
 
     /// <summary>The section's path in the application's configuration; empty for the root.</summary>
     public string Path { get; } = (configuration as IConfigurationSection)?.Path ?? "";
@@ -62,7 +35,7 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
     {
         // The root of the configuration contains keys of others, such as environment variables. Only sections with the names of ours are checked there.
         return Path.Length > 0 ? FindUnknown(configuration, "")
-            : configuration.GetChildren().Any(static child => IsKnown("", child.Key)) ? Known[""].SelectMany(section => FindUnknown(configuration.GetSection(section), section))
+            : configuration.GetChildren().Any(static child => IsKnown("", child.Key)) ? Known[""].SelectMany(section => FindUnknown(configuration.GetSection(section.Name), section.Name))
             : configuration.GetSection("DistCache").GetChildren().Any() ? [("DistCache", "the section itself: AddDistCache(configuration.GetSection(\"DistCache\"))")]
             : [];
     }
@@ -98,12 +71,12 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
         }
     }
 
-    private static bool IsKnown(string path, string key) => Known[path].Contains(key, StringComparer.OrdinalIgnoreCase);
+    private static bool IsKnown(string path, string key) => Known[path].Any(option => option.Name.Equals(key, StringComparison.OrdinalIgnoreCase));
 
     /// <summary>Finds an option with nearly this name, first in the same section, then in the others.</summary>
     private static string? FindMeant(string path, string key) => Known
         .OrderByDescending(section => section.Key == path)
-        .SelectMany(static section => section.Value, static (section, name) => (Path: Join(section.Key, name), Name: name))
+        .SelectMany(static section => section.Value, static (section, option) => (Path: Join(section.Key, option.Name), option.Name))
         .FirstOrDefault(option => IsSlipOf(key, option.Name)).Path;
 
     private static string Join(string path, string key) => path.Length == 0 ? key : $"{path}:{key}";

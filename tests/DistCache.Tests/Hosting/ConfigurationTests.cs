@@ -118,7 +118,7 @@ public sealed class ConfigurationTests
     {
         Dictionary<string, string[]> expected = [];
         Collect(typeof(DistCacheOptions), "");
-        Assert.That(ConfiguredSection.Known.Select(section => (section.Key, section.Value.Order())), Is.EquivalentTo(expected.Select(section => (section.Key, section.Value.Order()))));
+        Assert.That(ConfiguredSection.Known.Select(section => (section.Key, section.Value.Select(option => option.Name).Order())), Is.EquivalentTo(expected.Select(section => (section.Key, section.Value.Order()))));
 
         void Collect(Type type, string path)
         {
