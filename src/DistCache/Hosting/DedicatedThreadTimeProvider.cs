@@ -12,36 +12,14 @@ internal sealed class DedicatedThreadTimeProvider : TimeProvider
 
     private sealed class ThreadTimer : ITimer
     {
-        private readonly object _monitor = new();
-        private readonly Action _callback;
-        private TimeSpan _dueIn;
-        private TimeSpan _period;
-        private bool _isDisposed;
+        private readonly ManualResetEventSlim _disposed = new(initialState: false, spinCount: 0);
 
-        public ThreadTimer(Action callback, TimeSpan dueTime, TimeSpan period)
-        {
-            (_callback, _dueIn, _period) = (callback, dueTime, period);
-            new Thread(Run) { IsBackground = true, Name = "DistCache timer" }.UnsafeStart();
-        }
+        public ThreadTimer(Action callback, TimeSpan dueTime, TimeSpan period) =>
+            new Thread(() => Run(callback, dueTime, period)) { IsBackground = true, Name = "DistCache timer" }.UnsafeStart();
 
-        public bool Change(TimeSpan dueTime, TimeSpan period)
-        {
-            lock (_monitor)
-            {
-                (_dueIn, _period) = (dueTime, period);
-                Monitor.Pulse(_monitor);
-                return !_isDisposed;
-            }
-        }
+        public bool Change(TimeSpan dueTime, TimeSpan period) => throw new NotSupportedException("This timer keeps the period with which it was created.");
 
-        public void Dispose()
-        {
-            lock (_monitor)
-            {
-                _isDisposed = true;
-                Monitor.Pulse(_monitor);
-            }
-        }
+        public void Dispose() => _disposed.Set();
 
         public ValueTask DisposeAsync()
         {
@@ -49,30 +27,11 @@ internal sealed class DedicatedThreadTimeProvider : TimeProvider
             return default;
         }
 
-        private void Run()
+        private void Run(Action callback, TimeSpan dueTime, TimeSpan period)
         {
-            while (IsDue())
+            for (var wait = dueTime; !_disposed.Wait(wait); wait = period)
             {
-                _callback();
-            }
-        }
-
-        /// <summary>Waits until the timer is due. False after it was disposed.</summary>
-        private bool IsDue()
-        {
-            lock (_monitor)
-            {
-                while (!_isDisposed)
-                {
-                    var dueIn = _dueIn;
-                    _dueIn = _period;
-                    if (!Monitor.Wait(_monitor, dueIn))
-                    {
-                        return true;
-                    }
-                }
-
-                return false;
+                callback();
             }
         }
     }

@@ -35,19 +35,6 @@ public sealed class DedicatedThreadTimeProviderTests
     }
 
     [Test]
-    public void Timer_WithoutPeriod_ComesOnceForEachChange()
-    {
-        using var came = new SemaphoreSlim(0);
-        using var timer = new DedicatedThreadTimeProvider().CreateTimer(_ => came.Release(), null, Never, Never);
-
-        timer.Change(Soon, Never);
-        Assert.That(came.Wait(Patience.Time));
-        timer.Change(TimeSpan.Zero, Never);
-        Assert.That(came.Wait(Patience.Time));
-        Assert.That(came.CurrentCount, Is.Zero);
-    }
-
-    [Test]
     public void Timer_ThatIsDisposed_EndsItsThread()
     {
         Thread? thread = null;
@@ -64,7 +51,6 @@ public sealed class DedicatedThreadTimeProviderTests
         timer.Dispose();
 
         Assert.That(thread!.Join(Patience.Time));
-        Assert.That(timer.Change(Soon, Soon), Is.False);
     }
 
     [Test]
