@@ -139,17 +139,17 @@ internal sealed class Swim
         {
             _nextGossip = now.Elapsed + _timing.GossipInterval;
             _prober.ProbeUnclearMembers(now.Elapsed);
-            foreach (var entry in RandomOthers(SwimTiming.FanOut).TakeWhile(_ => _messageBuilder.HasNews))
-            {
-                _effects.Sends.Add(_messageBuilder.GossipTo(entry, now.Elapsed));
-            }
+            Gossip(now.Elapsed);
         }
 
         if (_nextExchange <= now.Elapsed)
         {
             _nextExchange = now.Elapsed + Jittered(_timing.ExchangeInterval);
             _memberTable.Reap(now.Elapsed);
-            _effects.Sends.AddRange(RandomOthers(1).Select(entry => ExchangeWith(entry.Record.Address, now)));
+            if (_memberTable.LiveOthers.ToArray() is { Length: > 0 } others)
+            {
+                _effects.Sends.Add(ExchangeWith(others[_random.Next(others.Length)].Record.Address, now));
+            }
         }
 
         if (_nextLook <= now.Elapsed)
@@ -358,11 +358,14 @@ internal sealed class Swim
         }
     }
 
-    private IEnumerable<MemberEntry> RandomOthers(int count)
+    private void Gossip(long now)
     {
-        var others = _memberTable.LiveOthers.ToArray();
+        var others = _messageBuilder.HasNews ? _memberTable.LiveOthers.ToArray() : [];
         _random.Shuffle(others);
-        return others.Take(count);
+        foreach (var entry in others.Take(SwimTiming.FanOut).TakeWhile(_ => _messageBuilder.HasNews))
+        {
+            _effects.Sends.Add(_messageBuilder.GossipTo(entry, now));
+        }
     }
 
     private long EarliestDue(long now)
