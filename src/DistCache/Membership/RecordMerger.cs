@@ -3,21 +3,16 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>Merges the member records of a message. Limits their number, and ignores what a dead member reports about third ones.</summary>
-internal sealed class RecordMerger(MemberTable memberTable, NameConflictDetector nameConflicts, SwimActions effects)
+internal sealed class RecordMerger(MemberTable memberTable, GossipMessageBuilder messageBuilder, NameConflictDetector nameConflicts, SwimActions effects)
 {
     /// <summary>The maximum number of records in a full exchange: twice what a node stores, because a newer release may store more.</summary>
     public const int MaximumExchangeRecords = 2 * SwimTiming.MaximumMembers;
 
     private NodeIdentity? _askedAs;
-    private PeerAddress? _memberToAskAgain;
+    private PeerAddress? _askedAgain;
 
-    /// <summary>Returns the member to ask again, because it knew only an earlier incarnation of this node, and clears it. At most one for each incarnation.</summary>
-    public PeerAddress? TakeMemberToAskAgain()
-    {
-        var address = _memberToAskAgain;
-        _memberToAskAgain = null;
-        return address;
-    }
+    /// <summary>A member knew only an earlier incarnation of this node and is being asked again. This happens at most once for each incarnation.</summary>
+    public bool IsAskingAgain => _askedAgain is not null;
 
     /// <summary>Merges the updates of a gossip message or a probe. Returns a fault if there are too many.</summary>
     public PeerFault? Merge(IReadOnlyList<MemberRecord> updates, NodeIdentity from, SwimTime now)
@@ -58,6 +53,7 @@ internal sealed class RecordMerger(MemberTable memberTable, NameConflictDetector
     /// <param name="sent">The request; null if this node sent it as a helper.</param>
     public void MergeReply(PeerReply reply, SwimTime now, SwimRequest? sent = null)
     {
+        _askedAgain = sent is { Kind: SendKind.Exchange } && sent.To == _askedAgain ? null : _askedAgain;
         if (RecordsOf(reply) is not [var speaker, ..] records)
         {
             return;
@@ -137,7 +133,12 @@ internal sealed class RecordMerger(MemberTable memberTable, NameConflictDetector
     {
         if (records.Any(record => record.Identity.Name == memberTable.Self.Name && record.Identity != memberTable.Self.Record.Identity))
         {
-            _memberToAskAgain = _askedAs == memberTable.Self.Record.Identity ? null : memberTable.Find(from.Name)?.Record.Address;
+            if (_askedAs != memberTable.Self.Record.Identity && memberTable.Find(from.Name) is { } sender)
+            {
+                _askedAgain = sender.Record.Address;
+                effects.Sends.Add(messageBuilder.ExchangeWith(sender.Record.Address, now));
+            }
+
             _askedAs = memberTable.Self.Record.Identity;
             return;
         }

@@ -26,9 +26,6 @@ internal sealed class Swim
     private long _nextRedial;
     private long _nextLook;
 
-    /// <summary>The member that knew an earlier incarnation of this node and is being asked again. See <see cref="RetryPushPull"/>.</summary>
-    private PeerAddress? _askedAgain;
-
     /// <summary>When the next tick was due. If the next call comes much later, the process was paused.</summary>
     private long _wakeAt = long.MaxValue;
 
@@ -43,7 +40,7 @@ internal sealed class Swim
         _messageBuilder = new GossipMessageBuilder(_memberTable, _timing);
         _prober = new Prober(_memberTable, _messageBuilder, _timing, _health, _effects, random);
         _nameConflicts = new NameConflictDetector(_memberTable, _timing, _effects, settings.IsNamedByAddress);
-        _merger = new RecordMerger(_memberTable, _nameConflicts, _effects);
+        _merger = new RecordMerger(_memberTable, _messageBuilder, _nameConflicts, _effects);
         _seedSelector = new SeedSelector(_memberTable, random);
         _nextProbe = now.Elapsed + random.NextInt64(_timing.ProbeInterval);
         _nextGossip = now.Elapsed + random.NextInt64(_timing.GossipInterval);
@@ -56,7 +53,7 @@ internal sealed class Swim
     public bool HasOthers => _memberTable.LiveOthers.Any();
 
     /// <summary>This node has found other members, and no check of its name or incarnation is running. The others may be as new as this node.</summary>
-    public bool HasMet => HasOthers && _memberTable.Namesake is null && _askedAgain is null;
+    public bool HasMet => HasOthers && _memberTable.Namesake is null && !_merger.IsAskingAgain;
 
     /// <summary>This node has also found a live member that the slot map includes.</summary>
     public bool HasJoined => HasMet && _memberTable.Entries.Any(static entry => entry is { IsSettled: true, IsLive: true });
@@ -196,13 +193,7 @@ internal sealed class Swim
             return new PeerFault(FaultKind.Failed, $"This node has to check first whether {namesake.Address} still has its name {namesake.Identity.Name}.");
         }
 
-        if (request.Members.Count == 0)
-        {
-            return new ExchangeReply(_messageBuilder.ComposeAll(now.Elapsed));
-        }
-
-        var fault = _merger.MergeExchange(request.Members, from, now);
-        RetryPushPull(now.Elapsed);
+        var fault = request.Members.Count == 0 ? null : _merger.MergeExchange(request.Members, from, now);
         return fault ?? (PeerReply)new ExchangeReply(_messageBuilder.ComposeAll(now.Elapsed));
     }
 
@@ -235,9 +226,7 @@ internal sealed class Swim
             return;
         }
 
-        _askedAgain = send.To == _askedAgain && send.Kind == SendKind.Exchange ? null : _askedAgain;
         _merger.MergeReply(reply, now, send);
-        RetryPushPull(now.Elapsed);
         switch (send.Kind)
         {
             case SendKind.Probe or SendKind.IndirectProbe when send.Probe is not null:
@@ -340,15 +329,6 @@ internal sealed class Swim
 
     private PeerReply Answer(NodeIdentity from, IReadOnlyList<MemberRecord> updates, SwimTime now) =>
         _merger.Merge(updates, from, now) ?? (PeerReply)new ProbeReply(_messageBuilder.Compose(from, now.Elapsed));
-
-    private void RetryPushPull(long now)
-    {
-        if (_merger.TakeMemberToAskAgain() is { } address)
-        {
-            _askedAgain = address;
-            _effects.Sends.Add(_messageBuilder.ExchangeWith(address, now));
-        }
-    }
 
     private void EndSuspicions(long now)
     {
