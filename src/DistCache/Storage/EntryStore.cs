@@ -24,7 +24,7 @@ internal sealed class EntryStore : IDisposable
     /// <summary>How often expired entries are removed.</summary>
     public static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(5);
 
-    private const int CursorPositionBits = 40;
+    private const int CursorPositionBits = 48;
 
     private readonly TimeProvider _time;
     private readonly ILogger _logger;

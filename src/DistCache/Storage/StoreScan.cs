@@ -14,9 +14,17 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     /// <summary>The lock is released after this many bytes of values, which a visitor copies in a few microseconds.</summary>
     private const int BatchBytes = 32 << 10;
 
+    /// <summary>
+    /// A position of the index is a part of the key's hash, which several keys can share. A scan must be able to stop between them, so its own positions have
+    /// so many more bits. They count down from the last of these keys: when one is removed, no other moves to a position that the scan has passed.
+    /// </summary>
+    private const int RankBits = 8;
+
     // The bucket that is being read; valid for one hold of the lock.
     private readonly List<uint> _handles = [];
     private readonly List<(ulong Position, uint Handle)> _found = [];
+    private readonly Comparison<(ulong Position, uint Handle)> _byPositionAndKey = (left, right) =>
+        left.Position != right.Position ? left.Position.CompareTo(right.Position) : store.Index.KeyOf(left.Handle).SequenceCompareTo(store.Index.KeyOf(right.Handle));
 
     /// <summary>
     /// Passes on the entries from <paramref name="position"/> on. False if the visitor has no more room; the position is then that of the
@@ -24,7 +32,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     /// </summary>
     public bool Show(SlotSet slots, ref ulong position, IScanVisitor visitor, long now)
     {
-        while (position < store.Index.EndPosition)
+        while (position >> RankBits < store.Index.EndPosition)
         {
             uint pinned;
             EntryInfo info;
@@ -69,12 +77,12 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     {
         (pinned, info) = (0, default);
         var shownBytes = 0;
-        for (var i = 0; i < Batch && position < store.Index.EndPosition; i++)
+        for (var i = 0; i < Batch && position >> RankBits < store.Index.EndPosition; i++)
         {
             var next = FindInBucketLocked(slots, position, now);
             foreach (var (at, handle) in _found)
             {
-                if (shownBytes >= BatchBytes && at != position)
+                if (shownBytes >= BatchBytes)
                 {
                     position = at;
                     return true;
@@ -108,10 +116,10 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     private ulong FindInBucketLocked(SlotSet slots, ulong position, long now)
     {
         _found.Clear();
-        var next = store.Index.Read(position, slots, _handles);
+        var next = store.Index.Read(position >> RankBits, slots, _handles) << RankBits;
         foreach (var handle in _handles)
         {
-            if (slots.Contains(memory.Header(handle).Shape.Slot) && store.Index.PositionOf(handle) is var at && at >= position)
+            if (slots.Contains(memory.Header(handle).Shape.Slot) && ((store.Index.PositionOf(handle) + 1) << RankBits) - 1 is var at && at >= position)
             {
                 _found.Add((at, handle));
                 if (store.Departures.ExpireIfDue(handle, now))
@@ -124,7 +132,17 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
             }
         }
 
-        _found.Sort();
+        _found.Sort(_byPositionAndKey);
+        for (var i = _found.Count - 2; i >= 0; i--)
+        {
+            _found[i] = (Math.Min(_found[i].Position, _found[i + 1].Position - 1), _found[i].Handle);
+        }
+
+        while (_found is [var first, ..] && first.Position < position)
+        {
+            _found.RemoveAt(0);
+        }
+
         return next;
     }
 

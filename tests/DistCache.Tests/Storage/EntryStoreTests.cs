@@ -276,6 +276,31 @@ internal sealed class EntryStoreTests
         Assert.That(visitor.Keys, Is.EquivalentTo(Enumerable.Range(0, 1_200).Select(i => $"key{i}")));
     }
 
+    /// <summary>A position has 38 bits of the hash: among a million keys, some share one.</summary>
+    [Test]
+    public void Visit_OfKeysWithOnePosition_ShowsEachOnce([Values(10, 200_000)] int valueBytes)
+    {
+        var (hash, positions) = (new KeyHash(1), new Dictionary<(int, uint), int>());
+        var second = Enumerable.Range(0, 5_000_000).First(i => !positions.TryAdd(PositionOf(i), i));
+        string[] keys = [$"key{positions[PositionOf(second)]}", $"key{second}"];
+        using var tier = new EntryStore(64 << 20, Eviction.Lru, _time, tuning: new StoreTestOptions(Shards: 1, HashSeed: 1));
+        Array.ForEach(keys, key => tier.Put(key, 1, new byte[valueBytes]));
+
+        var (visitor, cursor) = (new Collector(1), default(ScanCursor));
+        for (var page = 0; page < 5 && !tier.Visit(SlotSet.All(), ref cursor, visitor); page++)
+        {
+            visitor.Room = 1;
+        }
+
+        Assert.That(visitor.Keys, Is.EquivalentTo(keys));
+
+        (int, uint) PositionOf(int i)
+        {
+            var bits = hash.Compute(TierFace.Key($"key{i}"));
+            return (HashBits.BaseBucket(bits, 64), HashBits.SplitBits(bits));
+        }
+    }
+
     [Test]
     public void Visit_WhileTheTierGrowsAndShrinks_StillShowsWhatStays()
     {
