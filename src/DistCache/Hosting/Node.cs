@@ -307,19 +307,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         ?? _gossip?.HandleAsync(from, request, cancellationToken)
         ?? new ValueTask<PeerReply>(new PeerFault(FaultKind.Failed, "This node is starting."));
 
-    /// <inheritdoc/>
-    public bool TryRead(in ReadRequestView question, Span<byte> room, out ReadReplyHeader answer)
-    {
-        if (_replicator.RequiresKnownSender)
-        {
-            answer = default;
-            return false;
-        }
-
-        answer = _replicator.Answer(question, room);
-        return true;
-    }
-
     /// <summary>The current numbers for metrics and health checks.</summary>
     public NodeStatistics Read()
     {

@@ -25,6 +25,9 @@ internal sealed record ReadRequest(ReadOnlyMemory<byte> Key, ulong TableHash, bo
     /// <summary>The sender's activity, as W3C trace context, if it is recorded.</summary>
     public string? Trace { get; set; }
 
+    /// <summary>Set by the receiver: a value above <see cref="PeerLimits.InlineBytes"/> is not copied, and the answer is <see cref="PeerFault.ForBulk"/>.</summary>
+    public bool IsInline { get; set; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -71,16 +74,6 @@ internal sealed record ReadReply(
 
     /// <summary>The nodes from which an importing owner has not yet got all entries; empty for other roles.</summary>
     public IReadOnlyList<PeerAddress> Holders { get; init; } = [];
-
-    /// <param name="head">All fields but the value.</param>
-    /// <param name="value">The value.</param>
-    /// <param name="rented">The pooled array to return when the reply is released; empty for none.</param>
-    public static ReadReply Of(in ReadReplyHeader head, ReadOnlyMemory<byte> value, byte[] rented) =>
-        new(head.Outcome, head.Standing, head.TableHash, head.Version, head.Remaining, value)
-        {
-            Holders = head.Holders,
-            Rented = rented.Length > 0 ? rented : null,
-        };
 
     public override void Release()
     {

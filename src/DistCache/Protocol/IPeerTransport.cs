@@ -54,14 +54,4 @@ internal interface IPeerHandler
 {
     /// <summary>Handles a request of an authenticated peer. After an exception the sender gets <see cref="FaultKind.Failed"/>.</summary>
     ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken);
-
-    /// <summary>
-    /// Handles a read synchronously and without allocations. Writes the value to <paramref name="room"/> if it fits; otherwise the header contains its length,
-    /// and the caller tries again with a larger buffer. False if this read must go through <see cref="HandleAsync"/>.
-    /// </summary>
-    bool TryRead(in ReadRequestView question, Span<byte> room, out ReadReplyHeader answer)
-    {
-        answer = default;
-        return false;
-    }
 }

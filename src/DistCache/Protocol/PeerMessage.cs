@@ -89,6 +89,9 @@ internal sealed record PeerFault(FaultKind Kind, string Reason) : PeerReply
 
     /// <summary>A timeout on the bulk connection. The peer may still respond quickly to small requests.</summary>
     public static readonly PeerFault LargeTimedOut = new(FaultKind.TimedOut, "No reply in time to a request on the bulk connection.");
+
+    /// <summary>From a handler to the transport: the sender is to ask again on the bulk connection.</summary>
+    public static readonly PeerFault ForBulk = new(FaultKind.Failed, "The reply is too long for this channel.");
 }
 
 /// <summary>An entry in a message: for replication, slot migration or repair.</summary>

@@ -69,9 +69,6 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
         }
     }
 
-    /// <summary>Some members are stale.</summary>
-    public bool HasStrangers => _hasStaleMembers;
-
     /// <summary>
     /// After a long pause, a present member has not answered yet whether it went on without this node; or this node is clearing its data.
     /// </summary>

@@ -22,7 +22,7 @@ internal sealed class QuorumRead(
     PendingRead pending,
     RoutingSnapshot routing,
     RoutingManager ownership,
-    Func<ReadRequest, ReadReply> askSelf,
+    Func<ReadRequest, PeerReply> askSelf,
     PeerClient calls,
     ReadRepair repair,
     TimeProvider time,

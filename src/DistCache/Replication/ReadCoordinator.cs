@@ -202,52 +202,48 @@ internal sealed class ReadCoordinator(
         return value;
     }
 
-    /// <summary>
-    /// Answers another node's read. A value that is longer than <paramref name="room"/> is left out, but its length is returned.
-    /// </summary>
-    public ReadReplyHeader Answer(in ReadRequestView question, Span<byte> room)
+    /// <summary>Answers a read from this node's memory, with the value in a pooled buffer.</summary>
+    public PeerReply Handle(ReadRequest request)
     {
-        var standing = StandingOf(Slot.Of(question.Key), out var routing);
-        if (standing == SlotRole.NonOwner && (!question.AsHolder || routing.IsDataPossiblyStale))
+        var key = request.Key.Span;
+        var slot = Slot.Of(key);
+        var standing = StandingOf(slot, out var routing);
+        if (standing == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale))
         {
             return NotMine(routing);
         }
 
         if (standing == SlotRole.Primary)
         {
-            copies.Mark(question.Key, question.Holder);
+            copies.Mark(key, request.Holder);
         }
 
-        var found = ReadLocal(question.Key, question.WithValue ? room : [], question.Renew, out var info, out var length);
+        var buffer = request.WithValue ? ValueBufferPool.Rent(FirstRentBytes) : [];
+        var found = ReadLocal(key, buffer, request.Renew, out var info, out var length);
+        while (found == LookupOutcome.TooSmall && request.WithValue)
+        {
+            ValueBufferPool.Return(buffer);
+            if (request.IsInline && length > PeerLimits.InlineBytes)
+            {
+                return PeerFault.ForBulk;
+            }
+
+            buffer = ValueBufferPool.Rent(length);
+            found = ReadLocal(key, buffer, request.Renew, out info, out length);
+        }
+
         var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall;
-        return new ReadReplyHeader(
-            isHit ? ReadOutcome.Hit : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone : ReadOutcome.Miss,
-            standing,
-            routing.Table.Hash,
-            info.Version,
-            !isHit ? default : info.Expiration == Expiration.None ? RemainingTime.Unlimited : info.ToRemaining(Now),
-            isHit && question.WithValue ? length : 0,
-            standing == SlotRole.Importing ? routing.Import.HoldersOf(Slot.Of(question.Key)) : []);
+        var outcome = isHit ? ReadOutcome.Hit : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone : ReadOutcome.Miss;
+        var remaining = !isHit ? default : info.Expiration == Expiration.None ? RemainingTime.Unlimited : info.ToRemaining(Now);
+        return new ReadReply(outcome, standing, routing.Table.Hash, info.Version, remaining, buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0))
+        {
+            Holders = standing == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
+            Rented = buffer,
+        };
     }
 
     /// <summary>The answer of a node that does not own the slot in its slot map.</summary>
-    public static ReadReplyHeader NotMine(RoutingSnapshot routing) => new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.Table.Hash, default, default, 0, []);
-
-    /// <summary>The same as an object, with the value in a pooled buffer.</summary>
-    public ReadReply Handle(ReadRequest request)
-    {
-        var question = new ReadRequestView(request.Key.Span, request.Renew, request.WithValue, request.AsHolder, request.Holder);
-        var buffer = request.WithValue ? ValueBufferPool.Rent(FirstRentBytes) : [];
-        var head = Answer(question, buffer);
-        while (head.ValueLength > buffer.Length)
-        {
-            ValueBufferPool.Return(buffer);
-            buffer = ValueBufferPool.Rent(head.ValueLength);
-            head = Answer(question, buffer);
-        }
-
-        return ReadReply.Of(head, buffer.AsMemory(0, head.ValueLength), rented: buffer);
-    }
+    public static ReadReply NotMine(RoutingSnapshot routing) => new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.Table.Hash, default, default, default);
 
     /// <summary>
     /// This node's role for the slot, after a check for a pause. The routing is read after that check: the thread that notices a pause,

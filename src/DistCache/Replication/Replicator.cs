@@ -156,16 +156,6 @@ internal sealed class Replicator
         _isOpen = true;
     }
 
-    /// <summary>Answers a read without allocating; see <see cref="IPeerHandler.TryRead"/>.</summary>
-    public ReadReplyHeader Answer(in ReadRequestView question, Span<byte> room) =>
-        _isOpen || question.AsHolder ? Reads.Answer(question, room) : ReadCoordinator.NotMine(Ownership.Current);
-
-    /// <summary>
-    /// Requests about entries need a known sender while there are stale members: these get no answer, and may not know yet that they are
-    /// stale. Before this node has read its files it has no answer either.
-    /// </summary>
-    public bool RequiresKnownSender => _departed.HasStrangers || WarmStart is { IsFinished: false };
-
     /// <summary>Answers a request about entries; null for any other request.</summary>
     public ValueTask<PeerReply>? Handle(NodeIdentity from, PeerRequest request)
     {
@@ -179,7 +169,7 @@ internal sealed class Replicator
             SaveRequest save => new(WarmStart?.Handle(save) ?? WarmStart.NoFolder),
             ReadRequest { AsHolder: true } when WarmStart is { HasRead: false } => new(StillStarting),
             SlotInventoryRequest or TransferRequest or CompareRequest or DigestRequest when WarmStart is { IsFinished: false } => new(StillStarting),
-            ReadRequest { AsHolder: false } when !_isOpen => new(ReadReply.Of(ReadCoordinator.NotMine(Ownership.Current), default, rented: [])),
+            ReadRequest { AsHolder: false } when !_isOpen => new(ReadCoordinator.NotMine(Ownership.Current)),
 
             // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed.
             WriteRequest write when !_isOpen && (write.TableHash != Ownership.Current.Table.Hash || WarmStart is { HasRead: false }) =>

@@ -15,9 +15,6 @@ internal sealed class ServerStream
     /// <summary>For the replies to what was asked before the dialler ended its side, or this node began to close; all in all.</summary>
     private static readonly TimeSpan LastRepliesTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>Where values stand on their way from memory to the batch, until a longer one comes.</summary>
-    private const int FirstRoomBytes = 4 << 10;
-
     private static readonly WriteOptions Flushed = new();
     private static readonly WriteOptions Unflushed = new(WriteFlags.BufferHint);
 
@@ -30,7 +27,6 @@ internal sealed class ServerStream
     private readonly BatchWriter _writer;
     private readonly Channel<bool> _progress = Channel.CreateBounded<bool>(1);
     private readonly CancellationTokenSource _lifetime;
-    private byte[] _room = new byte[FirstRoomBytes];
     private Batch? _pinned;
     private long _pinnedBytes;
     private int _inFlight;
@@ -172,11 +168,8 @@ internal sealed class ServerStream
         if (message is PeerRequest request)
         {
             using var activity = Tracing.BeginAnswer((request as ReadRequest)?.Trace);
-            if (_dialler.Channel == PeerChannel.Bulk || request is not ReadRequest read || !TryAnswer(head.Id, read))
-            {
-                _ = AnswerAsync(head, request, memory);
-            }
-
+            (request as ReadRequest)?.IsInline = _dialler.Channel != PeerChannel.Bulk;
+            _ = AnswerAsync(head, request, memory);
             return;
         }
 
@@ -184,38 +177,6 @@ internal sealed class ServerStream
         if (head.IsRequest)
         {
             Reply(head.Id, new PeerFault(FaultKind.Unsupported, $"Requests of kind {(uint)head.Kind} are not known here."));
-        }
-    }
-
-    /// <summary>Answers a read from memory, without an object for its reply.</summary>
-    private bool TryAnswer(uint id, ReadRequest read)
-    {
-        try
-        {
-            var question = new ReadRequestView(read.Key.Span, read.Renew, read.WithValue, read.AsHolder, read.Holder);
-            while (_node.Handler.TryRead(question, _room, out var answer))
-            {
-                if (answer.ValueLength > PeerLimits.InlineBytes)
-                {
-                    _writer.Append(id, MessageKind.AskOnBulk);
-                    return true;
-                }
-
-                if (answer.ValueLength <= _room.Length)
-                {
-                    _writer.Append(id, ReadReply.Of(answer, _room.AsMemory(0, answer.ValueLength), []));
-                    return true;
-                }
-
-                _room = new byte[PeerLimits.InlineBytes];
-            }
-
-            return false;
-        }
-        catch (Exception exception)
-        {
-            Reply(id, ToFault((MessageKind)16, exception));
-            return true;
         }
     }
 
@@ -266,7 +227,7 @@ internal sealed class ServerStream
     private void Reply(uint id, PeerReply reply)
     {
         var isBulk = _dialler.Channel == PeerChannel.Bulk;
-        if ((!isBulk && reply is ReadReply { Value.Length: > PeerLimits.InlineBytes }) || !_writer.Append(id, reply))
+        if (ReferenceEquals(reply, PeerFault.ForBulk) || (!isBulk && reply is ReadReply { Value.Length: > PeerLimits.InlineBytes }) || !_writer.Append(id, reply))
         {
             reply.Release();
             _writer.Append(id, isBulk ? new PeerFault(FaultKind.Failed, $"The reply is longer than {TransportLimits.MaximumMessageBytes} bytes.") : MessageKind.AskOnBulk);

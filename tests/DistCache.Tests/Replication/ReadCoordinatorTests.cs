@@ -35,6 +35,19 @@ public sealed class ReadCoordinatorTests
         Assert.That(cluster.Delivered.Select(delivery => delivery.To), Is.EqualTo(new[] { cluster.Nodes[1].Identity.Name }));
     }
 
+    /// <summary>The small reads behind it would wait for the copy.</summary>
+    [TestCase(PeerLimits.InlineBytes, true, ExpectedResult = false)]
+    [TestCase(PeerLimits.InlineBytes + 1, true, ExpectedResult = true)]
+    [TestCase(PeerLimits.InlineBytes + 1, false, ExpectedResult = false)]
+    public async Task<bool> Read_OfALargeValueOnTheDataChannel_IsLeftToTheBulkChannel(int valueBytes, bool isInline)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
+        await cluster.Nodes[0].SetAsync(key, new byte[valueBytes]);
+
+        return cluster.Nodes[0].Replicator.Reads.Handle(new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline }) == PeerFault.ForBulk;
+    }
+
     /// <summary>The others go on without it: what it holds may be overwritten by now.</summary>
     [Test]
     public async Task Get_OfANodeThatHasStopped_ShowsNothingThatOthersMayHaveOverwritten([Values] bool isAlone)
