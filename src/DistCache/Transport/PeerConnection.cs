@@ -20,7 +20,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
     private readonly Lock _lock = new();
 
     /// <summary>Requests for news that came during the dial, which may have been refused before them and not know it yet: they get one more.</summary>
-    private readonly List<uint> _latecomers = [];
+    private readonly HashSet<uint> _latecomers = [];
     private volatile ClientStream? _stream;
     private PeerFault? _fault;
     private long _retryAt;
@@ -162,18 +162,15 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
                 return;
             }
 
-            (_stream, IsIdle) = (null, true);
-            calls = Pending.Close(_latecomers);
-            if (_latecomers.Count > 0)
+            // One that stood for a while is dialled again at once; one that breaks right away counts as a failed dial.
+            var wasSound = stood >= LargestBackOff;
+            (_stream, IsIdle, _failures) = (null, true, wasSound ? 0 : _failures);
+            calls = Pending.Close(id => wasSound || _latecomers.Contains(id), out var isEmpty);
+            if (!isEmpty)
             {
                 DialLocked(isWoken: false);
             }
-            else if (stood >= LargestBackOff)
-            {
-                // One that stood for a while is dialled again at once; one that breaks right away counts as a failed dial.
-                _failures = 0;
-            }
-            else
+            else if (!wasSound)
             {
                 BackOffLocked(fault);
             }

@@ -21,7 +21,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
 
     private readonly Lock _lock = new();
     private readonly Dictionary<uint, PeerCall> _calls = [];
-    private readonly Queue<uint> _unsent = new();
+    private Queue<uint> _unsent = new();
     private BatchWriter? _writer;
     private ITimer? _timer;
     private int _requestsInFlight;
@@ -86,24 +86,22 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     /// <summary>A stream stands. <see cref="Flush"/> follows.</summary>
     public void Open(BatchWriter writer) => Volatile.Write(ref _writer, writer);
 
-    /// <summary>The stream or the dial is over: takes out all calls but those that are to wait for the next dial.</summary>
-    public List<PeerCall> Close(IReadOnlyList<uint> staying)
+    /// <summary>The stream or the dial is over: takes out all calls but the unsent ones that are to wait for the next dial.</summary>
+    public List<PeerCall> Close(Func<uint, bool> stays, out bool isEmpty)
     {
         lock (_lock)
         {
             _writer = null;
-            _unsent.Clear();
-            foreach (var id in staying)
+            var ended = _calls.Values.Where(call => call.Weight is not null || !stays(call.Id)).ToList().ConvertAll(RemoveLocked);
+            _unsent = new(_unsent.Where(_calls.ContainsKey));
+            isEmpty = _calls.Count == 0;
+            if (isEmpty)
             {
-                _unsent.Enqueue(id);
+                _timer?.Dispose();
+                _timer = null;
             }
 
-            if (staying.Count == 0)
-            {
-                Interlocked.Exchange(ref _timer, null)?.Dispose();
-            }
-
-            return _calls.Values.Where(call => !staying.Contains(call.Id)).ToList().ConvertAll(RemoveLocked);
+            return ended;
         }
     }
 

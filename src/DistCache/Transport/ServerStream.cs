@@ -200,28 +200,24 @@ internal sealed class ServerStream
         catch (Exception exception)
         {
             // Also for a reply that has no form on the wire: its caller hears of it, the stream continues.
-            Reply(head.Id, ToFault(head.Kind, exception));
+            Reply(head.Id, new PeerFault(FaultKind.Failed, $"The peer failed with {exception.GetType().Name}."));
+            if (!_lifetime.IsCancellationRequested)
+            {
+                Log.HandlerFailed(_node.Logger, (uint)head.Kind, _dialler.Identity, exception);
+            }
         }
-
-        // Only now: the reply may be made of the request's bytes, if it is not so long that its value is read later.
-        if (pinnedBytes is { } bytes)
+        finally
         {
-            memory.Dispose();
-            Interlocked.Add(ref _pinnedBytes, -bytes);
-            Interlocked.Decrement(ref _inFlight);
-            _node.Completions.Wake(_writer);
-            _progress.Writer.TryWrite(true);
+            // Only now: the reply may be made of the request's bytes, if it is not so long that its value is read later.
+            if (pinnedBytes is { } bytes)
+            {
+                memory.Dispose();
+                Interlocked.Add(ref _pinnedBytes, -bytes);
+                Interlocked.Decrement(ref _inFlight);
+                _node.Completions.Wake(_writer);
+                _progress.Writer.TryWrite(true);
+            }
         }
-    }
-
-    private PeerFault ToFault(MessageKind kind, Exception exception)
-    {
-        if (!_lifetime.IsCancellationRequested)
-        {
-            Log.HandlerFailed(_node.Logger, (uint)kind, _dialler.Identity, exception);
-        }
-
-        return new PeerFault(FaultKind.Failed, $"The peer failed with {exception.GetType().Name}.");
     }
 
     private void Reply(uint id, PeerReply reply)

@@ -45,7 +45,7 @@ internal sealed class MessageCodecTests
     [Test]
     public void ReplyKind_OfEachRequest_IsOneThatDecodes() =>
         Assert.That(
-            SampleMessages.Requests().Select(request => MessageCodec.IsKnown(MessageCodec.ReplyTo(request))), Has.All.True);
+            SampleMessages.Requests().Select(request => MessageCodec.ReplyTo(request) is var kind && (uint)kind % 2 == 1 && MessageCodec.IsKnown(kind)), Has.All.True);
 
     [TestCaseSource(nameof(SmallMessages))]
     public void Message_CutAnywhere_IsMalformed(byte[] message)

@@ -514,6 +514,26 @@ internal sealed class PeerTransportTests
         Assert.That(((ReadReply)readReply).Value.Span.SequenceEqual(value), Is.True);
     }
 
+    /// <summary>A fault would leave its caller in doubt whether it was done.</summary>
+    [Test]
+    public async Task Request_ThatWaitsForRoomWhenTheStreamBreaks_GoesOnTheNextOne()
+    {
+        var time = new ManualTime();
+        await using var here = TestNode.Create("patient", time: time);
+        var write = new WriteRequest(default, false, default, default, new byte[PeerLimits.InlineBytes + 1], WriteAck.All, 0, false);
+        await here.SendAsync(_there, write);
+        time.Advance(TimeSpan.FromSeconds(1));
+        var wrong = new TaskCompletionSource<PeerReply>();
+        _there.OnRequest = (_, request, _) => request is WriteRequest { Value.Length: TransportLimits.BytesInFlight } ? new(wrong.Task) : new(TestNode.Echo(request));
+
+        var filling = here.SendAsync(_there, write with { Value = new byte[TransportLimits.BytesInFlight] }).AsTask();
+        var waiting = here.SendAsync(_there, write).AsTask();
+        wrong.SetResult(Ack.Instance);
+
+        Assert.That(await filling.WaitAsync(TestNode.Patience), Is.TypeOf<PeerFault>());
+        Assert.That(await waiting.WaitAsync(TestNode.Patience), Is.TypeOf<WriteReply>());
+    }
+
     [Test]
     public async Task Requests_MoreThanTheLimitInFlight_WaitWithinTheirTimeout()
     {

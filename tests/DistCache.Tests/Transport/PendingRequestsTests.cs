@@ -31,7 +31,7 @@ internal sealed class PendingRequestsTests
 
         Assert.That(calls[..900].Select(call => _table.Remove(call.Id)).ToArray(), Is.EqualTo(calls[..900]));
         Assert.That(_table.Remove(calls[0].Id), Is.Null);
-        Assert.That(_table.Close([]), Is.EquivalentTo(calls[900..]));
+        Assert.That(_table.Close(static _ => false, out _), Is.EquivalentTo(calls[900..]));
     }
 
     /// <summary>A timer that rings for nobody wakes a thread of the pool, for each channel of an idle node.</summary>
@@ -67,7 +67,7 @@ internal sealed class PendingRequestsTests
 
         Assert.That(await EndOf(longer), Is.SameAs(PeerFault.LargeTimedOut));
         Assert.That(_timeouts, Is.EqualTo(2));
-        Assert.That(_table.Close([]), Is.EqualTo(new[] { longest }));
+        Assert.That(_table.Close(static _ => false, out _), Is.EqualTo(new[] { longest }));
     }
 
     [Test]
@@ -142,9 +142,9 @@ internal sealed class PendingRequestsTests
     [Test]
     public void Request_ThatStaysAfterAFailedDial_GoesOnTheNextStream()
     {
-        _table.Close([]);
+        _table.Close(static _ => false, out _);
         var (failed, staying) = (Add(), Add());
-        Assert.That(_table.Close([staying.Id]), Is.EqualTo(new[] { failed }));
+        Assert.That(_table.Close(id => id == staying.Id, out _), Is.EqualTo(new[] { failed }));
         Assert.That(_table.Remove(staying.Id), Is.Null, "no reply counts for what was not sent");
 
         _table.Open(SentBatches.CreateWriter(PeerChannel.Bulk));
