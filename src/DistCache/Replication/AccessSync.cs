@@ -158,18 +158,18 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         }
 
         var routing = ownership.Current;
-        foreach (var uses in routing.ByHolder(batch, static use => Slot.Of(use.Key)))
+        foreach (var (holder, uses) in routing.ByHolder(batch, static use => Slot.Of(use.Key)))
         {
             // The store has recorded each use a little earlier than this class, but within the time of the read.
             if (uses.Where(static use => !use.IsSample).ToList() is [var first, ..] sliding)
             {
-                _ = TryTellAsync(uses.Key, sliding, since: first.At - (long)options.Timeout.TotalMilliseconds, routing);
+                _ = TryTellAsync(holder, sliding, since: first.At - (long)options.Timeout.TotalMilliseconds, routing);
             }
 
             // Sent without the circuit breaker: no caller waits for the reply, so a missing one must not mark the owner as failed.
-            if (uses.Where(static use => use.IsSample).ToList() is { Count: > 0 } sample && calls.IsUsable(uses.Key))
+            if (uses.Where(static use => use.IsSample).ToList() is { Count: > 0 } sample && calls.IsUsable(holder))
             {
-                _ = calls.SendAsync(uses.Key.Address, RequestFor(sample), options.Timeout, CancellationToken.None).AsTask();
+                _ = calls.SendAsync(holder.Address, RequestFor(sample), options.Timeout, CancellationToken.None).AsTask();
             }
         }
     }

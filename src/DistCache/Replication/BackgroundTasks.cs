@@ -7,34 +7,55 @@ namespace DistCache.Replication;
 internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
 {
     private readonly CancellationTokenSource _stopping = new();
+    private string? _lastTickFailure;
 
     /// <summary>Cancelled when the node stops.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
     public void Stop() => _stopping.Cancel();
 
-    /// <summary>Repeats a round that does not wait. It runs on the thread of the timer, which <paramref name="timers"/> makes if given.</summary>
-    public void Repeat(string part, TimeSpan interval, Action round, TimeProvider? timers = null) =>
-        _ = RepeatAsync(part, interval, async () => round(), isDone: null, timers);
+    /// <summary>Repeats a round that does not wait.</summary>
+    public void Repeat(string part, TimeSpan interval, Action round) => _ = RepeatAsync(part, interval, async () => round());
 
     /// <summary>
-    /// Runs one round after each interval, never two at once. A failed round is counted, and logged unless the round before failed in the
-    /// same way; the next one still runs. Ends when the node stops, or when <paramref name="isDone"/> returns true after a round.
+    /// Runs one round after each interval, never two at once. A failed round is logged, and the next one still runs. Ends when the node
+    /// stops, or when <paramref name="isDone"/> returns true after a round.
     /// </summary>
-    public Task RepeatAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone = null, TimeProvider? timers = null)
+    public Task RepeatAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone = null)
     {
         // The rounds do not belong to the caller that happens to start them: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
+        using var flow = ExecutionContext.SuppressFlow();
+        return RunAsync(part, interval, round, isDone);
+    }
+
+    /// <summary>Ticks on the timer's own thread, and does not wait for the last tick to end. Ticks are many, so the same failure is logged once.</summary>
+    public void Tick(string part, TimeSpan interval, Action tick, TimeProvider timers)
+    {
+        using var flow = ExecutionContext.SuppressFlow();
+        Stopping.Register(timers.CreateTimer(Run, null, interval, interval).Dispose);
+
+        void Run(object? state)
         {
-            return RunAsync(part, interval, round, isDone, timers ?? time);
+            try
+            {
+                tick();
+            }
+            catch (Exception exception)
+            {
+                var failure = $"{exception.GetType()}: {exception.Message}";
+                Metrics.BackgroundFailed(part);
+                if (Interlocked.Exchange(ref _lastTickFailure, failure) != failure)
+                {
+                    Log.BackgroundFailed(logger, part, exception);
+                }
+            }
         }
     }
 
-    private async Task RunAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone, TimeProvider timers)
+    private async Task RunAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone)
     {
-        using var timer = new PeriodicTimer(interval, timers);
+        using var timer = new PeriodicTimer(interval, time);
         using var stop = Stopping.Register(timer.Dispose);
-        string? lastFailure = null;
 
         // The garbage collector ends the timer too, when nothing refers to its clock any more.
         for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false);)
@@ -43,7 +64,6 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
             {
                 await round().ConfigureAwait(false);
                 isOver = isDone?.Invoke() ?? false;
-                lastFailure = null;
             }
             catch (OperationCanceledException)
             {
@@ -52,11 +72,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
             catch (Exception exception)
             {
                 Metrics.BackgroundFailed(part);
-                if (lastFailure != exception.Message)
-                {
-                    lastFailure = exception.Message;
-                    Log.BackgroundFailed(logger, part, exception);
-                }
+                Log.BackgroundFailed(logger, part, exception);
             }
         }
     }

@@ -51,8 +51,8 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     {
         Note(time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
         _isRunning = true;
-        tasks.Repeat(nameof(PauseDetector), IntervalFor(_heartbeatLimit), Heartbeat, time);
-        tasks.Repeat(nameof(PauseDetector), ActivityInterval, NoticeStandstill, wallTime);
+        tasks.Tick(nameof(PauseDetector), IntervalFor(_heartbeatLimit), Heartbeat, time);
+        tasks.Tick(nameof(PauseDetector), ActivityInterval, NoticeStandstill, wallTime);
     }
 
     /// <summary>Must come before the timers stop: without heartbeats each check would find a pause.</summary>

@@ -124,10 +124,12 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
         {
             var exchange = Exchange(to.Address, CancellationToken.None).AsTask();
             var left = timeout - time.GetElapsedTime(startedAt);
-            return isNotMine && left > TimeSpan.Zero ? Task.WhenAny(exchange, Task.Delay(left, time, cancellationToken)) : Task.CompletedTask;
+            return isNotMine && left > TimeSpan.Zero ? EndOfAsync(exchange.WaitAsync(left, time, cancellationToken)) : Task.CompletedTask;
         }
 
         return Task.CompletedTask;
+
+        static async Task EndOfAsync(Task wait) => await wait.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>

@@ -89,7 +89,8 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
             isLast = ++_ended == routing.Table.OwnerCount;
         }
 
-        if (isLast && coordinator.End(this, isComplete: IsAcknowledged && _copies == _ended) is { } led && !IsAcknowledged)
+        var led = isLast ? coordinator.End(this, isComplete: IsAcknowledged && _copies == _ended) : null;
+        if (led is not null && !IsAcknowledged)
         {
             _ = FollowAsync(led);
         }

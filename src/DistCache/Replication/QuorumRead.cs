@@ -131,12 +131,13 @@ internal sealed class QuorumRead(
             while (_asked.Count < atOnce && owners.TryDequeue(out var owner))
             {
                 _asked.Add((owner, routing.IsSelf(owner)
-                    ? Task.FromResult<PeerReply>(askSelf(request))
+                    ? Task.FromResult(askSelf(request))
                     : calls.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()));
             }
 
             var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
-            await (owners.Count == 0 || any.IsCompleted ? (Task)any : Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None))).ConfigureAwait(false);
+            var mayHedge = owners.Count > 0 && !any.IsCompleted;
+            await (mayHedge ? Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None)) : (Task)any).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
             if (_asked.Find(static asked => asked.Reply.IsCompleted) is not ({ } answered, var reply))
             {
@@ -229,13 +230,19 @@ internal sealed class QuorumRead(
     /// <summary>
     /// Asks all live members, because no owner in the slot map has answered. A member may have the entry because it owns the slot under
     /// another slot map, owned it before, or is a temporary replica. A miss counts only from an owner with the same slot map, which has
-    /// refused before because it is still starting.
+    /// refused before because it is still starting; and not from a single owner, which has that map before it knows any member.
     /// </summary>
     private async ValueTask<ReadReply?> AskEverybodyAsync()
     {
-        var usable = routing.LiveMembers.Where(member => calls.IsReachable(member, routing));
-        await AskHoldersAsync(usable.Select(static member => member.Address)).ConfigureAwait(false);
-        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Standing == SlotRole.NonOwner || _best.TableHash != routing.Table.Hash))
+        var usable = routing.LiveMembers.Where(member => calls.IsReachable(member, routing)).Select(static member => member.Address).ToArray();
+        await AskHoldersAsync(usable).ConfigureAwait(false);
+        if (_best?.Outcome == ReadOutcome.Miss)
+        {
+            var silent = routing.View.Members.Where(member => _silent.Contains(member.Record.Identity)).Select(static member => member.Address);
+            await AskHoldersAsync(_best.Holders.Except(usable).Except(silent)).ConfigureAwait(false);
+        }
+
+        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Standing == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.TableHash != routing.Table.Hash))
         {
             _best.Release();
             _best = null;
@@ -248,7 +255,7 @@ internal sealed class QuorumRead(
     {
         var asHolder = pending.Request with { TableHash = routing.Table.Hash, AsHolder = true };
         var asked = holders.Select(holder => holder == routing.View.Self.Address
-            ? Task.FromResult<PeerReply>(askSelf(asHolder))
+            ? Task.FromResult(askSelf(asHolder))
             : calls.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask());
         foreach (var reply in await Task.WhenAll(asked).ConfigureAwait(false))
         {

@@ -153,6 +153,7 @@ internal sealed class ReadCoordinator(
                     return (ReadReply)reply;
                 }
 
+                cancellationToken.ThrowIfCancellationRequested();
                 asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
             }
 
@@ -218,12 +219,13 @@ internal sealed class ReadCoordinator(
             copies.Mark(key, request.Holder);
         }
 
-        var buffer = request.WithValue ? ValueBufferPool.Rent(FirstRentBytes) : [];
+        // The transport gives the buffer of an inline read back at once.
+        var buffer = request.WithValue ? ValueBufferPool.Rent(request.IsInline ? PeerLimits.InlineBytes : FirstRentBytes) : [];
         var found = ReadLocal(key, buffer, request.Renew, out var info, out var length);
         while (found == LookupOutcome.TooSmall && request.WithValue)
         {
             ValueBufferPool.Return(buffer);
-            if (request.IsInline && length > PeerLimits.InlineBytes)
+            if (request.IsInline)
             {
                 return PeerFault.ForBulk;
             }

@@ -171,8 +171,9 @@ internal sealed class Replicator
             SlotInventoryRequest or TransferRequest or CompareRequest or DigestRequest when WarmStart is { IsFinished: false } => new(StillStarting),
             ReadRequest { AsHolder: false } when !_isOpen => new(ReadCoordinator.NotMine(Ownership.Current)),
 
-            // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed.
-            WriteRequest write when !_isOpen && (write.TableHash != Ownership.Current.Table.Hash || WarmStart is { HasRead: false }) =>
+            // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed. A map of this
+            // node alone proves nothing: each node begins with one.
+            WriteRequest write when !_isOpen && (write.TableHash != Ownership.Current.Table.Hash || Ownership.Current.Owners.Length == 1 || WarmStart is { HasRead: false }) =>
                 new(new WriteReply(WriteOutcome.NotMine, Ownership.Current.Table.Hash, 0, 0)),
             ReadRequest read => new(Reads.Handle(read)),
             WriteRequest write => Owned.HandleAsync(write),

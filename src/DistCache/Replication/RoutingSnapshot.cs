@@ -119,10 +119,33 @@ internal sealed class RoutingSnapshot
     public IEnumerable<Member> TemporaryReplicas(Slot slot) => HasTemporaryReplicas ? WaitingFrom(slot).Take(MissingOwners) : [];
 
     /// <summary>Groups items by the other members that hold copies of their slots: owners and temporary replicas.</summary>
-    public IEnumerable<IGrouping<Member, T>> ByHolder<T>(IEnumerable<T> items, Func<T, Slot> slotOf) => items
-        .SelectMany(item => HoldersOf(slotOf(item)), static (item, holder) => (item, holder))
-        .Where(pair => !IsSelf(pair.holder))
-        .GroupBy(static pair => pair.holder, static pair => pair.item, (IEqualityComparer<Member>)ReferenceEqualityComparer.Instance);
+    public Dictionary<Member, List<T>> ByHolder<T>(IEnumerable<T> items, Func<T, Slot> slotOf)
+    {
+        var groups = new Dictionary<Member, List<T>>(ReferenceEqualityComparer.Instance);
+        foreach (var item in items)
+        {
+            var slot = slotOf(item);
+            foreach (var owner in Table.Owners(slot))
+            {
+                Add(Owners[owner], item);
+            }
+
+            foreach (var replica in TemporaryReplicas(slot))
+            {
+                Add(replica, item);
+            }
+        }
+
+        return groups;
+
+        void Add(Member holder, T item)
+        {
+            if (!IsSelf(holder))
+            {
+                (groups.GetValueOrDefault(holder) ?? (groups[holder] = [])).Add(item);
+            }
+        }
+    }
 
     /// <summary>The slots that this node owns, whether imported or not.</summary>
     public SlotSet OwnSlots() => SlotsOf(View.Self, Table, SlotSet.All());
@@ -130,6 +153,4 @@ internal sealed class RoutingSnapshot
     /// <summary>The slots <paramref name="among"/> the given ones that a member owns in a slot map.</summary>
     public static SlotSet SlotsOf(Member member, SlotTable table, SlotSet among) =>
         table.IndexOf(member.Name) is >= 0 and var index ? [.. among.Where(slot => table.Owners(slot).Contains((ushort)index))] : [];
-
-    private IEnumerable<Member> HoldersOf(Slot slot) => Table.Owners(slot).ToArray().Select(index => Owners[index]).Concat(TemporaryReplicas(slot));
 }

@@ -73,7 +73,7 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
         var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => ownership.IsCurrent(routing)))
         {
-            var offers = routing.ByHolder(entries, static entry => Slot.Of(entry.Key.Span)).Select(offer => OfferAsync(offer.Key, [.. offer], routing));
+            var offers = routing.ByHolder(entries, static entry => Slot.Of(entry.Key.Span)).Select(offer => OfferAsync(offer.Key, [.. offer.Value], routing));
             var lacking = (await Task.WhenAll(offers).ConfigureAwait(false)).SelectMany(static lacking => lacking).ToHashSet();
             foreach (var entry in entries)
             {

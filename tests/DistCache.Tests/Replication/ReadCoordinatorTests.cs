@@ -35,6 +35,38 @@ public sealed class ReadCoordinatorTests
         Assert.That(cluster.Delivered.Select(delivery => delivery.To), Is.EqualTo(new[] { cluster.Nodes[1].Identity.Name }));
     }
 
+    /// <summary>Before it has joined, a node has the slot map of a cluster whose only owner it was.</summary>
+    [Test]
+    public async Task OnlyOwner_ThatHasRestartedAndNotJoined_NeitherMissesNorAcknowledges()
+    {
+        using var cluster = new InMemoryCluster("b");
+        var (newcomer, restarted) = (cluster.Nodes[0], cluster.Add("a", 2_000, isOpen: false));
+        newcomer.See([restarted], [newcomer], MemberState.Alive);
+        var hash = newcomer.Replicator.Ownership.Current.Table.Hash;
+        Assert.That(restarted.Replicator.Ownership.Current.Table.Hash, Is.EqualTo(hash), "or nothing is tested");
+
+        var read = await newcomer.Replicator.Reads.ReadAsync([1], Slot.Of([1]), renew: false, withValue: true, CancellationToken.None);
+        var write = new WriteRequest(new byte[] { 1 }, false, new EntryVersion(1, 1), RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, hash, false);
+        var written = (WriteReply)await restarted.Replicator.Handle(newcomer.Identity, write)!.Value;
+
+        Assert.That((read?.Outcome, written.Outcome), Is.EqualTo(((ReadOutcome?)null, WriteOutcome.NotMine)));
+    }
+
+    [Test]
+    public async Task Get_WhoseOwnerStillStartsAndImportsFromASuspect_AsksThatOne()
+    {
+        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 0 }, "a", "b");
+        var (reader, holder) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var keys = Enumerable.Range(0, 200).Select(skip => InMemoryCluster.KeyLedBy(reader, holder, skip)).ToArray();
+        await Task.WhenAll(keys.Select(key => reader.SetAsync(key, [1])));
+        cluster.Fault = static (_, _, request) => request is ReadRequest ? null : new PeerFault(FaultKind.Failed, "Nothing moves yet.");
+        var starting = cluster.Add("c", 2_000, isOpen: false);
+        cluster.Settle(reader, holder, starting);
+        reader.See([reader, holder, starting], node => node == holder ? MemberState.Suspect : MemberState.Alive);
+
+        Assert.That(await reader.GetAsync(keys.First(key => InMemoryCluster.IsLedBy(reader, starting, key))), Is.EqualTo(new byte[] { 1 }));
+    }
+
     /// <summary>The small reads behind it would wait for the copy.</summary>
     [TestCase(PeerLimits.InlineBytes, true, ExpectedResult = false)]
     [TestCase(PeerLimits.InlineBytes + 1, true, ExpectedResult = true)]
