@@ -30,8 +30,9 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     public byte[]? Get(string key)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Get);
-        var value = gate.WaitToRead() ? inner.Get(FullKey(key)) : null;
+        var value = gate.WaitToRead() ? inner.Get(key) : null;
         operation?.Found(value);
         return value;
     }
@@ -41,8 +42,9 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     public bool TryGet(string key, IBufferWriter<byte> destination)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Get);
-        var isHit = gate.WaitToRead() && inner.TryGet(FullKey(key), destination);
+        var isHit = gate.WaitToRead() && inner.TryGet(key, destination);
         operation?.Found(isHit);
         return isHit;
     }
@@ -58,11 +60,12 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Set);
         try
         {
             gate.WaitToWrite();
-            inner.Set(FullKey(key), value, options);
+            inner.Set(key, value, options);
             operation?.Succeeded();
         }
         catch (DistCacheUnavailableException exception) when (ignored is not null)
@@ -82,12 +85,13 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     public void Refresh(string key)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Refresh);
         try
         {
             if (gate.WaitToRead())
             {
-                inner.Refresh(FullKey(key));
+                inner.Refresh(key);
             }
 
             operation?.Succeeded();
@@ -103,9 +107,10 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     public void Remove(string key)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Remove);
         gate.WaitToWrite();
-        inner.Remove(FullKey(key));
+        inner.Remove(key);
         operation?.Succeeded();
     }
 
@@ -148,6 +153,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     private async ValueTask ObserveSetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Set);
         try
         {
@@ -163,6 +169,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     private async Task ObserveRefreshAsync(string key, CancellationToken token)
     {
+        key = FullKey(key);
         using var operation = Observe(Operation.Refresh);
         try
         {

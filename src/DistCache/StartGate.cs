@@ -35,7 +35,13 @@ internal sealed class StartGate(DistCacheOptions options)
 
     /// <summary>Waits until the node has joined.</summary>
     /// <exception cref="DistCacheUnavailableException">The node cannot start.</exception>
-    public void WaitToWrite() => _ = IsOpen || Wait(isRead: false);
+    public void WaitToWrite()
+    {
+        if (!IsOpen)
+        {
+            Wait(isRead: false);
+        }
+    }
 
     /// <inheritdoc cref="WaitToWrite"/>
     public ValueTask WaitToWriteAsync(CancellationToken token) => IsOpen ? default : new(WaitAsync(isRead: false, token));

@@ -56,6 +56,24 @@ public sealed class WriteFailureTests
         Assert.That(() => cache.Get("key"), Throws.TypeOf<DistCacheUnavailableException>(), "reads go by OnReadFailure");
     }
 
+    [Test]
+    public void Ignore_OnANodeThatHasJoined_HoldsForKeyedCachesToo()
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var (node, gate, log) = (cluster.Nodes[0], new StartGate(new DistCacheOptions()), new LineLogger());
+        using var strict = CacheOf(cluster, node);
+        var cache = new InstrumentedCache(strict, gate, new IgnoredWrites(TimeProvider.System, log)).WithPrefix("keyed:");
+        node.Replicator.Reads.Unanswered = strict.Unanswered;
+        node.Replicator.Close();
+        Assert.That(gate.IsOpen, Is.True);
+        Assert.That(() => strict.SetAsync("key", [1], Forever), Throws.TypeOf<DistCacheUnavailableException>());
+        Assert.That(() => strict.RefreshAsync("key"), Throws.TypeOf<DistCacheUnavailableException>());
+
+        Assert.That(() => cache.SetAsync("key", [1], Forever), Throws.Nothing);
+        Assert.That(() => cache.RefreshAsync("key"), Throws.Nothing);
+        Assert.That(log.Lines, Has.Length.EqualTo(1));
+    }
+
     [TestCase(typeof(ArgumentException))]
     [TestCase(typeof(OperationCanceledException))]
     [TestCase(typeof(ObjectDisposedException))]

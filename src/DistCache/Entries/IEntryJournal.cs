@@ -4,7 +4,8 @@ namespace DistCache.Entries;
 
 /// <summary>
 /// Learns of each change of a node's entries, after the change. The caller is a read or a write of the application: an implementation only copies what it needs, and does
-/// not throw. Changes of one key may arrive in another order than they were made; versions tell which one is later.
+/// not throw. Changes of one key may arrive in another order than they were made; versions tell which one is later. Entries of a cleared prefix are
+/// told under their shard's lock, so an implementation must not call the store.
 /// </summary>
 internal interface IEntryJournal
 {

@@ -120,14 +120,16 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
         var hasChanged = false;
         foreach (var entry in entries.Where(entry => entry.QuarantinedUntil != long.MinValue && entry.QuarantinedUntil <= now))
         {
-            (entry.QuarantinedUntil, hasChanged) = (long.MinValue, true);
+            entry.QuarantinedUntil = long.MinValue;
+            hasChanged = true;
         }
 
         // A suspected member waits until the suspicion ends.
         var due = entries.Where(entry => entry.UnsettledSince is not null && Due(entry) <= now).ToList();
         foreach (var entry in due.Where(static entry => entry.State != MemberState.Suspect))
         {
-            (entry.IsSettled, entry.UnsettledSince, hasChanged) = (entry.State == MemberState.Alive, null, true);
+            (entry.IsSettled, entry.UnsettledSince) = (entry.State == MemberState.Alive, null);
+            hasChanged = true;
             if (!entry.IsSettled && isMajority)
             {
                 entry.Removals.RemoveAll(at => at <= now - SwimTiming.RemovalMemory);

@@ -81,7 +81,6 @@ internal sealed class PolledSeedSource(
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
         var (seeds, problem) = await TryReadAsync(cancellationToken).ConfigureAwait(false);
-        _last = seeds;
         var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
         var wasFailing = Interlocked.Exchange(ref _isFailing, problem is not null);
         if (problem is not null && !wasFailing)
@@ -107,7 +106,9 @@ internal sealed class PolledSeedSource(
             var reading = read(timeout.Token);
             _ = reading.ContinueWith(
                 static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-            return await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
+            var (seeds, problem) = await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
+            _last = seeds;
+            return (seeds, problem);
         }
         catch (Exception exception)
         {

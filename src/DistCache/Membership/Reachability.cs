@@ -63,6 +63,7 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
     /// <summary>Probes a member that this node considers dead and that seems to be alive. Addresses that have never responded are probed less often.</summary>
     public void Verify(MemberEntry entry, long now)
     {
+        // An address that has responded counts no misses.
         if (entry.Misses < Misses)
         {
             memberTable.MembersToProbe.Add(entry.Name);
@@ -105,6 +106,8 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
     public void NotBelieved(long now)
     {
         HoldSelfBack(now);
+
+        // Counts as an accusation, for the log.
         _ = MayRefute(now);
     }
 

@@ -342,6 +342,8 @@ internal sealed class Swim
     {
         var others = _messageBuilder.HasNews ? _memberTable.LiveOthers.ToArray() : [];
         _random.Shuffle(others);
+
+        // Each message uses up some of the news.
         foreach (var entry in others.Take(SwimTiming.FanOut).TakeWhile(_ => _messageBuilder.HasNews))
         {
             _effects.Sends.Add(_messageBuilder.GossipTo(entry, now));

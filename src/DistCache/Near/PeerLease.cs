@@ -30,8 +30,9 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     /// <summary>Whether this read is one of several in a short time, so that copies are worth a lease.</summary>
     public bool IsPopular(long now, long within) => now - Interlocked.Exchange(ref _lastRead, now) < within;
 
-    /// <summary>Whether the caller shall ask for a lease now. It must call <see cref="EndAsking"/> then.</summary>
-    public bool TryAsk(long now) => Volatile.Read(ref _nextRequest) is var next && now >= next && Interlocked.CompareExchange(ref _nextRequest, long.MaxValue, next) == next;
+    /// <summary>Whether the caller shall ask for a lease now. It must call <see cref="EndAsking"/> then; until that no next request is due.</summary>
+    public bool TryAsk(long now) =>
+        Volatile.Read(ref _nextRequest) is var next && now >= next && Interlocked.CompareExchange(ref _nextRequest, long.MaxValue, next) == next;
 
     public void EndAsking(long nextRequest) => Volatile.Write(ref _nextRequest, nextRequest);
 

@@ -39,6 +39,7 @@ internal sealed class Subscription<T>(Action<T> received, Action missed, Callbac
         {
             if (item.IsThere && _waitingBytes > 0 && _waitingBytes + item.Bytes > MaximumWaitingBytes)
             {
+                // All that waits, and this item, become one notice of a loss.
                 _waiting.Clear();
                 (_waitingBytes, _endsWithLoss, item) = (0, false, default);
             }

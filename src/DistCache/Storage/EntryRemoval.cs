@@ -28,8 +28,8 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
         }
 
         // A tombstone that all owners hold does not need its full lifetime.
-        var unneeded = IsConfirmedTombstone(header) ? tier.TombstoneLifetime - StoreState.ConfirmedTombstoneLifetime : 0;
-        if (!header.Shape.Expires || store.InfoOf(handle).DueAt - unneeded > now)
+        var spareTime = IsConfirmedTombstone(header) ? tier.TombstoneLifetime - StoreState.ConfirmedTombstoneLifetime : 0;
+        if (!header.Shape.Expires || store.InfoOf(handle).DueAt - spareTime > now)
         {
             return false;
         }

@@ -24,7 +24,8 @@ internal sealed class EntryStore : IDisposable
     /// <summary>How often expired entries are removed.</summary>
     public static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(5);
 
-    private const int CursorPositionBits = 48;
+    /// <summary>With the shard a cursor has 46 bits. The cursor of the Redis port has no room for more.</summary>
+    private const int CursorPositionBits = 40;
 
     private readonly TimeProvider _time;
     private readonly ILogger _logger;

@@ -32,6 +32,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
     private readonly LogThrottle _evictedLog = new(EvictedLogInterval, time);
     private readonly ITimer _timer = StartTimer(new(store), time);
     private bool _isSweeping;
+    private int _ticks;
     private long _sweptAt;
     private bool _hasWarnedOfSlot;
     private MemoryStatistics _counted;
@@ -46,6 +47,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         // In either case: tombstones age while the process runs.
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
         state.RecordActivity(now);
+        Interlocked.Increment(ref _ticks);
         if (Interlocked.Exchange(ref _isSweeping, true))
         {
             return;
@@ -55,8 +57,8 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         {
             using var pin = _memory.Handle.Pin();
 
-            // Clears age by rounds, so a pause of the process does not count.
-            if (store.Cleared.Pass((long)EntryStore.SweepInterval.TotalMilliseconds))
+            // Clears age by ticks, so a pause of the process does not count.
+            if (store.Cleared.Pass(Interlocked.Exchange(ref _ticks, 0) * (long)EntryStore.SweepInterval.TotalMilliseconds))
             {
                 store.RemoveCleared();
                 store.Cleared.Forget(all: false);

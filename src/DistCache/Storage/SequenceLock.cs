@@ -39,8 +39,9 @@ internal sealed class SequenceLock
     /// <summary>Like <see cref="Hold"/>, but returns false instead of waiting; then the scope must not be disposed.</summary>
     public bool TryHold(out Scope scope)
     {
-        scope = new Scope(this, isChange: false);
-        return _lock.TryEnter();
+        var isHeld = _lock.TryEnter();
+        scope = isHeld ? new Scope(this, isChange: false) : default;
+        return isHeld;
     }
 
     /// <summary>Takes the lock to change anything that a read without the lock can see.</summary>

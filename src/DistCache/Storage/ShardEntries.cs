@@ -114,7 +114,8 @@ internal sealed class ShardEntries
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             // Reserve the place in the index first: while a chunk is taken but not linked yet, no page may be emptied.
-            if (!Index.TryReserve(write.KeyHash))
+            // A large entry that replaces another takes its place.
+            if ((write.Head == 0 || held == 0) && !Index.TryReserve(write.KeyHash))
             {
                 if (Evictor.IsPoor || !Evictor.TryGivePage())
                 {
@@ -239,8 +240,9 @@ internal sealed class ShardEntries
         ref var header = ref _memory.Header(handle);
         Tally(handle, sizeClass, -1);
         var (newer, older, segment) = (header.Newer, header.Older, header.Segment);
-        write.Value.CopyTo(write.WriteHead(_memory, handle));
+        var room = write.WriteHead(_memory, handle);
         (header.Newer, header.Older, header.Segment) = (newer, older, segment);
+        write.Value.CopyTo(room);
         Tally(handle, sizeClass, 1);
         if (segment != Segment.Tombstones && !write.Info.IsTombstone)
         {

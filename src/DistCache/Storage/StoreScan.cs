@@ -16,9 +16,10 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
 
     /// <summary>
     /// A position of the index is a part of the key's hash, which several keys can share. A scan must be able to stop between them, so its own positions have
-    /// so many more bits. They count down from the last of these keys: when one is removed, no other moves to a position that the scan has passed.
+    /// so many more bits. They count down from the last of these keys: when one is removed, no other moves to a position that the scan has passed. One that is
+    /// added at the very position where a scan rests can have that effect.
     /// </summary>
-    private const int RankBits = 8;
+    private const int RankBits = 1;
 
     // The bucket that is being read; valid for one hold of the lock.
     private readonly List<uint> _handles = [];
