@@ -153,7 +153,6 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     private async ValueTask ObserveSetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token)
     {
-        key = FullKey(key);
         using var operation = Observe(Operation.Set);
         try
         {
@@ -169,7 +168,6 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     private async Task ObserveRefreshAsync(string key, CancellationToken token)
     {
-        key = FullKey(key);
         using var operation = Observe(Operation.Refresh);
         try
         {
