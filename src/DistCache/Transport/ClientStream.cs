@@ -23,7 +23,7 @@ internal sealed class ClientStream(LocalNode node, PeerAddress address, Hello pe
 
         // What breaks the writer the reader hears of too, and it knows more: the peer's status.
         _ = Task.Run(async () => await Writer.RunAsync(connector.SendAsync).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
-        _ = Task.Run(() => ReadLoopAsync(new MessageReceiver(node, peer, OnReply), connector.Replies.MoveNext(CancellationToken.None)));
+        _ = Task.Run(() => ReadLoopAsync(new MessageReceiver(node, peer, OnReply), connector.WaitForBytesAsync()));
         var fault = await _end.Task.ConfigureAwait(false);
         Writer.Close(finishLong: false);
         return fault;
@@ -35,11 +35,11 @@ internal sealed class ClientStream(LocalNode node, PeerAddress address, Hello pe
     /// On a thread of the pool that nothing waits for: reads what is there, hands the reading over with the next read, and then lets the
     /// calls continue whose replies it has read.
     /// </summary>
-    private async Task ReadLoopAsync(MessageReceiver receiver, Task<bool> read)
+    private async Task ReadLoopAsync(MessageReceiver receiver, ValueTask<int> arrival)
     {
         try
         {
-            while (await read.ConfigureAwait(false))
+            while (await arrival.ConfigureAwait(false) == 0 && await connector.Replies.MoveNext(CancellationToken.None).ConfigureAwait(false))
             {
                 Stall!.Heard(node.Time.GetTimestamp());
                 receiver.Begin(connector.Replies.Current);
@@ -48,11 +48,11 @@ internal sealed class ClientStream(LocalNode node, PeerAddress address, Hello pe
                 }
 
                 pending.Flush();
-                read = connector.Replies.MoveNext(CancellationToken.None);
-                if (!read.IsCompleted)
+                arrival = connector.WaitForBytesAsync();
+                if (!arrival.IsCompleted)
                 {
                     // From here on another thread may be reading.
-                    _ = ReadLoopAsync(receiver, read);
+                    _ = ReadLoopAsync(receiver, arrival);
                     node.Completions.Drain();
                     return;
                 }

@@ -42,6 +42,11 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
     /// <summary>Takes a call over, to be ended by its deadline; or ends it at once.</summary>
     public void Send(PeerCall call)
     {
+        if (_stream is not null && Pending.TrySend(call))
+        {
+            return;
+        }
+
         if (Add(call) is { } fault)
         {
             call.SetResult(fault);

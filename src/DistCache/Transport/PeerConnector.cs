@@ -21,6 +21,7 @@ internal sealed class PeerConnector(LocalNode node, PeerAddress address, PeerCha
     private BufferedSocketStream? _socket;
     private DialledTlsStream? _tls;
     private RequestStream? _requests;
+    private Stream? _replies;
 
     /// <summary>The dial has arrived at this node's own port.</summary>
     public bool IsSelf { get; set; }
@@ -67,11 +68,18 @@ internal sealed class PeerConnector(LocalNode node, PeerAddress address, PeerCha
     }
 
     /// <summary>Sends one gRPC message; its bytes may stay here while others follow at once.</summary>
-    public Task SendAsync(Batch batch, bool isFollowed = false)
+    public async Task SendAsync(Batch batch, bool isFollowed = false)
     {
-        _requests?.IsHeld = isFollowed;
-        return _call!.RequestStream.WriteAsync(batch);
+        await _call!.RequestStream.WriteAsync(batch).ConfigureAwait(false);
+        if (!isFollowed || _requests!.Length >= TransportLimits.BatchBytes)
+        {
+            // What breaks the connection the reader hears of too, and it knows more: the peer's status.
+            await _requests!.SendAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
     }
+
+    /// <summary>Completes with 0 when there is something to read. Then gRPC need not wait itself, which would cost a kilobyte of tasks for each message.</summary>
+    public ValueTask<int> WaitForBytesAsync() => _replies!.ReadAsync(Memory<byte>.Empty);
 
     /// <summary>Why a stream ended: by the status that the peer sent last, or by what broke the connection.</summary>
     public PeerFault ToFault(Status status) => status switch
@@ -195,13 +203,15 @@ internal sealed class PeerConnector(LocalNode node, PeerAddress address, PeerCha
     /// <summary>Between gRPC and HTTP: leads the request to this dial, and its bytes through a <see cref="RequestStream"/>.</summary>
     private sealed class DialHandler(PeerConnector connector, PeerAddress address, HttpMessageHandler http) : DelegatingHandler(http)
     {
-        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
             request.Options.Set(Key, connector);
             request.Headers.Host = AuthorityOf(address);
             request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
             request.Content = new RequestContent(request.Content!, stream => connector._requests = new RequestStream(stream, () => connector._socket!.Writes));
-            return base.SendAsync(request, cancellationToken);
+            var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+            connector._replies = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
+            return response;
         }
     }
 }

@@ -7,7 +7,7 @@ namespace DistCache.Transport;
 /// for their replies. Whoever takes a call out ends it, and its request is read no more.
 /// <para>
 /// Deadlines share one timer, set for the earliest. It does not run while nothing waits: each of the channels to a peer that is asked something now
-/// and then would wake a thread of the pool for nothing some time after.
+/// and then would wake a thread of the pool for nothing some time after. After a read it runs on: a lone caller would stop and start it each time.
 /// </para>
 /// </summary>
 /// <param name="time">The clock of the deadlines.</param>
@@ -29,32 +29,46 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     private uint _lastId;
     private long _ringsAt = long.MaxValue;
 
+    /// <summary>Takes a call over and sends it, as nearly all are. False if it would have to wait, or is cancelled.</summary>
+    public bool TrySend(PeerCall call)
+    {
+        BatchWriter? writer;
+        (call.Carrier, call.Weight) = (this, null);
+        lock (_lock)
+        {
+            writer = _writer;
+            if (writer is null || _unsent.Count > 0 || !HasRoomLocked(call) || call.CancellationToken.IsCancellationRequested)
+            {
+                return false;
+            }
+
+            AddLocked(call);
+            WriteLocked(writer, call);
+        }
+
+        completions.Wake(writer);
+        return true;
+    }
+
     /// <summary>Takes a call over, and gives its id. <see cref="Flush"/> follows.</summary>
     public uint Add(PeerCall call)
     {
         (call.Carrier, call.Weight) = (this, null);
         lock (_lock)
         {
-            while (!_calls.TryAdd(++_lastId, call))
-            {
-            }
-
-            _unsent.Enqueue(call.Id = _lastId);
+            AddLocked(call);
+            _unsent.Enqueue(_lastId);
             if (call.CancellationToken.IsCancellationRequested)
             {
                 // The token's callback may have come before the call was here.
                 completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
-            }
-            else if (call.Deadline < _ringsAt)
-            {
-                RingAtLocked(call.Deadline);
             }
 
             return _lastId;
         }
     }
 
-    /// <summary>Sends what waits, as far as there is a stream and room. One request that is larger than the limit goes alone.</summary>
+    /// <summary>Sends what waits, as far as there is a stream and room.</summary>
     public void Flush()
     {
         BatchWriter? written = null;
@@ -67,13 +81,12 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
                     continue;
                 }
 
-                var weight = WeightOf(call.Request);
-                if (_requestsInFlight > 0 && (_requestsInFlight >= TransportLimits.RequestsInFlight || _bytesInFlight + weight > TransportLimits.BytesInFlight))
+                if (!HasRoomLocked(call))
                 {
                     break;
                 }
 
-                WriteLocked(written = _writer, call, weight);
+                WriteLocked(written = _writer, call);
             }
         }
 
@@ -98,7 +111,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             if (isEmpty)
             {
                 _timer?.Dispose();
-                _timer = null;
+                (_timer, _ringsAt) = (null, long.MaxValue);
             }
 
             return ended;
@@ -152,8 +165,25 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         _ => 0,
     };
 
-    private void WriteLocked(BatchWriter writer, PeerCall call, int weight)
+    /// <summary>One request that is larger than the limit goes alone.</summary>
+    private bool HasRoomLocked(PeerCall call) =>
+        _requestsInFlight == 0 || (_requestsInFlight < TransportLimits.RequestsInFlight && _bytesInFlight + WeightOf(call.Request) <= TransportLimits.BytesInFlight);
+
+    private void AddLocked(PeerCall call)
     {
+        while (!_calls.TryAdd(call.Id = ++_lastId, call))
+        {
+        }
+
+        if (call.Deadline < _ringsAt)
+        {
+            RingAtLocked(call.Deadline);
+        }
+    }
+
+    private void WriteLocked(BatchWriter writer, PeerCall call)
+    {
+        var weight = WeightOf(call.Request);
         (call.Weight, _requestsInFlight, _bytesInFlight) = (weight, _requestsInFlight + 1, _bytesInFlight + weight);
         try
         {
@@ -182,7 +212,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             _writer?.Abandon(call.Id);
         }
 
-        if (_calls.Count == 0)
+        if (_calls.Count == 0 && call.Request is not ReadRequest)
         {
             _ringsAt = long.MaxValue;
             _timer?.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -198,6 +228,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         {
             var now = time.GetTimestamp();
             late = _calls.Values.Where(call => call.Deadline <= now).ToList().ConvertAll(RemoveLocked);
+            _ringsAt = long.MaxValue;
             if (_calls.Count > 0)
             {
                 RingAtLocked(Math.Max(_calls.Values.Min(static call => call.Deadline), now + (long)(Resolution.TotalSeconds * time.TimestampFrequency)));

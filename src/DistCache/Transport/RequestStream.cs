@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Net;
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace DistCache.Transport;
@@ -27,7 +26,7 @@ internal sealed class RequestContent : HttpContent
 
 /// <summary>
 /// Where gRPC writes requests. The package writes a message and then flushes it: for the HTTP/2 client two things, one after the other, each with two
-/// changes of thread, which a lone caller waits for. Here both are asked for at once, and messages that are held gather and go together.
+/// changes of thread, which a lone caller waits for. Here messages gather until <see cref="SendAsync"/>, which asks for both at once.
 /// </summary>
 /// <param name="stream">The HTTP/2 client's.</param>
 /// <param name="socketWrites">How often the connection below has been written to.</param>
@@ -38,51 +37,22 @@ internal sealed class RequestStream(Stream stream, Func<long> socketWrites) : Me
 
     private readonly CopiedBytes _bytes = new(socketWrites);
 
-    /// <summary>More follows at once: what is written stays here until then.</summary>
-    public bool IsHeld { get; set; }
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
-    {
-        if (IsHeld || Length > 0)
-        {
-            Write(buffer.Span);
-            buffer = GetBuffer().AsMemory(0, (int)Length);
-        }
-
-        if (!IsHeld)
-        {
-            await SendAsync(buffer, cancellationToken).ConfigureAwait(false);
-            SetLength(0);
-        }
-    }
-
-    /// <summary>Done with the write.</summary>
-    public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
     /// <summary>
     /// The client copies bytes when the peer has room for them, which may be after the flush that was asked for with them. So they are on their way when the
     /// connection was written to after they were copied, and need another flush if not.
     /// </summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask SendAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    public async Task SendAsync()
     {
-        if (bytes.Length <= OneFrameBytes)
+        var bytes = GetBuffer().AsMemory(0, (int)Length);
+        var isOneFrame = bytes.Length <= OneFrameBytes;
+        SetLength(0);
+        var write = stream.WriteAsync(isOneFrame ? _bytes.Over(bytes) : bytes);
+        await (isOneFrame ? stream.FlushAsync() : Task.CompletedTask).ConfigureAwait(false);
+        await write.ConfigureAwait(false);
+        if (!isOneFrame || socketWrites() == _bytes.WritesBeforeCopy)
         {
-            var write = stream.WriteAsync(_bytes.Over(bytes), cancellationToken);
-            await stream.FlushAsync(cancellationToken).ConfigureAwait(false);
-            await write.ConfigureAwait(false);
-            if (socketWrites() != _bytes.WritesBeforeCopy)
-            {
-                return;
-            }
+            await stream.FlushAsync().ConfigureAwait(false);
         }
-        else
-        {
-            await stream.WriteAsync(bytes, cancellationToken).ConfigureAwait(false);
-        }
-
-        await stream.FlushAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Notes when they are copied: the client's one loop does that, and writes to the connection.</summary>

@@ -44,7 +44,7 @@ internal sealed class PendingRequestsTests
             rings++;
             callback();
         };
-        _table.Remove(Add(timeout: Second).Id);
+        _table.Remove(Add(Write(1), Second).Id);
 
         _time.Advance(10 * Second);
         Assert.That(rings, Is.Zero);
@@ -52,6 +52,24 @@ internal sealed class PendingRequestsTests
         var late = Add(timeout: Second);
         _time.Advance(Second);
         Assert.That(await EndOf(late), Is.SameAs(PeerFault.LargeTimedOut), "it is set again");
+    }
+
+    /// <summary>The timer runs on after a read, and finds nothing when it rings or the stream ends.</summary>
+    [Test]
+    public async Task Deadline_AfterTheTimerOfAnAnsweredRead_IsMet([Values] bool isRedialled)
+    {
+        _table.Remove(Add(timeout: Second).Id);
+        if (isRedialled)
+        {
+            _table.Close(static _ => false, out _);
+            _table.Open(SentBatches.CreateWriter(PeerChannel.Bulk));
+        }
+
+        _time.Advance(Second);
+        var late = Add(timeout: Second);
+        _time.Advance(Second);
+
+        Assert.That(await EndOf(late), Is.SameAs(PeerFault.LargeTimedOut));
     }
 
     [Test]
@@ -132,8 +150,7 @@ internal sealed class PendingRequestsTests
         var call = new PendingRequest(TestNode.Read("key"));
         call.WatchToken(static _ => { }, new CancellationToken(canceled: true));
 
-        _table.Add(call);
-        _table.Flush();
+        Send(call);
 
         Assert.That(IsSent(call), Is.False);
         Assert.That(() => EndOf(call), Throws.InstanceOf<OperationCanceledException>());
@@ -162,8 +179,16 @@ internal sealed class PendingRequestsTests
     private PendingRequest Add(PeerRequest? request = null, TimeSpan? timeout = null)
     {
         var call = new PendingRequest(request ?? TestNode.Read("key")) { Deadline = _time.GetTimestamp() + timeout?.Ticks ?? long.MaxValue };
-        _table.Add(call);
-        _table.Flush();
+        Send(call);
         return call;
+    }
+
+    private void Send(PeerCall call)
+    {
+        if (!_table.TrySend(call))
+        {
+            _table.Add(call);
+            _table.Flush();
+        }
     }
 }

@@ -57,15 +57,17 @@ internal sealed class RequestStreamTests
             Content = new RequestContent(inner, stream => new RequestStream(stream, () => socket!.Writes)),
         };
         using var response = await client.SendAsync(request, CancellationToken.None).WaitAsync(TestNode.Patience);
-        var requests = await inner.OpenAsync(default).WaitAsync(TestNode.Patience);
+        var requests = (RequestStream)await inner.OpenAsync(default).WaitAsync(TestNode.Patience);
         for (var i = 1; i < Messages; i++)
         {
-            await requests.WriteAsync(new byte[MessageBytes]).AsTask().WaitAsync(TestNode.Patience);
+            await requests.WriteAsync(new byte[MessageBytes]);
+            await requests.SendAsync().WaitAsync(TestNode.Patience);
         }
 
         Assert.That(Messages * MessageBytes, Is.GreaterThan(WindowBytes), "nothing waits");
         expected = Messages * MessageBytes;
-        var last = requests.WriteAsync(new byte[MessageBytes]).AsTask();
+        await requests.WriteAsync(new byte[MessageBytes]);
+        var last = requests.SendAsync();
         gate.SetResult();
 
         await arrived.Task.WaitAsync(TestNode.Patience);
@@ -75,17 +77,18 @@ internal sealed class RequestStreamTests
 
     /// <summary>Each by itself would cost a released node's throughput: it takes no batches.</summary>
     [Test]
-    public async Task Messages_ThatAreHeld_GoWithTheLast()
+    public async Task Messages_ThatGathered_AreSentTogetherAndOnce()
     {
         var below = new MemoryStream();
-        var requests = new RequestStream(below, () => below.Length) { IsHeld = true };
+        var requests = new RequestStream(below, () => below.Length);
         await requests.WriteAsync(new byte[] { 1, 2 });
-        await requests.WriteAsync(new byte[] { 3 });
+        await requests.WriteAsync(new byte[] { 3, 4 });
+        await requests.FlushAsync();
         Assert.That(below.Length, Is.Zero);
 
-        requests.IsHeld = false;
-        await requests.WriteAsync(new byte[] { 4 });
+        await requests.SendAsync();
         await requests.WriteAsync(new byte[] { 5 });
+        await requests.SendAsync();
 
         Assert.That(below.ToArray(), Is.EqualTo(new byte[] { 1, 2, 3, 4, 5 }));
     }
