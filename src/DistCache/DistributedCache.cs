@@ -123,7 +123,7 @@ internal sealed class DistributedCache(
             return Task.FromCanceled(token);
         }
 
-        return TryRefreshLocal(bytes) ? Task.CompletedTask : ToArrayAsync(reads.ReadAsync(bytes, Slot.Of(bytes), renew: true, withValue: false, token)).AsTask();
+        return TryRefreshLocal(bytes) ? Task.CompletedTask : ToArrayAsync(reads.ReadAsync(bytes, Slot.Of(bytes), renew: true, withValue: false, token));
     }
 
     public void Remove(string key)
@@ -186,14 +186,13 @@ internal sealed class DistributedCache(
 
     private Task<byte[]?> GetAsync(ReadOnlySpan<byte> key, CancellationToken token) =>
         TryGetHere(key, out var slot, out var value) ? Task.FromResult(value)
-        : ToArrayAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token)).AsTask();
+        : ToArrayAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token));
 
     private ValueTask<bool> TryGetAsync(ReadOnlySpan<byte> key, IBufferWriter<byte> destination, CancellationToken token) =>
         TryGetHere(key, destination, out var slot, out var isHit) ? new(isHit)
         : TryWriteAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token), destination);
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private static async ValueTask<byte[]?> ToArrayAsync(ValueTask<ReadReply?> read) => ReadCoordinator.ToArray(await read.ConfigureAwait(false));
+    private static async Task<byte[]?> ToArrayAsync(ValueTask<ReadReply?> read) => ReadCoordinator.ToArray(await read.ConfigureAwait(false));
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<bool> TryWriteAsync(ValueTask<ReadReply?> read, IBufferWriter<byte> destination) =>

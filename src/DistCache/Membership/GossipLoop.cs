@@ -118,7 +118,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     /// <summary>The member replied on a data connection, which counts as an answered probe.</summary>
     public void Heard(NodeName name)
     {
-        var now = Now().Elapsed;
+        var now = Elapsed;
 
         // Called for each reply. An accuracy of a quarter of the probe interval is enough, and saves most writes.
         if (!_heard.TryGetValue(name, out var at) || now - at > _timing.ProbeInterval / 4)
@@ -418,6 +418,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         }
     }
 
-    private SwimTime Now() => new(
-        (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds, _time.GetUtcNow().ToUnixTimeMilliseconds());
+    private long Elapsed => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
+
+    private SwimTime Now() => new(Elapsed, _time.GetUtcNow().ToUnixTimeMilliseconds());
 }
