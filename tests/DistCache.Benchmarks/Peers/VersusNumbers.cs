@@ -7,7 +7,8 @@ namespace DistCache.Benchmarks.Peers;
 
 /// <summary>
 /// The same interface over both: <see cref="IDistributedCache"/> of one of three nodes, for keys that the other two own, and of
-/// <c>AddStackExchangeRedisCache</c> with a redis-server on this machine. Values of 1 KiB, one replica, in alternating rounds.
+/// <c>AddStackExchangeRedisCache</c> with a redis-server on this machine. Values of 1 KiB, one replica, in alternating rounds. With <c>nodes=2</c>
+/// one other node owns the keys and there is no replica: two processes on each side.
 /// </summary>
 internal static class VersusNumbers
 {
@@ -26,11 +27,17 @@ internal static class VersusNumbers
         await using var services = redis.CreateClient();
         var theirs = services.GetRequiredService<IDistributedCache>();
 
-        var ports = BenchmarkNode.FreePorts(3);
-        using var second = BenchmarkNode.StartProcess(1, ports, replicas: 1, WriteAck.Majority);
-        using var third = BenchmarkNode.StartProcess(2, ports, replicas: 1, WriteAck.Majority);
-        using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 1, WriteAck.Majority);
-        await node.WaitForOwnersAsync(3);
+        var nodes = arguments.Number("nodes", 3);
+        if (nodes is not (2 or 3))
+        {
+            throw new ArgumentException($"nodes={nodes}, where 2 or 3 is expected.");
+        }
+
+        var ports = BenchmarkNode.FreePorts(nodes);
+        using var second = BenchmarkNode.StartProcess(1, ports, replicas: nodes - 2, WriteAck.Majority);
+        using var third = nodes == 3 ? BenchmarkNode.StartProcess(2, ports, replicas: 1, WriteAck.Majority) : null;
+        using var node = await BenchmarkNode.StartAsync(0, ports, replicas: nodes - 2, WriteAck.Majority);
+        await node.WaitForOwnersAsync(nodes);
         var ours = (IDistributedCache)node.Cache;
         var keys = Enumerable.Range(0, int.MaxValue)
             .Select(static i => string.Create(CultureInfo.InvariantCulture, $"key:{i:D12}"))
