@@ -23,6 +23,8 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
     /// <summary>The entry as it is sent to each owner.</summary>
     public ReplicateRequest Request { get; } = new(entry, routing.Table.Hash, StandIn: false);
 
+    public EntryRecord Entry => Request.Entry;
+
     public RoutingSnapshot Routing => routing;
 
     public required long StartedAt { get; init; }

@@ -13,28 +13,14 @@ namespace DistCache.Replication;
 /// nothing.</item>
 /// <item>The writer sends the entry to all owners at once. The write is acknowledged when the primary and enough other owners have stored
 /// it: see <see cref="PendingWrite"/>.</item>
-/// <item>Sometimes the acting primary must coordinate the write instead: the value is large, the slot map has too few owners, or an owner
-/// is unlikely to answer, fails, uses another slot map or lacks its copy for any other reason. The acting primary is the first owner in
-/// ring order that is likely to answer.</item>
-/// <item>The acting primary stores the entry, and sends it to all other owners at once.</item>
-/// <item>The next node on the ring becomes the temporary replica for an owner that is silent for a quarter of the timeout; for one that is
-/// known not to answer, at once.</item>
-/// <item>If all owners refuse because they do not own the slot, the writer asks them again after a delay. If their slot maps differ, a node
-/// that owns the slot in its own one coordinates.</item>
-/// <item>The write is acknowledged when enough copies exist. It never needs more copies than there are reachable members.</item>
-/// <item>The coordinator keeps a hint for each owner that did not store its copy: see <see cref="HintedHandoff"/>.</item>
-/// <item>If the writer's slot map has changed meanwhile, the entry also goes to the owners in the new one before the write is
-/// acknowledged.</item>
-/// <item>If an owner has a higher version and the caller still waits, the writer tries again with a new version above that.</item>
+/// <item>Sometimes an owner must coordinate the write instead: the value is large, the slot map has too few owners, or an owner is unlikely
+/// to answer, fails, uses another slot map or lacks its copy for any other reason. See <see cref="DelegatedWrite"/>.</item>
 /// </list>
 /// No lock is held across a network call, and no replica waits for another.
 /// </summary>
 internal sealed class WriteCoordinator(
     RoutingManager ownership, ReplicaWriteHandler owned, PeerClient calls, HintedHandoff hints, CopyDirectory copies, RunningWrites running, HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
-    /// <summary>How many versions a write gets, if owners have higher ones, before another owner is asked to coordinate it.</summary>
-    private const int MaximumStamps = 3;
-
     /// <summary>The least that a large value may take in all.</summary>
     public static readonly TimeSpan ShortestLimitOfLarge = TimeSpan.FromSeconds(5);
 
@@ -134,7 +120,7 @@ internal sealed class WriteCoordinator(
 
         if (!isDirect || write.NeedsNewVersion)
         {
-            return new(LeadAsync(write, cancellationToken));
+            return new(DelegateAsync(write, cancellationToken));
         }
 
         // To the primary first, so that other owners have a version that it lacks for as short a time as possible.
@@ -162,10 +148,10 @@ internal sealed class WriteCoordinator(
     /// </summary>
     public Task<WriteReply>? End(PendingWrite write, bool isComplete)
     {
-        Written(write.Request.Entry.Key.Span, true);
+        Written(write.Entry.Key.Span, true);
         if (!isComplete)
         {
-            return LeadAsync(write, CancellationToken.None);
+            return DelegateAsync(write, CancellationToken.None);
         }
 
         ArrayPool<byte>.Shared.Return(write.Rented);
@@ -191,14 +177,14 @@ internal sealed class WriteCoordinator(
     private TimeSpan TimeoutOfCopy(bool isPrimary) => options.Timeout / (isPrimary ? 2 : 4);
 
     /// <summary>Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored.</summary>
-    private async Task<WriteReply> LeadAsync(PendingWrite write, CancellationToken cancellationToken)
+    private async Task<WriteReply> DelegateAsync(PendingWrite write, CancellationToken cancellationToken)
     {
-        var key = write.Request.Entry.Key;
+        var key = write.Entry.Key;
         var end = Led.Begin(key.Span);
         var isAcknowledged = false;
         try
         {
-            var reply = await AskLeadersAsync(write, cancellationToken).ConfigureAwait(false);
+            var reply = await new DelegatedWrite(write, ownership, owned, calls, clock, time, options).RunAsync(cancellationToken).ConfigureAwait(false);
             isAcknowledged = reply.Outcome == WriteOutcome.Acknowledged;
             return reply;
         }
@@ -234,118 +220,5 @@ internal sealed class WriteCoordinator(
         key.CopyTo(rented);
         value.CopyTo(rented.AsSpan(key.Length));
         return new EntryRecord(rented.AsMemory(0, key.Length), version, remaining, flags, rented.AsMemory(key.Length, (int)value.Length));
-    }
-
-    /// <summary>
-    /// The timeout of one attempt: half of the total for the first, then three quarters of what is left, in which a coordinator can wait
-    /// for one silent replica. If no other node can be asked, all that is left.
-    /// </summary>
-    private static TimeSpan TimeoutOfAttempt(bool isLast, bool hasWaited, TimeSpan left, TimeSpan total) =>
-        isLast ? left
-        : hasWaited ? left * 0.75
-        : left > total / 2 ? total / 2
-        : left;
-
-    /// <summary>Asks coordinators until the write is acknowledged, or cannot be acknowledged any more.</summary>
-    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
-    private async ValueTask<WriteReply> AskLeadersAsync(PendingWrite write, CancellationToken cancellationToken)
-    {
-        var entry = write.Request.Entry;
-        var slot = Slot.Of(entry.Key.Span);
-        var request = new WriteRequest(
-            entry.Key, entry.Flags == EntryFlags.Tombstone, entry.Version, entry.Remaining, entry.Value, options.WriteAck, TableHash: 0, PassedOver: false);
-        var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
-        var total = TimeoutFor(entry.Value.Length, options);
-        var search = new CoordinatorSelector(slot, calls, time, mayGuess: isSmall);
-        if (write.Lost is var (primary, fault))
-        {
-            search.GiveUp(primary, fault);
-        }
-
-        var stamps = write.NeedsNewVersion ? 1 : 0;
-        WriteReply? acknowledged = null;
-        WriteReply? lacking = null;
-        var cause = write.Cause;
-        for (var isNew = write.NeedsNewVersion; ;)
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            var routing = ownership.Current;
-
-            // The extra time in this sum is for earlier attempts. The next request adds its own extra time to its timeout.
-            var left = total + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
-            var target = left > TimeSpan.Zero ? search.Find(routing) : null;
-            if (target is null && acknowledged is null && await search.TryRestAsync(left, entry.Value.Length, cancellationToken).ConfigureAwait(false))
-            {
-                isNew |= isSmall && search.ForgetWhoIsAhead();
-                continue;
-            }
-
-            if (acknowledged is null && isSmall && left > TimeSpan.Zero && (target is null || !calls.IsReachable(target, routing)) && search.ForgetWhoIsAhead())
-            {
-                // No other node can confirm this version or a newer one. Retry with a new version until a coordinator has made enough
-                // copies.
-                isNew = true;
-                continue;
-            }
-
-            if (target is null)
-            {
-                return acknowledged
-                    ?? (lacking ?? new WriteReply(WriteOutcome.Unavailable, routing.Table.Hash, CopiesNeeded(request.Ack, routing.Table.ReplicaCount), 0)) with { Cause = cause };
-            }
-
-            request = request with
-            {
-                // A write that was acknowledged or cancelled gets no new version, since later writes may exist. The new version is made
-                // before the check: if the caller cancels after it, the caller's next write is above it.
-                Version = isNew && new EntryVersion(clock.Next(), routing.Origin) is var stamp && write.IsAwaited ? stamp : request.Version,
-                TableHash = routing.Table.Hash,
-                PassedOver = search.HasWaited,
-            };
-            isNew = false;
-            var timeout = TimeoutOfAttempt(search.IsLastResort(target, routing), search.HasWaited, left, total);
-            var reply = routing.IsSelf(target)
-                ? await owned.LeadAsync(routing, slot, request, left + request.ExtraTime).WaitAsync(cancellationToken).ConfigureAwait(false)
-                : await calls.SendAsync(target, request, routing, timeout, cancellationToken).ConfigureAwait(false);
-            switch (reply)
-            {
-                case WriteReply { Outcome: WriteOutcome.Older } when acknowledged is null && write.IsAwaited && ++stamps < MaximumStamps:
-                    // The reply has advanced the clock, so the next version is above the one that the owner has.
-                    isNew = true;
-                    break;
-                case WriteReply { Outcome: WriteOutcome.Older } superseded
-                    when write.IsAwaited && Math.Max(superseded.Copies, search.IsAhead(target, routing)) < superseded.NeededCopies:
-                    // Others write this key all the time. Their later version may win, since they wrote while this write was waiting. But
-                    // it may still be on its way to the other owners, and both would be lost if the coordinator died now: so enough owners
-                    // must have that version or this one.
-                    break;
-                case WriteReply { Outcome: WriteOutcome.Acknowledged or WriteOutcome.Older } written:
-                    acknowledged = written with { Outcome = WriteOutcome.Acknowledged };
-                    if (IsCurrent(routing))
-                    {
-                        return acknowledged;
-                    }
-
-                    // The slot map has changed. A joining node learns of some members later than of others, and the primary may be one of
-                    // those.
-                    break;
-                case WriteReply { Outcome: WriteOutcome.NotMine } refusal:
-                    search.Refuses(target, routing, refusal.TableHash);
-                    break;
-                case WriteReply { Outcome: WriteOutcome.Unavailable, Copies: > 0 } incomplete:
-                    // A reachable owner has not stored its copy. Most likely it has restarted, and the call ended with its earlier
-                    // incarnation.
-                    lacking = incomplete;
-                    cause ??= incomplete.Cause ?? $"Node {target.Name} at {target.Address} could not send a copy to another owner.";
-                    search.Refuses(target, routing, incomplete.TableHash);
-                    break;
-                case WriteReply last:
-                    return acknowledged ?? last;
-                default:
-                    search.GiveUp(target, reply);
-                    cause ??= ReplicaWriter.CauseOf(target, reply);
-                    break;
-            }
-        }
     }
 }
