@@ -290,7 +290,7 @@ internal sealed class DistributedCache(
         }
 
         writes.Near?.Forget(key);
-        writes.Written(key, true);
+        writes.ReportWritten(key, true);
         return true;
     }
 
@@ -314,7 +314,7 @@ internal sealed class DistributedCache(
                 case ApplyOutcome.Applied:
                     writes.Near?.Forget(key);
                     writes.AddHints(routing, key, info.Version);
-                    writes.Written(key, true);
+                    writes.ReportWritten(key, true);
                     return CanWriteLocally(ownership.Current);
                 case ApplyOutcome.TooLarge:
                     throw TooLarge(value.Length);
@@ -327,10 +327,10 @@ internal sealed class DistributedCache(
     private bool CanWriteLocally(RoutingSnapshot routing) => routing.IsAlone && options.Replication.MinimumMembers <= 1 && !writes.HasSaved;
 
     /// <summary>Handles a read that no owner answered: a miss or an exception, depending on <see cref="ReplicationOptions.OnReadFailure"/>.</summary>
-    public ReadReply? Unanswered(string reason)
+    public static ReadReply? Unanswered(ReplicationOptions options, string reason)
     {
         Metrics.ReadUnanswered();
-        return options.Replication.OnReadFailure == OnReadFailure.Miss
+        return options.OnReadFailure == OnReadFailure.Miss
             ? null
             : throw new DistCacheUnavailableException($"The read was not answered: {reason}.");
     }
@@ -417,7 +417,7 @@ internal sealed class DistributedCache(
         }
 
         _blockingWait.LogStarved();
-        return Unanswered("no thread was free to complete it in time");
+        return Unanswered(options.Replication, "no thread was free to complete it in time");
     }
 
     private void BlockWrite(ValueTask write, int valueLength)

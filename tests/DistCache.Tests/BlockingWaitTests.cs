@@ -25,7 +25,7 @@ public sealed class BlockingWaitTests
         var node = _cluster.Nodes[0];
         _cache = new DistributedCache(
             node.Replicator.Ownership, node.Memory, node.Replicator.Reads, node.Replicator.Writes, node.Clock, _cluster.Time, _options, _logger);
-        node.Replicator.Reads.Unanswered = _cache.Unanswered;
+        node.Unanswered = reason => DistributedCache.Unanswered(_options.Replication, reason);
     }
 
     [TearDown]

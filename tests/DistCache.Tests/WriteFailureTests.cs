@@ -63,7 +63,7 @@ public sealed class WriteFailureTests
         var (node, gate, log) = (cluster.Nodes[0], new StartGate(new DistCacheOptions()), new LineLogger());
         using var strict = CacheOf(cluster, node);
         var cache = new InstrumentedCache(strict, gate, new IgnoredWrites(TimeProvider.System, log)).WithPrefix("keyed:");
-        node.Replicator.Reads.Unanswered = strict.Unanswered;
+        node.Unanswered = static reason => DistributedCache.Unanswered(new ReplicationOptions(), reason);
         node.Replicator.Close();
         Assert.That(gate.IsOpen, Is.True);
         Assert.That(() => strict.SetAsync("key", [1], Forever), Throws.TypeOf<DistCacheUnavailableException>());

@@ -94,7 +94,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var signTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time;
         _replicator = new Replicator(
             NodeMembership.Alone(_options, time), _memory, _transport, clock, lifetimeClock, signTime, Random.Shared, _options.Replication, _logger,
-            () => _gossip!.ResetAndRejoin(), () => _gossip is { IsRejected: true }, hasNearCopies: HasPort);
+            () => _gossip!.ResetAndRejoin(), () => _gossip is { IsRejected: true }, (peer, token) => _gossip?.ExchangeAsync(peer, token) ?? default,
+            reason => DistributedCache.Unanswered(_options.Replication, reason), hasNearCopies: HasPort);
         _replicator.Near = new NearCopies(_replicator.Ownership, _replicator.Copies, _replicator.Calls, _near, lifetimeClock, _options.Near.Expiration);
 
         if (HasPort && _options.Persistence.Folder is { } folder)
@@ -104,7 +105,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         }
 
         var cache = new DistributedCache(_replicator.Ownership, _memory, _replicator.Reads, _replicator.Writes, clock, lifetimeClock, _options, _logger);
-        _replicator.Reads.Unanswered = cache.Unanswered;
         Cache = new InstrumentedCache(cache, new StartGate(_options));
         Items = new VersionedCache(Cache, cache, _replicator.Entries, _replicator.Changes, _replicator.Cleaner, lifetimeClock);
         ApplicationCache = _options.Replication.OnWriteFailure == OnWriteFailure.Ignore ? new InstrumentedCache(cache, Cache.Gate, new IgnoredWrites(time, _logger)) : Cache;
@@ -209,7 +209,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         gossip.ViewChanged += Follow;
         Follow(gossip.View);
         _replicator.Calls.Heard += gossip.Heard;
-        _replicator.Calls.Exchange = gossip.ExchangeAsync;
         _replicator.Start();
         _gossip = gossip;
         await gossip.JoinAsync(cancellationToken).ConfigureAwait(false);

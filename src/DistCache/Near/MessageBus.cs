@@ -38,7 +38,7 @@ internal sealed class MessageBus
         _callbacks = new CallbackQueue(time);
         _feed = new ChangeFeed(_ownership, _calls, time);
         _losses = new LossDetector(_ownership, _calls, () => !_watches.IsEmpty, () => ReportLoss(_channels), () => ReportLoss(_watches), time, logger);
-        replicator.Writes.Written = ReportWrite;
+        replicator.Writes.Written += ReportWrite;
         replicator.Cleaner.Cleared += ReportClear;
     }
 

@@ -39,7 +39,7 @@ internal sealed class ChangeCoordinator(
         {
             if (outcome is ChangeOutcome.Changed or ChangeOutcome.Unknown)
             {
-                writes.Written(request.Key.Span, outcome == ChangeOutcome.Changed);
+                writes.ReportWritten(request.Key.Span, outcome == ChangeOutcome.Changed);
             }
 
             running.End();

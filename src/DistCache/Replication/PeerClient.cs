@@ -15,7 +15,10 @@ namespace DistCache.Replication;
 /// A reply carries only the hash of its sender's slot map. The members themselves travel on the control channel: otherwise each request
 /// would carry the whole list both ways during a change, when the cluster is busiest.
 /// </remarks>
-internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
+/// <param name="transport">Carries the requests.</param>
+/// <param name="time">The clock.</param>
+/// <param name="exchangeMembers">Exchanges the members with a node whose slot map differs. The task completes when this is done.</param>
+internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers)
 {
     /// <summary>How long a member is skipped after it failed to answer, before requests try it again.</summary>
     public static readonly TimeSpan BreakerOpenTime = TimeSpan.FromMilliseconds(500);
@@ -42,9 +45,6 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
 
     /// <summary>A member answered a request.</summary>
     public event Action<NodeName>? Heard;
-
-    /// <summary>Exchanges the members with a node whose slot map differs. The task completes when this is done.</summary>
-    public Func<PeerAddress, CancellationToken, ValueTask> Exchange { get; set; } = static (_, _) => ValueTask.CompletedTask;
 
     /// <summary>Whether this member is likely to answer.</summary>
     public bool IsUsable(Member member) => member.State is MemberState.Alive or MemberState.Leaving && !IsOpen(member.Record.Identity);
@@ -122,7 +122,7 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time)
         // A refused request waits for the exchange, since it is retried. An answered one does not.
         if (SlotMapOf(reply) is var (hash, isNotMine) && hash != routing.Table.Hash && (isNotMine || IsExchangeDue(to.Record.Identity)))
         {
-            var exchange = Exchange(to.Address, CancellationToken.None).AsTask();
+            var exchange = exchangeMembers(to.Address, CancellationToken.None).AsTask();
             var left = timeout - time.GetElapsedTime(startedAt);
             return isNotMine && left > TimeSpan.Zero ? EndOfAsync(exchange.WaitAsync(left, time, cancellationToken)) : Task.CompletedTask;
         }

@@ -14,19 +14,17 @@ namespace DistCache.Replication;
 /// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
 /// <item>If their slot maps differ, the nodes exchange their members and the read is tried again.</item>
 /// </list>
-/// No node forwards a request.
+/// No node forwards a request. If no owner answers, <paramref name="unanswered"/> gets the reason, and gives the result (null is a miss) or throws.
 /// </summary>
 internal sealed class ReadCoordinator(
-    RoutingManager ownership, EntryStore memory, PeerClient calls, ReadRepair repair, AccessSync accesses, PauseDetector pauseDetector, CopyDirectory copies, TimeProvider time, ReplicationOptions options)
+    RoutingManager ownership, EntryStore memory, PeerClient calls, ReadRepair repair, AccessSync accesses, PauseDetector pauseDetector, CopyDirectory copies, TimeProvider time, ReplicationOptions options,
+    Func<string, ReadReply?> unanswered)
 {
     /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
     private const int FirstRentBytes = 4_096;
 
     private readonly PendingReads _pool = new(time);
     private volatile bool _isClosed;
-
-    /// <summary>Called with the reason if no owner has answered a read. Returns the result (null is a miss), or throws.</summary>
-    public Func<string, ReadReply?> Unanswered { get; set; } = static _ => null;
 
     /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
     public INearCopies? Near { get; set; }
@@ -113,7 +111,7 @@ internal sealed class ReadCoordinator(
         return outcome;
     }
 
-    /// <summary>Reads a key that this node does not answer itself. The result of <see cref="Unanswered"/> if no owner could be reached.</summary>
+    /// <summary>Reads a key that this node does not answer itself. Null if no owner could be reached and that counts as a miss.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public ValueTask<ReadReply?> ReadAsync(ReadOnlySpan<byte> key, Slot slot, bool renew, bool withValue, CancellationToken cancellationToken) =>
         RunAsync(Begin(key, slot, renew, withValue), cancellationToken);
@@ -135,7 +133,7 @@ internal sealed class ReadCoordinator(
         {
             if (_isClosed)
             {
-                return Unanswered(Silence);
+                return unanswered(Silence);
             }
 
             var routing = ownership.Current;
@@ -158,7 +156,7 @@ internal sealed class ReadCoordinator(
             }
 
             var quorum = new QuorumRead(read, routing, ownership, Handle, calls, repair, time, options, cancellationToken);
-            return await quorum.RunAsync(primary, asked).ConfigureAwait(false) ?? Unanswered(Silence);
+            return await quorum.RunAsync(primary, asked).ConfigureAwait(false) ?? unanswered(Silence);
         }
         finally
         {

@@ -43,12 +43,14 @@ internal sealed class Replicator
         ILogger logger,
         Action takeNewIncarnation,
         Func<bool> isRejectedBySeed,
+        Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers,
+        Func<string, ReadReply?> unanswered,
         bool hasNearCopies = false)
     {
         _tasks = new BackgroundTasks(time, logger);
         _departed = new DepartedMembers(time, options.TombstoneLifetime);
         Ownership = new RoutingManager(view, _departed, options.ReplicaCount, logger);
-        Calls = new PeerClient(transport, time);
+        Calls = new PeerClient(transport, time, exchangeMembers);
         _greetTimeout = 2 * options.Timeout;
         _accesses = new AccessSync(Ownership, memory, Calls, _tasks, time, options);
         _sync = new SlotSync(Ownership, memory, Calls, _departed, _tasks, time, options);
@@ -61,7 +63,7 @@ internal sealed class Replicator
         Writes = new WriteCoordinator(Ownership, Owned, Calls, _hints, Copies, Running, clock, time, options);
         var stable = new StableTimestamp(clock, time, options);
         var repair = new ReadRepair(Ownership, Owned, Calls, stable, options);
-        Reads = new ReadCoordinator(Ownership, memory, Calls, repair, _accesses, _pauseDetector, Copies, time, options);
+        Reads = new ReadCoordinator(Ownership, memory, Calls, repair, _accesses, _pauseDetector, Copies, time, options, unanswered);
         Entries = new EntryReader(Ownership, Reads, _accesses, _pauseDetector, Writes.Led, time);
         _leader = new ChangeLeader(batch => new ChangeRound(batch, Ownership, memory, Owned, Calls, _pauseDetector, Copies, Running, clock, time, options), Ownership, Running, time);
         Changes = new ChangeCoordinator(Ownership, _leader, Writes, Running, Calls, clock, time, options);
@@ -147,7 +149,7 @@ internal sealed class Replicator
     }
 
     /// <summary>
-    /// From now on this node answers for the slots that it owns. Before it has joined, its slot map has only itself: it would answer "not
+    /// From now on this node answers reads and leads changes of the slots that it owns. Before it has joined, its slot map has only itself: it would answer "not
     /// found" for everything to nodes that remember its earlier incarnation.
     /// </summary>
     public void Open()

@@ -50,8 +50,8 @@ internal sealed class WriteCoordinator(
     /// <summary>The longest time that a write takes.</summary>
     public static TimeSpan LimitFor(int valueLength, ReplicationOptions options) => TimeoutFor(valueLength, options) + ExtraTimeFor(valueLength);
 
-    /// <summary>Called when a write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
-    public Action<ReadOnlySpan<byte>, bool> Written { get; set; } = static (_, _) => { };
+    /// <summary>A write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
+    public event Action<ReadOnlySpan<byte>, bool>? Written;
 
     /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
     public INearCopies? Near { get; set; }
@@ -148,7 +148,7 @@ internal sealed class WriteCoordinator(
     /// </summary>
     public Task<WriteReply>? End(PendingWrite write, bool isComplete)
     {
-        Written(write.Entry.Key.Span, true);
+        ReportWritten(write.Entry.Key.Span, true);
         if (!isComplete)
         {
             return DelegateAsync(write, CancellationToken.None);
@@ -172,6 +172,9 @@ internal sealed class WriteCoordinator(
         }
     }
 
+    /// <summary>Raises <see cref="Written"/>.</summary>
+    public void ReportWritten(ReadOnlySpan<byte> key, bool isCertain) => Written?.Invoke(key, isCertain);
+
     public bool IsCurrent(RoutingSnapshot routing) => ownership.IsCurrent(routing);
 
     private TimeSpan TimeoutOfCopy(bool isPrimary) => options.Timeout / (isPrimary ? 2 : 4);
@@ -192,7 +195,7 @@ internal sealed class WriteCoordinator(
         {
             // Before the caller continues: it may read this key, or block until no write is in progress.
             Led.End(key.Span, end);
-            Written(key.Span, isAcknowledged);
+            ReportWritten(key.Span, isAcknowledged);
             running.End();
         }
     }

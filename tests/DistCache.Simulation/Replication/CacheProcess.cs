@@ -42,7 +42,8 @@ internal sealed class CacheProcess : IProcess
         var transport = new StampingTransport(seams.Transport, _clock);
         Membership = membership(seams with { Transport = transport });
         Memory = new EntryStore(sizeLimit, Eviction.Lru, seams.Time, seams.Logger, new StoreTestOptions(Shards: 1, HashSeed: 1), options.TombstoneLifetime);
-        Replicator = new Replicator(Membership.View, Memory, transport, _clock, seams.Time, seams.Time, seams.Random, options, seams.Logger, Membership.Loop.ResetAndRejoin, () => Membership.Loop.IsRejected, hasNearCopies);
+        Replicator = new Replicator(Membership.View, Memory, transport, _clock, seams.Time, seams.Time, seams.Random, options, seams.Logger, Membership.Loop.ResetAndRejoin, () => Membership.Loop.IsRejected,
+            Membership.Loop.ExchangeAsync, unanswered: static _ => null, hasNearCopies);
         if (hasNearCopies)
         {
             Near = new EntryStore(sizeLimit, Eviction.Lru, seams.Time, null, new StoreTestOptions(Shards: 1, HashSeed: 1));
@@ -58,7 +59,6 @@ internal sealed class CacheProcess : IProcess
         Messages = new MessageBus(Replicator, seams.Time, options.Timeout, seams.Logger);
         Membership.Loop.ViewChanged += Learn;
         Replicator.Calls.Heard += Membership.Loop.Heard;
-        Replicator.Calls.Exchange = Membership.Loop.ExchangeAsync;
     }
 
     public HybridClock Clock => _clock;

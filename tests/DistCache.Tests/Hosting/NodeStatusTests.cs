@@ -101,7 +101,7 @@ internal sealed class NodeStatusTests
     [TestCase("null")]
     public async Task Ask_OfAMemberThatSaysSomethingElse_GivesNothing(string json)
     {
-        var calls = new PeerClient(new OneReply(new StatusReply(Encoding.UTF8.GetBytes(json))), TimeProvider.System);
+        var calls = new PeerClient(new OneReply(new StatusReply(Encoding.UTF8.GetBytes(json))), TimeProvider.System, static (_, _) => default);
         Assert.That(await NodeStatus.AskAsync(calls, Other, eventsAfter: 0), Is.Null);
     }
 
@@ -109,7 +109,7 @@ internal sealed class NodeStatusTests
     public async Task Ask_OfAMemberOfTheFirstRelease_SendsNothing()
     {
         var transport = new OneReply(new StatusReply(Encoding.UTF8.GetBytes("{}")));
-        var calls = new PeerClient(transport, TimeProvider.System);
+        var calls = new PeerClient(transport, TimeProvider.System, static (_, _) => default);
         Assert.That(await NodeStatus.AskAsync(calls, Other, eventsAfter: 0), Is.Not.Null, "it may not have said yet what it understands");
 
         transport.Features = PeerFeatures.None;

@@ -53,7 +53,7 @@ public sealed class ChangingTableTests : IDisposable
     [Test]
     public async Task Set_LedByAnotherNode_WhoseTableChanges_GoesToTheNewOwners(CancellationToken token)
     {
-        _writer.Replicator.Calls.Exchange = (_, _) =>
+        _writer.Exchange = (_, _) =>
         {
             See(_writer);
             return ValueTask.CompletedTask;

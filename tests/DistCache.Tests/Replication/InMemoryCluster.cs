@@ -168,7 +168,8 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
         Identity = identity;
         Memory = new EntryStore(64 << 20, Eviction.Lru, cluster.Time, tombstoneLifetime: cluster.Options.TombstoneLifetime);
         Clock = new HybridClock(cluster.Time);
-        Replicator = new Replicator(ViewOf([this], _ => MemberState.Alive), Memory, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance, static () => { }, static () => false);
+        Replicator = new Replicator(ViewOf([this], _ => MemberState.Alive), Memory, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance, static () => { }, static () => false,
+            (peer, token) => Exchange(peer, token), reason => Unanswered(reason));
         Replicator.Start();
         if (isOpen)
         {
@@ -192,6 +193,12 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     public EntryStore Memory { get; }
 
     public HybridClock Clock { get; }
+
+    /// <summary>What the node does when another one has a different slot map.</summary>
+    public Func<PeerAddress, CancellationToken, ValueTask> Exchange { get; set; } = static (_, _) => ValueTask.CompletedTask;
+
+    /// <summary>What a read comes to that no owner has answered.</summary>
+    public Func<string, ReadReply?> Unanswered { get; set; } = static _ => null;
 
     public Replicator Replicator { get; }
 

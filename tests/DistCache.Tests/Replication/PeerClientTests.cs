@@ -49,7 +49,7 @@ public sealed class PeerClientTests
     {
         using var cluster = new InMemoryCluster("a", "b");
         var exchanges = 0;
-        cluster.Nodes[0].Replicator.Calls.Exchange = (_, _) =>
+        cluster.Nodes[0].Exchange = (_, _) =>
         {
             exchanges++;
             return ValueTask.CompletedTask;
@@ -157,7 +157,7 @@ public sealed class PeerClientTests
     public async Task Refusal_WhoseCureTakesLong_IsWaitedForAsLongAsTheCallerHasTime([Values(0, 600)] int replyTakes)
     {
         using var cluster = new InMemoryCluster("a", "b");
-        cluster.Nodes[0].Replicator.Calls.Exchange = static (_, _) => new ValueTask(new TaskCompletionSource().Task);
+        cluster.Nodes[0].Exchange = static (_, _) => new ValueTask(new TaskCompletionSource().Task);
         cluster.Replied = static _ => new WriteReply(WriteOutcome.NotMine, TableHash: 1, 0, 0);
         cluster.Hold = (_, _, _) => Task.Delay(TimeSpan.FromMilliseconds(replyTakes), cluster.Time);
         var sent = SendAsync(cluster, new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: false, AsHolder: false));

@@ -108,7 +108,7 @@ public sealed class ReadCoordinatorTests
         var replicator = survivor.Replicator;
         using var cache = new DistributedCache(
             replicator.Ownership, survivor.Memory, replicator.Reads, replicator.Writes, survivor.Clock, cluster.Time, options, NullLogger.Instance);
-        replicator.Reads.Unanswered = cache.Unanswered;
+        survivor.Unanswered = reason => DistributedCache.Unanswered(options.Replication, reason);
         if (hasStopped)
         {
             replicator.Close();
@@ -273,7 +273,7 @@ public sealed class ReadCoordinatorTests
         owner.See(cluster.Nodes, static _ => MemberState.Alive);
         newcomer.See(cluster.Nodes, static _ => MemberState.Alive);
         var key = keys.First(key => InMemoryCluster.IsLedBy(owner, newcomer, key));
-        reader.Replicator.Calls.Exchange = (_, _) =>
+        reader.Exchange = (_, _) =>
         {
             reader.See(cluster.Nodes, static _ => MemberState.Alive);
             return ValueTask.CompletedTask;
