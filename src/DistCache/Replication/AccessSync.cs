@@ -204,6 +204,7 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
                     }
 
                     await Task.Delay(PauseAfterPage, time).ConfigureAwait(false);
+                    tasks.Stopping.ThrowIfCancellationRequested();
                 }
             }
         }

@@ -154,6 +154,21 @@ public sealed class GossipLoopTests
         Assert.That(nodes[..2].Select(node => node.StateOf(nodes[2])), Is.All.EqualTo(MemberState.Dead));
     }
 
+    /// <summary>A node that was paused has missed the suspect's refutation, if there was one.</summary>
+    [Test]
+    public void Pause_DuringASuspicion_DoesNotCountTowardsIt()
+    {
+        var nodes = Start(Addresses);
+        _network.Time.Advance(TimeSpan.FromSeconds(5));
+        _network.Silent.Add(nodes[2].Address);
+        _network.Time.Advance(TimeSpan.FromSeconds(1.6));
+
+        _network.Time.Jump(TimeSpan.FromMinutes(1));
+        _network.Time.Advance(TimeSpan.FromMilliseconds(100));
+
+        Assert.That(nodes[..2].Select(node => node.StateOf(nodes[2])), Is.All.EqualTo(MemberState.Suspect));
+    }
+
     [Test]
     public void Silence_Over_ReturnsWithARefutationAndItsMemory()
     {

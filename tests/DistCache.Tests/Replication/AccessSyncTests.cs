@@ -1,4 +1,5 @@
 using System.Text;
+using DistCache.Entries;
 using DistCache.Storage;
 using DistCache.Protocol;
 using DistCache.Replication;
@@ -32,6 +33,39 @@ public sealed class AccessSyncTests
 
         Assert.That(unread.Memory.Read(cold, [], renew: false, out _, out _), Is.Not.EqualTo(LookupOutcome.TooSmall), "it is full");
         Assert.That(unread.Memory.Read(hot, [], renew: false, out _, out _), Is.EqualTo(LookupOutcome.TooSmall));
+    }
+
+    /// <summary>An owner that was away is told page by page which entries were used meanwhile.</summary>
+    [Test]
+    public async Task CatchUp_OfAnOwner_GoesOnUntilThisNodeStops([Values] bool stops)
+    {
+        const int Entries = 2_500;
+        using var cluster = new InMemoryCluster("a", "b");
+        var (node, away) = (cluster.Nodes[0], cluster.Nodes[1]);
+        for (var i = 0; i < Entries; i++)
+        {
+            await node.SetAsync(Encoding.UTF8.GetBytes($"key{i}"), [1], new RemainingTime(Expiration.Never, Window: 600_000, Idle: 0));
+        }
+
+        node.See(cluster.Nodes, other => other == away ? MemberState.Dead : MemberState.Alive);
+        node.See(cluster.Nodes, static _ => MemberState.Alive);
+        for (var i = 0; i < 200 && Told() == 0; i++)
+        {
+            cluster.Time.Advance(TimeSpan.FromMilliseconds(10));
+        }
+
+        var firstPage = Told();
+        if (stops)
+        {
+            node.Replicator.Stop();
+        }
+
+        cluster.Time.Advance(TimeSpan.FromSeconds(1));
+
+        Assert.That(firstPage, Is.InRange(1, Entries - 1));
+        Assert.That(Told(), Is.EqualTo(stops ? firstPage : Entries));
+
+        int Told() => cluster.Delivered.Select(static delivery => delivery.Request).OfType<TouchRequest>().Sum(static touch => touch.Renewals.Count);
     }
 
     /// <summary>However much is read.</summary>
