@@ -102,7 +102,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     public void Send(Call call)
     {
         _calls.Add(call);
-        if (!call.Request.DialsAnew && _rests.TryGetValue((call.From, call.To, call.Request.Channel), out var rest) && simulation.Now < rest.Until)
+        if (!call.Request.SkipsBackOff && _rests.TryGetValue((call.From, call.To, call.Request.Channel), out var rest) && simulation.Now < rest.Until)
         {
             simulation.Schedule(TimeSpan.Zero, call.From, () => call.Complete(Refused));
             return;

@@ -102,7 +102,7 @@ internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, Dashboar
     {
         var reads = node.Replicator.Reads;
         var reply = reads.CanReadLocally(key, out var slot)
-            ? (ReadReply)reads.Handle(new ReadRequest(key, TableHash: 0, Renew: false, WithValue: true, AsHolder: true))
+            ? (ReadReply)reads.Handle(new ReadRequest(key, SlotMapHash: 0, Renew: false, WithValue: true, AsHolder: true))
             : await reads.ReadAsync(key, slot, renew: false, withValue: true, CancellationToken.None).ConfigureAwait(false);
         return ReadCoordinator.ToArray(reply) is { } value ? (reply!.Version, reply.Remaining, value) : null;
     }

@@ -136,12 +136,12 @@ internal sealed class Prober(
 
     /// <summary>True if <paramref name="target"/> itself replied, and not another node at its address.</summary>
     public static bool IsAnswerOf(NodeIdentity target, PeerReply reply) =>
-        reply is ProbeReply { Rumours: [var first, ..] } && first.Identity.Name == target.Name;
+        reply is ProbeReply { Updates: [var first, ..] } && first.Identity.Name == target.Name;
 
     /// <summary>True if the reply shows that the target is no longer at its address.</summary>
     public static bool IsRefusal(NodeIdentity target, PeerReply reply) =>
         reply is PeerFault { Kind: FaultKind.NotListening or FaultKind.Self }
-        || (reply is ProbeReply { Rumours: [var first, ..] } && first.Identity.Name != target.Name);
+        || (reply is ProbeReply { Updates: [var first, ..] } && first.Identity.Name != target.Name);
 
     private void RepliedDirectly(Probe probe, PeerReply reply, long now)
     {

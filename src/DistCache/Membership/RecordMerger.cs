@@ -73,12 +73,12 @@ internal sealed class RecordMerger(MemberTable memberTable, GossipMessageBuilder
 
     private static IReadOnlyList<MemberRecord> RecordsOf(object message) => message switch
     {
-        ProbeRequest probe => probe.Rumours,
-        IndirectProbeRequest probe => probe.Rumours,
-        GossipRequest gossip => gossip.Rumours,
+        ProbeRequest probe => probe.Updates,
+        IndirectProbeRequest probe => probe.Updates,
+        GossipRequest gossip => gossip.Updates,
         ExchangeRequest exchange => exchange.Members,
-        ProbeReply probe => probe.Rumours,
-        IndirectProbeReply probe => probe.Rumours,
+        ProbeReply probe => probe.Updates,
+        IndirectProbeReply probe => probe.Updates,
         ExchangeReply exchange => exchange.Members,
         _ => [],
     };

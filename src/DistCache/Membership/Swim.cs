@@ -174,13 +174,13 @@ internal sealed class Swim
             _memberTable.Reachability.SelfReached(now.Elapsed);
         }
 
-        return Answer(from, request.Rumours, now);
+        return Answer(from, request.Updates, now);
     }
 
     public PeerReply Gossiped(NodeIdentity from, GossipRequest request, SwimTime now)
     {
         _memberTable.Reachability.SelfReached(now.Elapsed);
-        return Answer(from, request.Rumours, now);
+        return Answer(from, request.Updates, now);
     }
 
     /// <summary>An empty request is that of a newcomer, which only asks for the members (<see cref="CheckName"/>).</summary>
@@ -200,7 +200,7 @@ internal sealed class Swim
     /// <summary>The probe that this node sends as a helper on behalf of <paramref name="from"/>.</summary>
     public SwimRequest AskedToProbe(NodeIdentity from, IndirectProbeRequest request, SwimTime now)
     {
-        _merger.Merge(request.Rumours, from, now);
+        _merger.Merge(request.Updates, from, now);
         var records = _messageBuilder.Compose(request.Target, now.Elapsed);
         return new SwimRequest(SendKind.Probe, request.Address, new ProbeRequest(request.Target, records), _timing.HelperTimeout);
     }

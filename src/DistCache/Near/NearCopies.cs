@@ -114,7 +114,7 @@ internal sealed class NearCopies(
         // In this order: a change of the slots after the role was seen ends the generation.
         var routing = ownership.Current;
         var generation = LeasesOf(routing).Generation;
-        return !_isClosed && (routing.IsAlone || routing.StandingOf(Slot.Of(key)) == SlotRole.Primary) ? TicketOf(key, EntryTicket.Here, generation) : default;
+        return !_isClosed && (routing.IsAlone || routing.RoleOf(Slot.Of(key)) == SlotRole.Primary) ? TicketOf(key, EntryTicket.Here, generation) : default;
     }
 
     /// <inheritdoc/>
@@ -170,7 +170,7 @@ internal sealed class NearCopies(
         {
             LeasesOf(routing).Find(recall.Skipped)?.Block(time.GetTimestamp() + (long)(directory.Recall.SkipTime.TotalSeconds * time.TimestampFrequency));
         }
-        else if (recall.TableHash == routing.Table.Hash)
+        else if (recall.SlotMapHash == routing.Table.Hash)
         {
             // It leads the same slots as before, and others may have done so for a while. With another slot map there was no lease until now.
             LeasesOf(routing).Find(from)?.Block(time.GetTimestamp());

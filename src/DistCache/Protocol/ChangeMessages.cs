@@ -6,8 +6,8 @@ namespace DistCache.Protocol;
 /// Asks the node that leads a key to compute its next entry from the present one. Unlike a write it must not be made twice: a second increment would count.
 /// </summary>
 /// <param name="Key">The entry's key.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
-internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong TableHash) : PeerRequest
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
+internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHash) : PeerRequest
 {
     /// <summary>A version of the sender that no other request has. The leader knows by it a request that arrives twice.</summary>
     public EntryVersion Id { get; init; }
@@ -19,8 +19,8 @@ internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong TableHash
 /// <param name="Key">The entry's key.</param>
 /// <param name="By">What to add; negative to subtract.</param>
 /// <param name="WhenCreated">The expiration if there is no entry yet, which counts as 0.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
-internal sealed record IncrementRequest(ReadOnlyMemory<byte> Key, long By, RemainingTime WhenCreated, ulong TableHash) : ChangeRequest(Key, TableHash);
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
+internal sealed record IncrementRequest(ReadOnlyMemory<byte> Key, long By, RemainingTime WhenCreated, ulong SlotMapHash) : ChangeRequest(Key, SlotMapHash);
 
 /// <summary>Stores or removes an entry if the present one has the expected version.</summary>
 /// <param name="Key">The entry's key.</param>
@@ -30,7 +30,7 @@ internal sealed record IncrementRequest(ReadOnlyMemory<byte> Key, long By, Remai
 /// <param name="KeepsExpiration">The new entry expires when the present one would. <paramref name="Remaining"/> counts only if there is none.</param>
 /// <param name="Remaining">The time until the new entry expires.</param>
 /// <param name="Value">The new value.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 internal sealed record CompareAndSetRequest(
     ReadOnlyMemory<byte> Key,
     ChangeCondition Condition,
@@ -39,7 +39,7 @@ internal sealed record CompareAndSetRequest(
     bool KeepsExpiration,
     RemainingTime Remaining,
     ReadOnlyMemory<byte> Value,
-    ulong TableHash) : ChangeRequest(Key, TableHash)
+    ulong SlotMapHash) : ChangeRequest(Key, SlotMapHash)
 {
     public override PeerChannel Channel => Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
@@ -94,10 +94,10 @@ internal enum ChangeOutcome : byte
 
 /// <summary>The reply to a <see cref="ChangeRequest"/>.</summary>
 /// <param name="Outcome">What happened.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Version">The version of the new entry, or of the present one that was not expected.</param>
 /// <param name="Number">The sum, after an increment.</param>
-internal sealed record ChangeReply(ChangeOutcome Outcome, ulong TableHash, EntryVersion Version = default, long Number = 0) : PeerReply;
+internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, EntryVersion Version = default, long Number = 0) : PeerReply;
 
 /// <summary>
 /// Sends a copy of a changed entry, which the receiver stores only if it has no other node's version above <paramref name="MadeFrom"/>: that one would be lost. The
@@ -105,9 +105,9 @@ internal sealed record ChangeReply(ChangeOutcome Outcome, ulong TableHash, Entry
 /// </summary>
 /// <param name="Entry">The new entry.</param>
 /// <param name="MadeFrom">The version that it was computed from.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
-/// <param name="StandIn">The receiver need not own the slot.</param>
-internal sealed record ChangeCopyRequest(EntryRecord Entry, EntryVersion MadeFrom, ulong TableHash, bool StandIn) : PeerRequest
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
+/// <param name="IsTemporary">The receiver need not own the slot.</param>
+internal sealed record ChangeCopyRequest(EntryRecord Entry, EntryVersion MadeFrom, ulong SlotMapHash, bool IsTemporary) : PeerRequest
 {
     public override PeerChannel Channel => Entry.Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 

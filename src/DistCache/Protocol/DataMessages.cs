@@ -4,16 +4,16 @@ namespace DistCache.Protocol;
 
 /// <summary>Reads an entry.</summary>
 /// <param name="Key">The entry's key.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Renew">The read renews a sliding expiration.</param>
 /// <param name="WithValue">False for a refresh, which needs no value.</param>
 /// <param name="AsHolder">Reads the receiver's entry even if it does not own the slot, because the slot's owner is still importing it.</param>
-internal sealed record ReadRequest(ReadOnlyMemory<byte> Key, ulong TableHash, bool Renew, bool WithValue, bool AsHolder) : PeerRequest
+internal sealed record ReadRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHash, bool Renew, bool WithValue, bool AsHolder) : PeerRequest
 {
     // Settable, because the request object is reused for many reads.
     public ReadOnlyMemory<byte> Key { get; set; } = Key;
 
-    public ulong TableHash { get; set; } = TableHash;
+    public ulong SlotMapHash { get; set; } = SlotMapHash;
 
     public bool Renew { get; set; } = Renew;
 
@@ -61,13 +61,13 @@ internal enum SlotRole : byte
 
 /// <summary>The reply to a read.</summary>
 /// <param name="Outcome">What was found.</param>
-/// <param name="Standing">The sender's role for the slot.</param>
-/// <param name="TableHash">The hash of the sender's slot map, to detect that the two nodes have different ones.</param>
+/// <param name="Role">The sender's role for the slot.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map, to detect that the two nodes have different ones.</param>
 /// <param name="Version">The version of the hit or tombstone; default for a miss.</param>
 /// <param name="Remaining">The time until the entry expires.</param>
 /// <param name="Value">The value of a hit. Valid until <see cref="Release"/>.</param>
 internal sealed record ReadReply(
-    ReadOutcome Outcome, SlotRole Standing, ulong TableHash, EntryVersion Version, RemainingTime Remaining, ReadOnlyMemory<byte> Value) : PeerReply
+    ReadOutcome Outcome, SlotRole Role, ulong SlotMapHash, EntryVersion Version, RemainingTime Remaining, ReadOnlyMemory<byte> Value) : PeerReply
 {
     /// <summary>The pooled array that contains <see cref="Value"/>, if there is one.</summary>
     public byte[]? Rented { get; init; }
@@ -93,8 +93,8 @@ internal sealed record ReadReply(
 /// <param name="Remaining">The time until the entry expires; for a removal, how long the tombstone is kept.</param>
 /// <param name="Value">The entry's value.</param>
 /// <param name="Ack">The number of copies that the sender requires.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
-/// <param name="PassedOver">The sender skipped the owners before the receiver because they did not respond. The receiver does not wait for them either.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
+/// <param name="SkipsPrimary">The sender skipped the owners before the receiver because they did not respond. The receiver does not wait for them either.</param>
 internal sealed record WriteRequest(
     ReadOnlyMemory<byte> Key,
     bool Remove,
@@ -102,8 +102,8 @@ internal sealed record WriteRequest(
     RemainingTime Remaining,
     ReadOnlyMemory<byte> Value,
     WriteAck Ack,
-    ulong TableHash,
-    bool PassedOver) : PeerRequest
+    ulong SlotMapHash,
+    bool SkipsPrimary) : PeerRequest
 {
     public override PeerChannel Channel => Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
@@ -131,16 +131,16 @@ internal enum WriteOutcome : byte
     TooFewMembers,
 }
 
-internal sealed record WriteReply(WriteOutcome Outcome, ulong TableHash, int NeededCopies, int Copies) : PeerReply
+internal sealed record WriteReply(WriteOutcome Outcome, ulong SlotMapHash, int NeededCopies, int Copies) : PeerReply
 {
     /// <summary>Which node did not store its copy and why, for the exception that the application gets. Not sent to other nodes.</summary>
     public string? Cause { get; init; }
 }
 
 /// <summary>
-/// Sends an owner its copy of an entry. With <paramref name="StandIn"/> the receiver is a temporary replica for an owner that did not respond.
+/// Sends an owner its copy of an entry. With <paramref name="IsTemporary"/> the receiver is a temporary replica for an owner that did not respond.
 /// </summary>
-internal sealed record ReplicateRequest(EntryRecord Entry, ulong TableHash, bool StandIn) : PeerRequest
+internal sealed record ReplicateRequest(EntryRecord Entry, ulong SlotMapHash, bool IsTemporary) : PeerRequest
 {
     public override PeerChannel Channel => Entry.Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
@@ -161,7 +161,7 @@ internal enum ReplicateOutcome : byte
     Refused,
 }
 
-internal sealed record ReplicateReply(ReplicateOutcome Outcome, EntryVersion Held, ulong TableHash) : PeerReply;
+internal sealed record ReplicateReply(ReplicateOutcome Outcome, EntryVersion Held, ulong SlotMapHash) : PeerReply;
 
 /// <summary>A use of an entry with sliding expiration, sent to its other owners.</summary>
 internal readonly record struct Renewal(ReadOnlyMemory<byte> Key, EntryVersion Version, long Idle);
@@ -173,7 +173,7 @@ internal sealed record TouchRequest(IReadOnlyList<Renewal> Renewals) : PeerReque
 
     public override PeerChannel Channel => PeerChannel.Data;
 
-    public override bool DialsAnew => IsGreeting;
+    public override bool SkipsBackOff => IsGreeting;
 }
 
 /// <summary>Confirms a request that needs no other reply.</summary>

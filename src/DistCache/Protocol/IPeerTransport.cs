@@ -21,7 +21,7 @@ internal interface IPeerTransport
     /// <summary>
     /// Sends a request on the connection for its channel, which is opened if necessary. Returns the reply, or a <see cref="PeerFault"/> if none came within
     /// <paramref name="timeout"/>. After a failed attempt to connect, further requests get the same fault at once for a while, unless
-    /// <see cref="PeerRequest.DialsAnew"/> is set. Each message carries the sender's hybrid clock, which the receiver merges.
+    /// <see cref="PeerRequest.SkipsBackOff"/> is set. Each message carries the sender's hybrid clock, which the receiver merges.
     /// </summary>
     /// <remarks>Large values get more time: <see cref="PeerRequest.ExtraTime"/> for the request, <see cref="PeerLimits.TimeForLargeReply"/> for the reply.</remarks>
     /// <exception cref="OperationCanceledException">The caller cancelled the request.</exception>

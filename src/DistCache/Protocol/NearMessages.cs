@@ -1,8 +1,8 @@
 namespace DistCache.Protocol;
 
 /// <summary>Asks a primary for a lease: while it lasts, the sender may answer from the copies that it got from that primary.</summary>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
-internal sealed record LeaseRequest(ulong TableHash) : PeerRequest
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
+internal sealed record LeaseRequest(ulong SlotMapHash) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }
@@ -25,14 +25,14 @@ internal sealed record DropRequest(ulong Session, ulong Number, uint Bucket) : P
 
 /// <summary>Tells a member that the sender begins to lead slots, by a new slot map or in place of a silent primary.</summary>
 /// <param name="Number">Of two claims the one with the higher number has the later slot map.</param>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Skipped">The primary whose copies must go; the sender itself if it has a new slot map: then all copies must go.</param>
-internal sealed record RecallRequest(ulong Number, ulong TableHash, NodeIdentity Skipped) : PeerRequest
+internal sealed record RecallRequest(ulong Number, ulong SlotMapHash, NodeIdentity Skipped) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
 /// <summary>The copies have gone.</summary>
 /// <param name="Number">That of the receiver's own last <see cref="RecallRequest"/> for a new slot map.</param>
-/// <param name="TableHash">The slot map in that.</param>
-internal sealed record RecallReply(ulong Number, ulong TableHash) : PeerReply;
+/// <param name="SlotMapHash">The slot map in that.</param>
+internal sealed record RecallReply(ulong Number, ulong SlotMapHash) : PeerReply;

@@ -38,7 +38,7 @@ internal abstract record PeerRequest
     /// <item>All members declare X dead although it is healthy. After the second time X is in quarantine and owns no slots for five minutes.</item>
     /// </list>
     /// </remarks>
-    public virtual bool DialsAnew => false;
+    public virtual bool SkipsBackOff => false;
 }
 
 /// <summary>The reply to a request. <see cref="PeerFault"/> if the request failed.</summary>

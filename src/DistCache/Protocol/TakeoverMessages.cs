@@ -6,13 +6,13 @@ namespace DistCache.Protocol;
 /// Asks a member of which slots it has entries, after the slot map has changed. The sender asks again until the receiver has the same slot map. Only then is the
 /// import complete, because the receiver no longer coordinates writes by the old one.
 /// </summary>
-internal sealed record SlotInventoryRequest(ulong TableHash) : PeerRequest
+internal sealed record SlotInventoryRequest(ulong SlotMapHash) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Control;
 }
 
 /// <summary>The slots of which a node has entries, and what it knows about departed members.</summary>
-/// <param name="TableHash">The hash of the sender's slot map.</param>
+/// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Held">The slots of which the sender has entries or tombstones.</param>
 /// <param name="Missing">
 /// Departed and stale members. Includes the sender itself if it was paused and does not know yet whether the others declared it dead meanwhile.
@@ -20,7 +20,7 @@ internal sealed record SlotInventoryRequest(ulong TableHash) : PeerRequest
 /// <param name="IsWhole">The sender has imported all slots that it owns.</param>
 /// <param name="TombstoneLifetime">The shortest tombstone lifetime in the cluster, as far as the sender knows; zero if the sender's release does not send it.</param>
 internal sealed record SlotInventoryReply(
-    ulong TableHash, SlotSet Held, IReadOnlyList<DepartedMember> Missing, bool IsWhole, TimeSpan TombstoneLifetime = default) : PeerReply;
+    ulong SlotMapHash, SlotSet Held, IReadOnlyList<DepartedMember> Missing, bool IsWhole, TimeSpan TombstoneLifetime = default) : PeerReply;
 
 /// <summary>A member that was declared dead. It may return with its entries within <paramref name="Milliseconds"/>; 0 means that it is too late.</summary>
 internal readonly record struct DepartedMember(NodeIdentity Identity, long Milliseconds)
@@ -45,7 +45,7 @@ internal sealed record TransferReply(IReadOnlyList<EntryRecord> Entries, ulong C
 internal readonly record struct KeyVersion(ReadOnlyMemory<byte> Key, EntryVersion Version);
 
 /// <summary>Asks an owner which of these entries it lacks or has only in an older version.</summary>
-internal sealed record CompareRequest(IReadOnlyList<KeyVersion> Held, ulong TableHash) : PeerRequest
+internal sealed record CompareRequest(IReadOnlyList<KeyVersion> Held, ulong SlotMapHash) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Bulk;
 }
@@ -57,7 +57,7 @@ internal sealed record CompareRequest(IReadOnlyList<KeyVersion> Held, ulong Tabl
 internal sealed record CompareReply(bool IsOwner, IReadOnlyList<int> Lacking) : PeerReply;
 
 /// <summary>Asks another owner which of these slots differ from the sender's. <paramref name="Digests"/> has one digest for each slot, in order.</summary>
-internal sealed record DigestRequest(SlotSet Slots, IReadOnlyList<long> Digests, ulong TableHash) : PeerRequest
+internal sealed record DigestRequest(SlotSet Slots, IReadOnlyList<long> Digests, ulong SlotMapHash) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Bulk;
 }

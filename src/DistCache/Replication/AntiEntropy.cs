@@ -105,7 +105,7 @@ internal sealed class AntiEntropy(
     {
         foreach (var member in routing.Others)
         {
-            if (await sync.AskAsync(member, routing).ConfigureAwait(false) is not { } holdings || holdings.TableHash != routing.Table.Hash)
+            if (await sync.AskAsync(member, routing).ConfigureAwait(false) is not { } holdings || holdings.SlotMapHash != routing.Table.Hash)
             {
                 return;
             }

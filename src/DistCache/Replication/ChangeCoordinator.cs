@@ -66,12 +66,12 @@ internal sealed class ChangeCoordinator(
                 return new ChangeReply(ChangeOutcome.Refused, routing.Table.Hash);
             }
 
-            var reply = await AskAsync(target, routing, request with { TableHash = routing.Table.Hash, Id = new EntryVersion(clock.Next(), routing.Origin) }, left, cancellationToken).ConfigureAwait(false);
+            var reply = await AskAsync(target, routing, request with { SlotMapHash = routing.Table.Hash, Id = new EntryVersion(clock.Next(), routing.Origin) }, left, cancellationToken).ConfigureAwait(false);
             switch (reply)
             {
                 case ChangeReply { Outcome: ChangeOutcome.NotMine or ChangeOutcome.Refused } refusal:
                     // It has another slot map, or lacks an answer of another member. Both may change in a moment.
-                    search.Refuses(target, routing, refusal.TableHash);
+                    search.Refuses(target, routing, refusal.SlotMapHash);
                     break;
                 case ChangeReply answer:
                     return answer;

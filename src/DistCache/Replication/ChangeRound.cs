@@ -61,9 +61,9 @@ internal sealed class ChangeRound(
     {
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
-            pauseDetector.NoticeStandstill();
+            pauseDetector.CheckForPause();
             var routing = ownership.Current;
-            var role = routing.StandingOf(_slot);
+            var role = routing.RoleOf(_slot);
             if (role == SlotRole.NonOwner || running.IsClosed)
             {
                 End(ChangeOutcome.NotMine, routing);
@@ -154,7 +154,7 @@ internal sealed class ChangeRound(
         _first = Array.Find(earlier, owner => answered.Exists(answer => answer.Member == owner));
         if (holders.Any(holder => !answered.Exists(answer => answer.Member.Address == holder))
             || earlier.Any(owner => owner.State == MemberState.Alive && !answered.Exists(answer => answer.Member == owner))
-            || answered.Exists(answer => answer.TableHash != routing.Table.Hash))
+            || answered.Exists(answer => answer.SlotMapHash != routing.Table.Hash))
         {
             // By another slot map, another node may lead the key at the same time.
             return false;
@@ -167,7 +167,7 @@ internal sealed class ChangeRound(
     }
 
     /// <summary>Asks members for their entries, takes the highest version into account, and returns who answered.</summary>
-    private async ValueTask<List<(Member Member, SlotRole Role, ulong TableHash)>> AskAsync(RoutingSnapshot routing, IReadOnlyList<Member> members)
+    private async ValueTask<List<(Member Member, SlotRole Role, ulong SlotMapHash)>> AskAsync(RoutingSnapshot routing, IReadOnlyList<Member> members)
     {
         var request = new ReadRequest(_key, routing.Table.Hash, Renew: false, WithValue: true, AsHolder: true);
         var replies = await Task.WhenAll(members.Select(member =>
@@ -177,7 +177,7 @@ internal sealed class ChangeRound(
         {
             if (replies[i] is ReadReply { Outcome: not ReadOutcome.NotMine } read)
             {
-                answered.Add((members[i], read.Standing, read.TableHash));
+                answered.Add((members[i], read.Role, read.SlotMapHash));
                 if (read.Version > _held.Version && !_undone.Contains(read.Version) && owned.Overtaken.TryInclude(read.Version))
                 {
                     Take(new ChangeState(read.Version, read.Outcome == ReadOutcome.Hit, read.Remaining.ToExpiration(Now), read.Value.ToArray()));

@@ -27,13 +27,13 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient calls, TimeProvi
     /// The members that refused in this round, and the slot map under which they were asked. They do not own the slot, are not ready yet,
     /// or lack copies.
     /// </summary>
-    private readonly HashSet<(NodeIdentity Identity, ulong TableHash)> _refused = [];
+    private readonly HashSet<(NodeIdentity Identity, ulong SlotMapHash)> _refused = [];
 
     /// <summary>
     /// The members that have a later version, or have stored this one and know of a later one; and the slot map under which they were
     /// asked.
     /// </summary>
-    private readonly HashSet<(NodeIdentity Identity, ulong TableHash)> _ahead = [];
+    private readonly HashSet<(NodeIdentity Identity, ulong SlotMapHash)> _ahead = [];
     private bool _tablesDiffer;
 
     /// <summary>A member was silent for the whole time that it was given. The next coordinator does not wait for it again.</summary>
@@ -69,9 +69,9 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient calls, TimeProvi
     /// <summary>
     /// The member does not own the slot in the slot map that it names, is not ready yet, or another owner has not stored its copy.
     /// </summary>
-    public void Refuses(Member member, RoutingSnapshot routing, ulong tableHash)
+    public void Refuses(Member member, RoutingSnapshot routing, ulong slotMapHash)
     {
-        _tablesDiffer |= tableHash != routing.Table.Hash;
+        _tablesDiffer |= slotMapHash != routing.Table.Hash;
         _refused.Add((member.Record.Identity, routing.Table.Hash));
     }
 
@@ -82,7 +82,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient calls, TimeProvi
     public int IsAhead(Member member, RoutingSnapshot routing)
     {
         _ahead.Add((member.Record.Identity, routing.Table.Hash));
-        return _ahead.Count(one => one.TableHash == routing.Table.Hash);
+        return _ahead.Count(one => one.SlotMapHash == routing.Table.Hash);
     }
 
     /// <summary>

@@ -54,7 +54,7 @@ internal sealed class CopyDirectory(RoutingManager ownership, PeerClient calls, 
     public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
     {
         var routing = ownership.Current;
-        if (!isOn || routing.SelfIndex < 0 || routing.IsDataPossiblyStale || !routing.Import.IsComplete || request.TableHash != routing.Table.Hash
+        if (!isOn || routing.SelfIndex < 0 || routing.IsDataPossiblyStale || !routing.Import.IsComplete || request.SlotMapHash != routing.Table.Hash
             || routing.LiveMembers.FirstOrDefault(member => member.Record.Identity == to) is not { } member
             || !Recall.ClaimAsync().IsCompleted || !AllowsCopies(routing))
         {

@@ -17,7 +17,7 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
     private readonly Dictionary<NodeIdentity, (long At, Task Done)> _skipped = [];
 
     /// <summary>The slot map in the last claim of each member.</summary>
-    private readonly Dictionary<NodeIdentity, (ulong Number, ulong TableHash)> _maps = [];
+    private readonly Dictionary<NodeIdentity, (ulong Number, ulong SlotMapHash)> _maps = [];
 
     private volatile Claim? _claim;
     private volatile RoutingSnapshot? _agreed;
@@ -85,11 +85,11 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
     {
         if (request.Skipped == from)
         {
-            Learn(from, request.Number, request.TableHash);
+            Learn(from, request.Number, request.SlotMapHash);
         }
 
         var claim = CurrentClaim();
-        return new RecallReply(claim.Request.Number, claim.Request.TableHash);
+        return new RecallReply(claim.Request.Number, claim.Request.SlotMapHash);
     }
 
     /// <summary>All live members have named this slot map.</summary>
@@ -104,7 +104,7 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
         {
             foreach (var member in routing.LiveMembers)
             {
-                if (!routing.IsSelf(member) && (!_maps.TryGetValue(member.Record.Identity, out var map) || map.TableHash != routing.Table.Hash))
+                if (!routing.IsSelf(member) && (!_maps.TryGetValue(member.Record.Identity, out var map) || map.SlotMapHash != routing.Table.Hash))
                 {
                     return false;
                 }
@@ -115,14 +115,14 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
         }
     }
 
-    private void Learn(NodeIdentity from, ulong number, ulong tableHash)
+    private void Learn(NodeIdentity from, ulong number, ulong slotMapHash)
     {
         lock (_lock)
         {
             // A late message must not name an earlier slot map after a later one.
             if (!_maps.TryGetValue(from, out var last) || last.Number < number)
             {
-                _maps[from] = (number, tableHash);
+                _maps[from] = (number, slotMapHash);
                 _agreed = null;
             }
         }
@@ -170,7 +170,7 @@ internal sealed class CopyRecall(RoutingManager ownership, PeerClient calls, Tim
             switch (await calls.SendAsync(member.Address, request, longestLease, CancellationToken.None).ConfigureAwait(false))
             {
                 case RecallReply reply:
-                    Learn(member.Record.Identity, reply.Number, reply.TableHash);
+                    Learn(member.Record.Identity, reply.Number, reply.SlotMapHash);
                     return;
                 case PeerFault { Kind: FaultKind.Unsupported }:
                     return;

@@ -41,7 +41,7 @@ internal sealed class DelegatedWrite(
     {
         var entry = write.Entry;
         var request = new WriteRequest(
-            entry.Key, entry.Flags == EntryFlags.Tombstone, entry.Version, entry.Remaining, entry.Value, options.WriteAck, TableHash: 0, PassedOver: false);
+            entry.Key, entry.Flags == EntryFlags.Tombstone, entry.Version, entry.Remaining, entry.Value, options.WriteAck, SlotMapHash: 0, SkipsPrimary: false);
         var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
         var total = WriteCoordinator.TimeoutFor(entry.Value.Length, options);
         if (write.Lost is var (primary, fault))
@@ -77,7 +77,7 @@ internal sealed class DelegatedWrite(
                 return _acknowledged ?? (_incomplete ?? new WriteReply(WriteOutcome.Unavailable, routing.Table.Hash, needed, 0)) with { Cause = _cause };
             }
 
-            request = request with { Version = NextVersion(request.Version, routing), TableHash = routing.Table.Hash, PassedOver = _selector.HasWaited };
+            request = request with { Version = NextVersion(request.Version, routing), SlotMapHash = routing.Table.Hash, SkipsPrimary = _selector.HasWaited };
             var reply = routing.IsSelf(target)
                 ? await owned.LeadAsync(routing, Slot.Of(entry.Key.Span), request, left + request.ExtraTime).WaitAsync(cancellationToken).ConfigureAwait(false)
                 : await calls.SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, total), cancellationToken).ConfigureAwait(false);
@@ -130,14 +130,14 @@ internal sealed class DelegatedWrite(
                 _acknowledged = written with { Outcome = WriteOutcome.Acknowledged };
                 return ownership.IsCurrent(routing) ? _acknowledged : null;
             case WriteReply { Outcome: WriteOutcome.NotMine } refusal:
-                _selector.Refuses(target, routing, refusal.TableHash);
+                _selector.Refuses(target, routing, refusal.SlotMapHash);
                 return null;
             case WriteReply { Outcome: WriteOutcome.Unavailable, Copies: > 0 } incomplete:
                 // A reachable owner has not stored its copy. Most likely it has restarted, and the call ended with its earlier
                 // incarnation.
                 _incomplete = incomplete;
                 _cause ??= incomplete.Cause ?? $"Node {target.Name} at {target.Address} could not send a copy to another owner.";
-                _selector.Refuses(target, routing, incomplete.TableHash);
+                _selector.Refuses(target, routing, incomplete.SlotMapHash);
                 return null;
             case WriteReply last:
                 return _acknowledged ?? last;

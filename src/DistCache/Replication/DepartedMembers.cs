@@ -93,7 +93,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     /// Records that this node was paused until now. If others may have dropped tombstones meanwhile, each member must answer whether it
     /// went on without this node.
     /// </summary>
-    public void StandStill(TimeSpan length, MembershipView members)
+    public void RecordPause(TimeSpan length, MembershipView members)
     {
         lock (_lock)
         {
@@ -111,7 +111,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
         }
     }
 
-    public bool IsStranger(NodeIdentity identity)
+    public bool IsStale(NodeIdentity identity)
     {
         if (!_hasStaleMembers)
         {
@@ -247,7 +247,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
             var winner = own;
             foreach (var side in told.Keys
                 .Where(identity => IsTooLateLocked(identity) && IsCountedLocked(told[identity], identity))
-                .GroupBy(identity => told[identity].TableHash, static (_, identities) => identities.ToArray()))
+                .GroupBy(identity => told[identity].SlotMapHash, static (_, identities) => identities.ToArray()))
             {
                 winner = IsGreater(side, winner) ? side : winner;
             }

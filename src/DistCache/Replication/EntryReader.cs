@@ -51,7 +51,7 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
         if (ticket.Primary == EntryTicket.Here && !ownership.Current.IsAlone)
         {
             // After a pause the entry may have changed elsewhere.
-            pauseDetector.NoticeStandstill(now);
+            pauseDetector.CheckForPause(now);
         }
 
         return near.IsCurrent(ticket, now);

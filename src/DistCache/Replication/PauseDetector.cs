@@ -52,7 +52,7 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
         Note(time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
         _isRunning = true;
         tasks.Tick(nameof(PauseDetector), IntervalFor(_heartbeatLimit), Heartbeat, time);
-        tasks.Tick(nameof(PauseDetector), ActivityInterval, NoticeStandstill, wallTime);
+        tasks.Tick(nameof(PauseDetector), ActivityInterval, CheckForPause, wallTime);
     }
 
     /// <summary>Must come before the timers stop: without heartbeats each check would find a pause.</summary>
@@ -61,16 +61,16 @@ internal sealed class PauseDetector(RoutingManager ownership, DepartedMembers de
     /// <summary>
     /// Checks for a pause. If the process was paused until now, <see cref="RoutingManager.Current"/> has changed when this returns.
     /// </summary>
-    public void NoticeStandstill()
+    public void CheckForPause()
     {
         if (_isRunning)
         {
-            NoticeStandstill(time.GetTimestamp());
+            CheckForPause(time.GetTimestamp());
         }
     }
 
     /// <summary>The same for a caller that has just read the clock.</summary>
-    public void NoticeStandstill(long now)
+    public void CheckForPause(long now)
     {
         if (!_isRunning)
         {

@@ -218,11 +218,11 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     /// <summary>The hash of the sender's slot map, and whether the sender refuses the slot; null if the reply names no slot map.</summary>
     private static (ulong Hash, bool IsNotMine)? SlotMapOf(PeerReply reply) => reply switch
     {
-        ReadReply read => (read.TableHash, read.Outcome == ReadOutcome.NotMine),
-        WriteReply write => (write.TableHash, write.Outcome == WriteOutcome.NotMine),
-        ChangeReply change => (change.TableHash, change.Outcome == ChangeOutcome.NotMine),
-        ReplicateReply replicate => (replicate.TableHash, replicate.Outcome == ReplicateOutcome.NotMine),
-        SlotInventoryReply holdings => (holdings.TableHash, false),
+        ReadReply read => (read.SlotMapHash, read.Outcome == ReadOutcome.NotMine),
+        WriteReply write => (write.SlotMapHash, write.Outcome == WriteOutcome.NotMine),
+        ChangeReply change => (change.SlotMapHash, change.Outcome == ChangeOutcome.NotMine),
+        ReplicateReply replicate => (replicate.SlotMapHash, replicate.Outcome == ReplicateOutcome.NotMine),
+        SlotInventoryReply holdings => (holdings.SlotMapHash, false),
         _ => null,
     };
 }

@@ -15,7 +15,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     private const long NotWaiting = long.MinValue;
     private const int UsualKeyBytes = 64;
 
-    private readonly ReadRequest _request = new(default, TableHash: 0, Renew: false, WithValue: false, AsHolder: false);
+    private readonly ReadRequest _request = new(default, SlotMapHash: 0, Renew: false, WithValue: false, AsHolder: false);
     private byte[] _key = new byte[UsualKeyBytes];
     private ManualResetValueTaskSourceCore<PeerReply?> _core;
     private TaskCompletionSource<PeerReply>? _late;
@@ -58,9 +58,9 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     }
 
     /// <summary>Asks the primary. Completes with its reply; or with null after the hedge delay, and then <see cref="Late"/> has the reply.</summary>
-    public ValueTask<PeerReply?> AskAsync(Member primary, ulong tableHash, PeerClient calls, TimeSpan timeout, CancellationToken cancellationToken)
+    public ValueTask<PeerReply?> AskAsync(Member primary, ulong slotMapHash, PeerClient calls, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        (_request.TableHash, _request.Holder) = (tableHash, Ticket.Holder);
+        (_request.SlotMapHash, _request.Holder) = (slotMapHash, Ticket.Holder);
 
         // A full fence: this code begins to wait before it checks whether the read is watched. The timer does the reverse, so a read
         // either finds itself unwatched, or is found waiting there.
@@ -72,7 +72,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
 
     public override void OnFollows() => _isFollowing = true;
 
-    /// <summary>Ends the wait if it has lasted for the hedge delay; then <see cref="GoOn"/> must follow.</summary>
+    /// <summary>Ends the wait if it has lasted for the hedge delay; then <see cref="Resume"/> must follow.</summary>
     public bool TryHedge(TimeProvider time)
     {
         Interlocked.Exchange(ref _isWatched, false);
@@ -94,7 +94,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     }
 
     /// <summary>Continues the read after a hedge. May run the caller's code.</summary>
-    public void GoOn() => _core.SetResult(null);
+    public void Resume() => _core.SetResult(null);
 
     PeerReply? IValueTaskSource<PeerReply?>.GetResult(short token)
     {

@@ -74,7 +74,7 @@ internal sealed class PendingReads
             if (_watched.TryDequeue(out var read) && read.TryHedge(_time))
             {
                 // This may run code of the read's caller, which must not delay the timer for other reads.
-                ThreadPoolHop.Run(_time, read.GoOn);
+                ThreadPoolHop.Run(_time, read.Resume);
             }
         }
 

@@ -21,7 +21,7 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
     private bool _isAtPrimary;
 
     /// <summary>The entry as it is sent to each owner.</summary>
-    public ReplicateRequest Request { get; } = new(entry, routing.Table.Hash, StandIn: false);
+    public ReplicateRequest Request { get; } = new(entry, routing.Table.Hash, IsTemporary: false);
 
     public EntryRecord Entry => Request.Entry;
 
@@ -71,7 +71,7 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
             switch (reply)
             {
                 // If the owner uses another slot map, the copy may be on the wrong node and does not count.
-                case ReplicateReply { Outcome: ReplicateOutcome.Applied } stored when stored.TableHash == Request.TableHash:
+                case ReplicateReply { Outcome: ReplicateOutcome.Applied } stored when stored.SlotMapHash == Request.SlotMapHash:
                 case null:
                     _copies++;
                     _isAtPrimary |= isPrimary;
@@ -100,7 +100,7 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
         // Last: it may run the caller's code, which may block until this write has ended.
         if (isEnough)
         {
-            SetResult(new WriteReply(WriteOutcome.Acknowledged, Request.TableHash, needed, needed));
+            SetResult(new WriteReply(WriteOutcome.Acknowledged, Request.SlotMapHash, needed, needed));
         }
     }
 

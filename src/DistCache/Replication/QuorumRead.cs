@@ -88,12 +88,12 @@ internal sealed class QuorumRead(
     }
 
     /// <summary>Whether this first reply settles the read. If it does, it must not be released.</summary>
-    public static bool IsSettledBy(PeerReply reply, ulong tableHash, ReplicationOptions options) =>
-        options.ReadFrom != ReadFrom.Majority && reply is ReadReply { Standing: SlotRole.Primary } read && Counts(read, tableHash);
+    public static bool IsSettledBy(PeerReply reply, ulong slotMapHash, ReplicationOptions options) =>
+        options.ReadFrom != ReadFrom.Majority && reply is ReadReply { Role: SlotRole.Primary } read && Counts(read, slotMapHash);
 
     /// <summary>A hit counts whatever slot map its sender uses; a miss counts only under the same slot map.</summary>
-    private static bool Counts(ReadReply reply, ulong tableHash) =>
-        reply.Outcome is ReadOutcome.Hit or ReadOutcome.Tombstone || (reply.Outcome == ReadOutcome.Miss && reply.TableHash == tableHash);
+    private static bool Counts(ReadReply reply, ulong slotMapHash) =>
+        reply.Outcome is ReadOutcome.Hit or ReadOutcome.Tombstone || (reply.Outcome == ReadOutcome.Miss && reply.SlotMapHash == slotMapHash);
 
     private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.Table.Owners(pending.Slot).Length / 2) + 1 : 1;
 
@@ -120,7 +120,7 @@ internal sealed class QuorumRead(
     /// <summary>Asks owners until an answer settles the read. If none does, asks the members that an importing owner has named.</summary>
     private async ValueTask AskOwnersAsync()
     {
-        var request = pending.Request with { TableHash = routing.Table.Hash };
+        var request = pending.Request with { SlotMapHash = routing.Table.Hash };
         var owners = new Queue<Member>(routing.Table.Owners(pending.Slot).ToArray().Select(index => routing[index])
             .Where(owner => routing.IsSelf(owner) || RoutingManager.CanHoldData(owner))
             .Where(owner => !_asked.Exists(asked => asked.Owner == owner) && (_hasRestarted || !_silent.Contains(owner.Record.Identity)))
@@ -196,7 +196,7 @@ internal sealed class QuorumRead(
             case ReadReply read:
                 // An importing owner gets all entries anyway. It does not count for a majority, since it may lack writes that others had to
                 // accept.
-                if (owner is not null && read.Standing is SlotRole.Primary or SlotRole.Replica)
+                if (owner is not null && read.Role is SlotRole.Primary or SlotRole.Replica)
                 {
                     _heard.Add((owner, read.Version));
                 }
@@ -208,9 +208,9 @@ internal sealed class QuorumRead(
 
     private bool IsSettled() => options.ReadFrom switch
     {
-        _ when _best is null or { Standing: SlotRole.NonOwner or SlotRole.Importing } => false,
+        _ when _best is null or { Role: SlotRole.NonOwner or SlotRole.Importing } => false,
         ReadFrom.Majority => _heard.Count >= AnswersWanted,
-        _ when _best.Standing == SlotRole.Primary => Counts(_best, routing.Table.Hash),
+        _ when _best.Role == SlotRole.Primary => Counts(_best, routing.Table.Hash),
         ReadFrom.Nearest => _best.Outcome != ReadOutcome.Miss,
         _ => _best.Outcome != ReadOutcome.Miss && HasMetEveryAcknowledgedWrite,
     };
@@ -242,7 +242,7 @@ internal sealed class QuorumRead(
             await AskHoldersAsync(_best.Holders.Except(usable).Except(silent)).ConfigureAwait(false);
         }
 
-        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Standing == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.TableHash != routing.Table.Hash))
+        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Role == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.SlotMapHash != routing.Table.Hash))
         {
             _best.Release();
             _best = null;
@@ -253,7 +253,7 @@ internal sealed class QuorumRead(
 
     private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders)
     {
-        var asHolder = pending.Request with { TableHash = routing.Table.Hash, AsHolder = true };
+        var asHolder = pending.Request with { SlotMapHash = routing.Table.Hash, AsHolder = true };
         var asked = holders.Select(holder => holder == routing.View.Self.Address
             ? Task.FromResult(askSelf(asHolder))
             : calls.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask());
@@ -273,7 +273,7 @@ internal sealed class QuorumRead(
     private static ReadReply Better(ReadReply best, ReadReply other)
     {
         var otherWins = other.Version != best.Version ? other.Version > best.Version
-            : other.Standing != best.Standing ? other.Standing > best.Standing
+            : other.Role != best.Role ? other.Role > best.Role
             : other.Outcome == ReadOutcome.Hit;
         var (winner, loser) = otherWins ? (other, best) : (best, other);
         loser.Release();

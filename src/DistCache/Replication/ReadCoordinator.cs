@@ -58,19 +58,19 @@ internal sealed class ReadCoordinator(
     public bool CanReadLocally(Slot slot)
     {
         // Spares the check for a pause, which reads the clock: no pause makes this node an owner, and leases of near copies end by themselves.
-        if (ownership.Current is { IsAlone: false } current && current.StandingOf(slot) == SlotRole.NonOwner)
+        if (ownership.Current is { IsAlone: false } current && current.RoleOf(slot) == SlotRole.NonOwner)
         {
             return false;
         }
 
-        var standing = StandingOf(slot, out var routing);
+        var role = RoleOf(slot, out var routing);
         if (routing.IsAlone)
         {
             return true;
         }
 
         // After this node has stopped, the other nodes no longer tell it what they write.
-        return !_isClosed && standing switch
+        return !_isClosed && role switch
         {
             SlotRole.Primary => options.ReadFrom != ReadFrom.Majority,
             SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
@@ -172,7 +172,7 @@ internal sealed class ReadCoordinator(
     /// <summary>Evaluates the primary's reply and keeps a near copy, also of one that came after the hedge delay: a busy node needs copies most.</summary>
     private Task RecordAsync(PeerReply reply, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
     {
-        if (read.Ticket.Holder != 0 && reply is ReadReply { Outcome: ReadOutcome.Hit, Standing: SlotRole.Primary } hit && hit.TableHash == routing.Table.Hash)
+        if (read.Ticket.Holder != 0 && reply is ReadReply { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } hit && hit.SlotMapHash == routing.Table.Hash)
         {
             Near!.Keep(read.Ticket, read.Request.Key.Span, hit, age: time.GetElapsedTime(read.StartedAt));
         }
@@ -206,13 +206,13 @@ internal sealed class ReadCoordinator(
     {
         var key = request.Key.Span;
         var slot = Slot.Of(key);
-        var standing = StandingOf(slot, out var routing);
-        if (standing == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale))
+        var role = RoleOf(slot, out var routing);
+        if (role == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale))
         {
             return NotMine(routing);
         }
 
-        if (standing == SlotRole.Primary)
+        if (role == SlotRole.Primary)
         {
             copies.Mark(key, request.Holder);
         }
@@ -235,9 +235,9 @@ internal sealed class ReadCoordinator(
         var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall;
         var outcome = isHit ? ReadOutcome.Hit : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone : ReadOutcome.Miss;
         var remaining = !isHit ? default : info.Expiration == Expiration.None ? RemainingTime.Unlimited : info.ToRemaining(Now);
-        return new ReadReply(outcome, standing, routing.Table.Hash, info.Version, remaining, buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0))
+        return new ReadReply(outcome, role, routing.Table.Hash, info.Version, remaining, buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0))
         {
-            Holders = standing == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
+            Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
             Rented = buffer,
         };
     }
@@ -249,15 +249,15 @@ internal sealed class ReadCoordinator(
     /// This node's role for the slot, after a check for a pause. The routing is read after that check: the thread that notices a pause,
     /// this one or another, has changed it by then.
     /// </summary>
-    private SlotRole StandingOf(Slot slot, out RoutingSnapshot routing)
+    private SlotRole RoleOf(Slot slot, out RoutingSnapshot routing)
     {
         if (!ownership.Current.IsAlone)
         {
-            pauseDetector.NoticeStandstill();
+            pauseDetector.CheckForPause();
         }
 
         routing = ownership.Current;
-        return routing.StandingOf(slot);
+        return routing.RoleOf(slot);
     }
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();

@@ -41,7 +41,7 @@ internal sealed class ReadRepair(RoutingManager ownership, ReplicaWriteHandler o
                 continue;
             }
 
-            _ = calls.SendAsync(owner, new ReplicateRequest(entry, routing.Table.Hash, StandIn: false), routing, options.Timeout, CancellationToken.None).AsTask();
+            _ = calls.SendAsync(owner, new ReplicateRequest(entry, routing.Table.Hash, IsTemporary: false), routing, options.Timeout, CancellationToken.None).AsTask();
         }
     }
 }

@@ -27,7 +27,7 @@ internal sealed class ReplicaWriteHandler(
     {
         var routing = ownership.Current;
         var slot = Slot.Of(request.Key.Span);
-        return routing.StandingOf(slot) == SlotRole.NonOwner
+        return routing.RoleOf(slot) == SlotRole.NonOwner
             ? new WriteReply(WriteOutcome.NotMine, routing.Table.Hash, 0, 0)
             : await LeadAsync(routing, slot, request, WriteCoordinator.TimeoutFor(request.Value.Length, options) + request.ExtraTime).ConfigureAwait(false);
     }
@@ -54,7 +54,7 @@ internal sealed class ReplicaWriteHandler(
     public ReplicateReply Handle(ReplicateRequest request, uint sender = 0)
     {
         var entry = request.Entry;
-        if (Refuse(entry, request.StandIn) is { } refusal)
+        if (Refuse(entry, request.IsTemporary) is { } refusal)
         {
             return refusal;
         }
@@ -79,10 +79,10 @@ internal sealed class ReplicaWriteHandler(
         (clock.Current - entry.Version.Clock) >> HybridClock.CounterBits < WriteCoordinator.TimeoutFor(entry.Value.Length, options).TotalMilliseconds;
 
     /// <summary>The refusal of a copy that this node must not store; null if it may.</summary>
-    private ReplicateReply? Refuse(EntryRecord entry, bool isStandIn)
+    private ReplicateReply? Refuse(EntryRecord entry, bool isTemporary)
     {
         var routing = ownership.Current;
-        if (!isStandIn && routing.StandingOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner)
+        if (!isTemporary && routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner)
         {
             Metrics.ReplicaRefused("not_mine");
             return new ReplicateReply(ReplicateOutcome.NotMine, default, routing.Table.Hash);
@@ -108,7 +108,7 @@ internal sealed class ReplicaWriteHandler(
     public ReplicateReply Handle(ChangeCopyRequest request)
     {
         var entry = request.Entry;
-        if (Refuse(entry, request.StandIn) is { } refusal)
+        if (Refuse(entry, request.IsTemporary) is { } refusal)
         {
             return refusal;
         }
@@ -208,7 +208,7 @@ internal sealed class ReplicaWriteHandler(
                 : new WriteReply(WriteOutcome.TooLarge, routing.Table.Hash, 0, 0);
         }
 
-        writer.SendToOwners(skipsEarlier: request.PassedOver);
+        writer.SendToOwners(skipsEarlier: request.SkipsPrimary);
         await writer.WaitAsync(needed).ConfigureAwait(false);
         await dropped.ConfigureAwait(false);
         clock.TryMerge(writer.Newer.Clock);

@@ -32,7 +32,7 @@ internal sealed class ReplicaWriter(
     ReplicationOptions options) : IDisposable
 {
     private readonly long _startedAt = time.GetTimestamp();
-    private readonly IEnumerator<Member> _standIns = StandIns(routing, Slot.Of(entry.Key.Span), calls).GetEnumerator();
+    private readonly IEnumerator<Member> _temporaryReplicas = TemporaryReplicas(routing, Slot.Of(entry.Key.Span), calls).GetEnumerator();
     private readonly List<(Copy Copy, Task<PeerReply> Reply)> _sending = [];
     private readonly List<Member> _ahead = [];
     private bool _wasRefused;
@@ -81,7 +81,7 @@ internal sealed class ReplicaWriter(
             }
             else if (owner != except)
             {
-                SendToStandIn();
+                SendToTemporaryReplica();
                 if (RoutingManager.CanHoldData(owner))
                 {
                     Send(new Copy(owner));
@@ -97,12 +97,12 @@ internal sealed class ReplicaWriter(
 
         for (var missing = routing.MissingOwners; missing > 0; missing--)
         {
-            SendToStandIn();
+            SendToTemporaryReplica();
         }
     }
 
     /// <summary>Sends a copy to a member that need not own the slot, and to no other if it fails.</summary>
-    public void SendToHolder(Member holder) => Send(new Copy(holder, IsStandIn: true));
+    public void SendToHolder(Member holder) => Send(new Copy(holder, IsTemporary: true));
 
     /// <summary>
     /// Completes when <paramref name="needed"/> members have this version or a later one, or when no copy is under way any more. A change
@@ -127,7 +127,7 @@ internal sealed class ReplicaWriter(
                 await TakeReplyAsync().ConfigureAwait(false);
             }
 
-            _standIns.Dispose();
+            _temporaryReplicas.Dispose();
             ValueBufferPool.Return(buffer);
         }
     }
@@ -154,22 +154,22 @@ internal sealed class ReplicaWriter(
                 _ahead.Add(copy.To);
                 Newer = older.Held > Newer ? older.Held : Newer;
                 break;
-            case ReplicateReply { Outcome: ReplicateOutcome.NotMine } when !copy.IsStandIn:
+            case ReplicateReply { Outcome: ReplicateOutcome.NotMine } when !copy.IsTemporary:
                 // In its own slot map it does not own the slot. It can still hold the copy, and the new owners import it from there.
-                Send(copy with { IsStandIn = true });
+                Send(copy with { IsTemporary = true });
                 break;
             default:
                 HasFailed |= reply is PeerFault;
                 _wasRefused |= reply is not PeerFault;
                 Cause ??= CauseOf(copy.To, reply);
-                if (!copy.IsStandIn)
+                if (!copy.IsTemporary)
                 {
                     AddHint(copy.To);
                 }
 
                 if (copy.IsReplaceable)
                 {
-                    SendToStandIn();
+                    SendToTemporaryReplica();
                 }
 
                 break;
@@ -180,19 +180,19 @@ internal sealed class ReplicaWriter(
     private bool MayReplace(Copy copy, EntryVersion held) =>
         madeFrom is not null && held < entry.Version && held != (copy.Replaces ?? madeFrom) && !overtaken.TryInclude(held);
 
-    private void SendToStandIn()
+    private void SendToTemporaryReplica()
     {
-        if (TimeLeft > TimeSpan.Zero && _standIns.MoveNext())
+        if (TimeLeft > TimeSpan.Zero && _temporaryReplicas.MoveNext())
         {
-            Send(new Copy(_standIns.Current, IsStandIn: true, IsReplaceable: true));
+            Send(new Copy(_temporaryReplicas.Current, IsTemporary: true, IsReplaceable: true));
         }
     }
 
     private void Send(Copy copy)
     {
         PeerRequest request = madeFrom is { } source
-            ? new ChangeCopyRequest(entry, copy.Replaces ?? source, routing.Table.Hash, copy.IsStandIn)
-            : new ReplicateRequest(entry, routing.Table.Hash, copy.IsStandIn);
+            ? new ChangeCopyRequest(entry, copy.Replaces ?? source, routing.Table.Hash, copy.IsTemporary)
+            : new ReplicateRequest(entry, routing.Table.Hash, copy.IsTemporary);
 
         // The node that asked this one to coordinate waits for half of the timeout. A temporary replica must have answered by then too.
         var quarter = WriteCoordinator.TimeoutFor(entry.Value.Length, options) / 4;
@@ -231,7 +231,7 @@ internal sealed class ReplicaWriter(
     private TimeSpan TimeLeft => limit - time.GetElapsedTime(_startedAt) - PeerLimits.TimeFor(entry.Value.Length);
 
     /// <summary>The nodes that can become temporary replicas, best first: other members in the slot map, then those that wait to enter it.</summary>
-    private static IEnumerable<Member> StandIns(RoutingSnapshot routing, Slot slot, PeerClient calls)
+    private static IEnumerable<Member> TemporaryReplicas(RoutingSnapshot routing, Slot slot, PeerClient calls)
     {
         foreach (var index in routing.Table.Successors(slot))
         {
@@ -250,12 +250,12 @@ internal sealed class ReplicaWriter(
 
     /// <summary>One copy that is under way.</summary>
     /// <param name="To">The receiver.</param>
-    /// <param name="IsStandIn">The receiver need not own the slot.</param>
+    /// <param name="IsTemporary">The receiver need not own the slot.</param>
     /// <param name="IsAwaited">
     /// Other nodes read from this owner before they ask this node. Perhaps only the writer has skipped it, and only for a moment: nothing is
     /// enough until it has stored or refused its copy.
     /// </param>
     /// <param name="IsReplaceable">If the receiver does not store its copy, a temporary replica gets one.</param>
     /// <param name="Replaces">For a change, the plain write that it may replace there.</param>
-    private sealed record Copy(Member To, bool IsStandIn = false, bool IsAwaited = false, bool IsReplaceable = false, EntryVersion? Replaces = null);
+    private sealed record Copy(Member To, bool IsTemporary = false, bool IsAwaited = false, bool IsReplaceable = false, EntryVersion? Replaces = null);
 }

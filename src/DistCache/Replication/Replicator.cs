@@ -162,11 +162,11 @@ internal sealed class Replicator
     public ValueTask<PeerReply>? Handle(NodeIdentity from, PeerRequest request)
     {
         // Check for a pause first: after one, the entries here may be stale.
-        _pauseDetector.NoticeStandstill();
+        _pauseDetector.CheckForPause();
         return request switch
         {
             ReadRequest or WriteRequest or ReplicateRequest or ChangeRequest or ChangeCopyRequest or TouchRequest or TransferRequest or CompareRequest or DigestRequest or ClearRequest or ClearedRequest
-                when _departed.IsStranger(from) => new(PartitionedForTooLong),
+                when _departed.IsStale(from) => new(PartitionedForTooLong),
             StartStateRequest => new(WarmStart?.Tell() ?? new StartStateReply(_isOpen ? StartPhase.Finished : StartPhase.Empty, Ownership.Current.View.Self.Name, 0, [])),
             SaveRequest save => new(WarmStart?.Handle(save) ?? WarmStart.NoFolder),
             ReadRequest { AsHolder: true } when WarmStart is { HasRead: false } => new(StillStarting),
@@ -175,7 +175,7 @@ internal sealed class Replicator
 
             // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed. A map of this
             // node alone proves nothing: each node begins with one.
-            WriteRequest write when !_isOpen && (write.TableHash != Ownership.Current.Table.Hash || Ownership.Current.Owners.Length == 1 || WarmStart is { HasRead: false }) =>
+            WriteRequest write when !_isOpen && (write.SlotMapHash != Ownership.Current.Table.Hash || Ownership.Current.Owners.Length == 1 || WarmStart is { HasRead: false }) =>
                 new(new WriteReply(WriteOutcome.NotMine, Ownership.Current.Table.Hash, 0, 0)),
             ReadRequest read => new(Reads.Handle(read)),
             WriteRequest write => Owned.HandleAsync(write),

@@ -75,7 +75,7 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
 
             pauseLength = length;
             old = _current;
-            departed.StandStill(pauseLength, _members);
+            departed.RecordPause(pauseLength, _members);
             routing = _current = new RoutingSnapshot(old.View, old.Table, ImportFor(old, old.View, old.Table, revalidatesAll: true), departed.IsDataPossiblyStale);
             noted();
         }
@@ -182,10 +182,10 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         return new SlotImportState(next.Others.Select(member =>
             (member, IsCurrent(member) ? taken : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held) : held)));
 
-        bool IsTaken(Slot slot) => old.StandingOf(slot) switch
+        bool IsTaken(Slot slot) => old.RoleOf(slot) switch
         {
             SlotRole.Primary => false,
-            SlotRole.Replica => next.StandingOf(slot) == SlotRole.Primary,
+            SlotRole.Replica => next.RoleOf(slot) == SlotRole.Primary,
             _ => true,
         };
 

@@ -15,12 +15,12 @@ internal sealed class RoutingSnapshot
     /// <summary>The ring of <see cref="Waiting"/>. It is built for the first caller, since it is seldom needed and expensive.</summary>
     private readonly Lazy<HashRing> _waitingRing;
 
-    public RoutingSnapshot(MembershipView view, SlotTable table, SlotImportState import, bool isUnsure = false)
+    public RoutingSnapshot(MembershipView view, SlotTable table, SlotImportState import, bool isPossiblyStale = false)
     {
         View = view;
         Table = table;
         Import = import;
-        IsDataPossiblyStale = isUnsure;
+        IsDataPossiblyStale = isPossiblyStale;
         SelfIndex = table.IndexOf(view.Self.Name);
         Origin = view.Self.Record.Identity.Origin;
         Owners = [.. table.Nodes.Select(node => view.Find(node.Name)!)];
@@ -28,7 +28,7 @@ internal sealed class RoutingSnapshot
         Others = LiveMembers.RemoveAll(IsSelf);
         Waiting = [.. LiveMembers.Where(member => member.State != MemberState.Leaving && !member.IsHeldBack && table.IndexOf(member.Name) < 0)];
         _waitingRing = new Lazy<HashRing>(() => HashRing.Build([.. Waiting.Select(static member => new RingNode(member.Name, member.Record.Zone))]));
-        IsAlone = SelfIndex >= 0 && !isUnsure && Others.IsEmpty;
+        IsAlone = SelfIndex >= 0 && !isPossiblyStale && Others.IsEmpty;
     }
 
     public MembershipView View { get; }
@@ -96,7 +96,7 @@ internal sealed class RoutingSnapshot
     public bool IsSelf(Member member) => member.Name == View.Self.Name;
 
     /// <summary>This node's role for the slot. While its data is possibly stale, it has none.</summary>
-    public SlotRole StandingOf(Slot slot)
+    public SlotRole RoleOf(Slot slot)
     {
         var owners = Table.Owners(slot);
         var position = owners.IndexOf((ushort)SelfIndex);

@@ -29,7 +29,7 @@ internal sealed class SafeShutdownCheck(RoutingManager ownership, EntryStore mem
             .Where(member => !routing.IsSelf(member))
             .Select(member => calls.SendAsync(member, new SlotInventoryRequest(routing.Table.Hash), routing, options.Timeout, cancellationToken).AsTask());
         var replies = await Task.WhenAll(asked).ConfigureAwait(false);
-        return replies.All(reply => reply is SlotInventoryReply { IsWhole: true } holdings && holdings.TableHash == routing.Table.Hash)
+        return replies.All(reply => reply is SlotInventoryReply { IsWhole: true } holdings && holdings.SlotMapHash == routing.Table.Hash)
             && ReferenceEquals(ownership.Current.Table, routing.Table)
             && IsSafeHere(ownership.Current);
     }

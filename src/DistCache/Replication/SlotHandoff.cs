@@ -43,7 +43,7 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
     /// <summary>This node leaves: rounds follow each other closely until no such entry is left.</summary>
     public void Hurry() => _ = tasks.RepeatAsync(nameof(SlotHandoff), LeavingInterval, ReleaseOnceAsync, isDone: () => IsDone);
 
-    private SlotSet Foreign(RoutingSnapshot routing) => [.. memory.HeldSlots().Where(slot => routing.StandingOf(slot) == SlotRole.NonOwner)];
+    private SlotSet Foreign(RoutingSnapshot routing) => [.. memory.HeldSlots().Where(slot => routing.RoleOf(slot) == SlotRole.NonOwner)];
 
     /// <summary>Runs one round at a time: two would offer everything twice.</summary>
     private async Task ReleaseOnceAsync()

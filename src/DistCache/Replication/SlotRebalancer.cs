@@ -135,7 +135,7 @@ internal sealed class SlotRebalancer(
     {
         var member = source.Member;
         var holdings = await sync.AskAsync(member, routing).ConfigureAwait(false);
-        source.Disagreements = holdings is null || holdings.TableHash == routing.Table.Hash ? 0 : source.Disagreements + 1;
+        source.Disagreements = holdings is null || holdings.SlotMapHash == routing.Table.Hash ? 0 : source.Disagreements + 1;
         if (holdings is null || source.Disagreements is > 0 and < MaximumDisagreements || !IsWanted(routing, member))
         {
             return false;
@@ -215,7 +215,7 @@ internal sealed class SlotRebalancer(
 
     /// <summary>The import is current, and the source is still a member with the same incarnation.</summary>
     private bool IsWanted(RoutingSnapshot routing, Member source) =>
-        IsCurrent(routing) && DepartedMembers.IsPresent(source.Record.Identity, ownership.Current.View) && !departed.IsStranger(source.Record.Identity);
+        IsCurrent(routing) && DepartedMembers.IsPresent(source.Record.Identity, ownership.Current.View) && !departed.IsStale(source.Record.Identity);
 
     private sealed record Source(Member Member)
     {

@@ -51,7 +51,7 @@ internal sealed class SlotSync(
 
     public DigestReply Handle(DigestRequest request)
     {
-        var isSameTable = request.TableHash == ownership.Current.Table.Hash;
+        var isSameTable = request.SlotMapHash == ownership.Current.Table.Hash;
         var differing = request.Slots.Take(request.Digests.Count).Where((slot, i) => memory.DigestOf(slot) != request.Digests[i]);
         return new DigestReply(isSameTable, isSameTable ? [.. differing] : []);
     }
@@ -96,8 +96,8 @@ internal sealed class SlotSync(
     public CompareReply Handle(CompareRequest request)
     {
         var routing = ownership.Current;
-        if (request.TableHash != routing.Table.Hash
-            || (!routing.IsTemporaryReplica && request.Held.Any(held => routing.StandingOf(Slot.Of(held.Key.Span)) == SlotRole.NonOwner)))
+        if (request.SlotMapHash != routing.Table.Hash
+            || (!routing.IsTemporaryReplica && request.Held.Any(held => routing.RoleOf(Slot.Of(held.Key.Span)) == SlotRole.NonOwner)))
         {
             return new CompareReply(IsOwner: false, []);
         }
@@ -132,7 +132,7 @@ internal sealed class SlotSync(
 
             var remaining = info.ToRemaining(time.GetUtcNow().ToUnixTimeMilliseconds());
             var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, buffer.AsMemory(0, length));
-            var request = new ReplicateRequest(record, routing.Table.Hash, StandIn: routing.Table.IndexOf(member.Name) < 0);
+            var request = new ReplicateRequest(record, routing.Table.Hash, IsTemporary: routing.Table.IndexOf(member.Name) < 0);
             return await SendAsync(member, request, routing).ConfigureAwait(false) switch
             {
                 ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => length,
@@ -152,7 +152,7 @@ internal sealed class SlotSync(
     /// </summary>
     private bool IsOfferedAgain(KeyVersion entry, EntryVersion held, RoutingSnapshot routing) =>
         !memory.IsEvictable(entry.Key.Span)
-        && (EntryKey.IsRecord(entry.Key.Span) || routing.StandingOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner || (held != default && held < entry.Version.Previous()));
+        && (EntryKey.IsRecord(entry.Key.Span) || routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner || (held != default && held < entry.Version.Previous()));
 
     private ValueTask<PeerReply> SendAsync(Member member, PeerRequest request, RoutingSnapshot routing) =>
         calls.SendAsync(member, request, routing, options.Timeout, tasks.Stopping);

@@ -50,7 +50,7 @@ internal sealed class SplitBrainResolver(
         }
 
         var others = DepartedMembers.OthersIn(ownership.Members).ToArray();
-        var stale = Array.FindAll(others, member => departed.IsStranger(member.Record.Identity));
+        var stale = Array.FindAll(others, member => departed.IsStale(member.Record.Identity));
         if (stale.Length > 0 && !_isPartitioned)
         {
             Log.StrangersMet(logger, string.Join(' ', stale.Select(static member => member.Record.Identity)));

@@ -24,7 +24,7 @@ internal sealed class EntryRemoval(StoreState tier, ShardEntries store, ShardCou
         if (header.Shape.Expires && header.Shape.IsTombstone)
         {
             // Check for a pause of the process first, even if another thread is doing the same: tombstones live longer after a pause.
-            tier.NoticeStandstill(now);
+            tier.CheckForPause(now);
         }
 
         // A tombstone that all owners hold does not need its full lifetime.

@@ -140,7 +140,7 @@ internal sealed class StoreState : IDisposable
     /// Checks whether the process was paused until now. Call it before the due time of a tombstone is read, which can happen before the
     /// first sweep after the pause.
     /// </summary>
-    public void NoticeStandstill(long now)
+    public void CheckForPause(long now)
     {
         if (now - Volatile.Read(ref _ranAt) >= LateSweeper)
         {
@@ -153,7 +153,7 @@ internal sealed class StoreState : IDisposable
     /// <summary>Records that the sweep timer has run.</summary>
     public void RecordActivity(long now)
     {
-        NoticeStandstill(now);
+        CheckForPause(now);
         if (TombstonesStayUntil > now + TombstoneLifetime)
         {
             // The clock was ahead when the pause was detected, and has been set back since.

@@ -10,7 +10,7 @@ internal enum Relation
     Partner,
 
     /// <summary>Another application that looks for its cluster elsewhere. It has probably taken over the address of a former member.</summary>
-    Stranger,
+    Unrelated,
 }
 
 /// <summary>
@@ -30,6 +30,6 @@ internal static class ApplicationCheck
 
         // A node without seeds is found by others, who know what they look for.
         var seeds = settings.SeedHashes();
-        return seeds.Count == 0 || peer.SeedHashes.Count == 0 || seeds.Intersect(peer.SeedHashes).Any() ? Relation.Partner : Relation.Stranger;
+        return seeds.Count == 0 || peer.SeedHashes.Count == 0 || seeds.Intersect(peer.SeedHashes).Any() ? Relation.Partner : Relation.Unrelated;
     }
 }

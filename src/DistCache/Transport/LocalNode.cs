@@ -99,7 +99,7 @@ internal sealed class LocalNode(
     {
         // Names of seeds lead to other addresses than a moment ago, when one of them was given to another application.
         await Settings.ResolveSeeds().ConfigureAwait(false);
-        if (ApplicationCheck.Compare(Settings, hello) == Relation.Stranger)
+        if (ApplicationCheck.Compare(Settings, hello) == Relation.Unrelated)
         {
             throw ProtocolViolationException.Mismatch(
                 "application",

@@ -23,19 +23,19 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
             Holder = r.HasOptional(MessagePackType.Integer) ? r.ReadUInt32() : 0,
             Trace = r.HasOptional(MessagePackType.String) && r.ReadText(TraceBytes) is { Length: > 0 } trace ? trace : null,
         }),
-        Of(17, (ref w, m) => w.Write((int)m.Outcome).Write((int)m.Standing).Write(m.TableHash).Write(m.Version).Write(m.Remaining).Value(m.Value)
+        Of(17, (ref w, m) => w.Write((int)m.Outcome).Write((int)m.Role).Write(m.SlotMapHash).Write(m.Version).Write(m.Remaining).Value(m.Value)
                 .List(m.Holders, (ref w, holder) => w.Write(holder)),
             (ref r) => new ReadReply(r.ReadEnum(ReadOutcome.NotMine), r.ReadEnum(SlotRole.Primary), r.ReadUInt64(), r.ReadVersion(), r.ReadRemaining(), r.ReadValue())
             {
                 Holders = r.ReadList(ElementCodec.ReadAddress, TransportLimits.MemberRecords),
             }),
-        Of(18, (ref w, m) => w.Write(m.Key.Span).Write(m.Remove).Write(m.Version).Write(m.Remaining).Value(m.Value).Write((int)m.Ack).Write(m.TableHash).Write(m.PassedOver),
+        Of(18, (ref w, m) => w.Write(m.Key.Span).Write(m.Remove).Write(m.Version).Write(m.Remaining).Value(m.Value).Write((int)m.Ack).Write(m.SlotMapHash).Write(m.SkipsPrimary),
             (ref r) => new WriteRequest(r.ReadKey(), r.ReadBoolean(), r.ReadVersion(), r.ReadRemaining(), r.ReadValue(), r.ReadEnum(WriteAck.All), r.ReadUInt64(), r.ReadBoolean())),
-        Of(19, (ref w, m) => w.Write((int)m.Outcome).Write(m.TableHash).Write(m.NeededCopies).Write(m.Copies),
+        Of(19, (ref w, m) => w.Write((int)m.Outcome).Write(m.SlotMapHash).Write(m.NeededCopies).Write(m.Copies),
             (ref r) => new WriteReply(r.ReadEnum(WriteOutcome.TooFewMembers), r.ReadUInt64(), r.ReadInt32(), r.ReadInt32())),
-        Of(20, (ref w, m) => w.Write(m.Entry).Write(m.TableHash).Write(m.StandIn),
+        Of(20, (ref w, m) => w.Write(m.Entry).Write(m.SlotMapHash).Write(m.IsTemporary),
             (ref r) => new ReplicateRequest(r.ReadEntry(), r.ReadUInt64(), r.ReadBoolean())),
-        Of(21, (ref w, m) => w.Write((int)m.Outcome).Write(m.Held).Write(m.TableHash),
+        Of(21, (ref w, m) => w.Write((int)m.Outcome).Write(m.Held).Write(m.SlotMapHash),
             (ref r) => new ReplicateReply(r.ReadEnum(ReplicateOutcome.Refused), r.ReadVersion(), r.ReadUInt64())),
         Of(22, (ref w, m) => w.List(m.Renewals, (ref w, renewal) => w.Array(3).Write(renewal.Key.Span).Write(renewal.Version).Write(renewal.Idle)),
             (ref r) => new TouchRequest(r.ReadList((ref r) => r.ReadArray((ref r) => new Renewal(r.ReadKey(), r.ReadVersion(), r.ReadInt64()))))),
@@ -46,29 +46,29 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
         Of(75, (ref w, m) => w.Write(m.Clears).Write(m.Last), (ref r) => new ClearedReply(r.ReadClears(), r.ReadInt64())),
 
         // Near copies
-        Of(88, (ref w, m) => w.Write(m.TableHash), (ref r) => new LeaseRequest(r.ReadUInt64())),
+        Of(88, (ref w, m) => w.Write(m.SlotMapHash), (ref r) => new LeaseRequest(r.ReadUInt64())),
         Of(89, (ref w, m) => w.Write(m.Holder).Write(m.Session).Write(m.Drops).Write(m.Milliseconds),
             (ref r) => new LeaseReply(r.ReadUInt32(), r.ReadUInt64(), r.ReadUInt64(), r.ReadInt32())),
         Of(90, (ref w, m) => w.Write(m.Session).Write(m.Number).Write(m.Bucket),
             (ref r) => new DropRequest(r.ReadUInt64(), r.ReadUInt64(), r.ReadUInt32()), reply: 23),
-        Of(92, (ref w, m) => w.Write(m.Number).Write(m.TableHash).Write(m.Skipped),
+        Of(92, (ref w, m) => w.Write(m.Number).Write(m.SlotMapHash).Write(m.Skipped),
             (ref r) => new RecallRequest(r.ReadUInt64(), r.ReadUInt64(), r.ReadIdentity())),
-        Of(93, (ref w, m) => w.Write(m.Number).Write(m.TableHash), (ref r) => new RecallReply(r.ReadUInt64(), r.ReadUInt64())),
+        Of(93, (ref w, m) => w.Write(m.Number).Write(m.SlotMapHash), (ref r) => new RecallReply(r.ReadUInt64(), r.ReadUInt64())),
 
         // Members
-        Of(32, (ref w, m) => w.Write(m.Target).Write(m.Rumours), (ref r) => new ProbeRequest(r.ReadIdentity(), r.ReadMembers())),
-        Of(33, (ref w, m) => w.Write(m.Rumours), (ref r) => new ProbeReply(r.ReadMembers())),
-        Of(34, (ref w, m) => w.Write(m.Target).Write(m.Address).Write(m.Rumours),
+        Of(32, (ref w, m) => w.Write(m.Target).Write(m.Updates), (ref r) => new ProbeRequest(r.ReadIdentity(), r.ReadMembers())),
+        Of(33, (ref w, m) => w.Write(m.Updates), (ref r) => new ProbeReply(r.ReadMembers())),
+        Of(34, (ref w, m) => w.Write(m.Target).Write(m.Address).Write(m.Updates),
             (ref r) => new IndirectProbeRequest(r.ReadIdentity(), r.ReadAddress(), r.ReadMembers())),
-        Of(35, (ref w, m) => w.Write(m.Reached).Write(m.Refused).Write(m.Rumours),
+        Of(35, (ref w, m) => w.Write(m.Reached).Write(m.Refused).Write(m.Updates),
             (ref r) => new IndirectProbeReply(r.ReadBoolean(), r.ReadBoolean(), r.ReadMembers())),
-        Of(36, (ref w, m) => w.Write(m.Rumours), (ref r) => new GossipRequest(r.ReadMembers()), reply: 33),
+        Of(36, (ref w, m) => w.Write(m.Updates), (ref r) => new GossipRequest(r.ReadMembers()), reply: 33),
         Of(38, (ref w, m) => w.Write(m.Members), (ref r) => new ExchangeRequest(r.ReadMembers())),
         Of(39, (ref w, m) => w.Write(m.Members), (ref r) => new ExchangeReply(r.ReadMembers())),
 
         // Takeover
-        Of(48, (ref w, m) => w.Write(m.TableHash), (ref r) => new SlotInventoryRequest(r.ReadUInt64())),
-        Of(49, (ref w, m) => w.Write(m.TableHash).Write(m.Held).List(m.Missing, (ref w, absence) => w.Array(2).Write(absence.Identity).Write(absence.Milliseconds))
+        Of(48, (ref w, m) => w.Write(m.SlotMapHash), (ref r) => new SlotInventoryRequest(r.ReadUInt64())),
+        Of(49, (ref w, m) => w.Write(m.SlotMapHash).Write(m.Held).List(m.Missing, (ref w, absence) => w.Array(2).Write(absence.Identity).Write(absence.Milliseconds))
                 .Write(m.IsWhole).Write((long)m.TombstoneLifetime.TotalMilliseconds),
             (ref r) => new SlotInventoryReply(r.ReadUInt64(), r.ReadSlots(), r.ReadList((ref r) => r.ReadArray((ref r) => new DepartedMember(r.ReadIdentity(), r.ReadInt32()))),
                 r.ReadBoolean(), r.HasMore ? TimeSpan.FromMilliseconds((double)r.ReadInt32()) : default)),
@@ -76,29 +76,29 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
             (ref r) => new TransferRequest(r.ReadSlots(), r.ReadUInt64(), r.ReadInt32())),
         Of(51, (ref w, m) => w.List(m.Entries, (ref w, entry) => w.Write(entry)).Write(m.Cursor).Write(m.IsEnd).Write(m.Lookups),
             (ref r) => new TransferReply(r.ReadList(ElementCodec.ReadEntry), r.ReadUInt64(), r.ReadBoolean(), r.ReadInt64())),
-        Of(52, (ref w, m) => w.List(m.Held, (ref w, held) => w.Array(2).Write(held.Key.Span).Write(held.Version)).Write(m.TableHash),
+        Of(52, (ref w, m) => w.List(m.Held, (ref w, held) => w.Array(2).Write(held.Key.Span).Write(held.Version)).Write(m.SlotMapHash),
             (ref r) => new CompareRequest(r.ReadList((ref r) => r.ReadArray((ref r) => new KeyVersion(r.ReadKey(), r.ReadVersion()))), r.ReadUInt64())),
         Of(53, (ref w, m) => w.Write(m.IsOwner).List(m.Lacking, (ref w, position) => w.Write(position)),
             (ref r) => new CompareReply(r.ReadBoolean(), r.ReadList((ref r) => r.ReadInt32()))),
-        Of(54, (ref w, m) => w.Write(m.Slots).Write(MemoryMarshal.AsBytes<long>([.. m.Digests.Select(LittleEndian)]).ToArray()).Write(m.TableHash), ReadDigest),
+        Of(54, (ref w, m) => w.Write(m.Slots).Write(MemoryMarshal.AsBytes<long>([.. m.Digests.Select(LittleEndian)]).ToArray()).Write(m.SlotMapHash), ReadDigest),
         Of(55, (ref w, m) => w.Write(m.IsSameTable).Write(m.Differing), (ref r) => new DigestReply(r.ReadBoolean(), r.ReadSlots())),
 
         // Changes
-        Of(64, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write(unchecked((ulong)m.By)).Write(m.WhenCreated).Write(m.TableHash), (ref r) =>
+        Of(64, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write(unchecked((ulong)m.By)).Write(m.WhenCreated).Write(m.SlotMapHash), (ref r) =>
         {
             var id = r.ReadVersion();
             return new IncrementRequest(r.ReadKey(), unchecked((long)r.ReadUInt64()), r.ReadRemaining(), r.ReadUInt64()) { Id = id };
         }),
-        Of(65, (ref w, m) => w.Write((int)m.Outcome).Write(m.TableHash).Write(m.Version).Write(unchecked((ulong)m.Number)),
+        Of(65, (ref w, m) => w.Write((int)m.Outcome).Write(m.SlotMapHash).Write(m.Version).Write(unchecked((ulong)m.Number)),
             (ref r) => new ChangeReply(r.ReadEnum(ChangeOutcome.NotUpgraded), r.ReadUInt64(), r.ReadVersion(), unchecked((long)r.ReadUInt64()))),
         Of(66, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write((int)m.Condition).Write(m.Expected).Write(m.Remove).Write(m.KeepsExpiration)
-            .Write(m.Remaining).Value(m.Value).Write(m.TableHash), (ref r) =>
+            .Write(m.Remaining).Value(m.Value).Write(m.SlotMapHash), (ref r) =>
         {
             var id = r.ReadVersion();
             return new CompareAndSetRequest(r.ReadKey(), r.ReadEnum(ChangeCondition.Version), r.ReadVersion(), r.ReadBoolean(), r.ReadBoolean(),
                 r.ReadRemaining(), r.ReadValue(), r.ReadUInt64()) { Id = id };
         }, reply: 65),
-        Of(68, (ref w, m) => w.Write(m.Entry).Write(m.MadeFrom).Write(m.TableHash).Write(m.StandIn),
+        Of(68, (ref w, m) => w.Write(m.Entry).Write(m.MadeFrom).Write(m.SlotMapHash).Write(m.IsTemporary),
             (ref r) => new ChangeCopyRequest(r.ReadEntry(), r.ReadVersion(), r.ReadUInt64(), r.ReadBoolean()), reply: 21),
 
         // Published messages
@@ -130,7 +130,7 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
     /// <summary>The last two fields are left out where they say nothing.</summary>
     private static void WriteRead(ref BodyWriter writer, ReadRequest read)
     {
-        writer.Write(read.Key.Span).Write(read.TableHash).Write(read.Renew).Write(read.WithValue).Write(read.AsHolder);
+        writer.Write(read.Key.Span).Write(read.SlotMapHash).Write(read.Renew).Write(read.WithValue).Write(read.AsHolder);
         if (read.Trace is { } trace)
         {
             writer.Write(read.Holder).Write(trace);

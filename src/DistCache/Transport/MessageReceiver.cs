@@ -5,7 +5,7 @@ namespace DistCache.Transport;
 /// <summary>Handles one message: what it leaves unread is skipped.</summary>
 /// <param name="head">Its beginning.</param>
 /// <param name="reader">Stands before its fields.</param>
-/// <param name="memory">What it refers to. Whoever needs that after the call retains it.</param>
+/// <param name="memory">What it refers to. A handler that needs it after the call retains it.</param>
 internal delegate void MessageHandler(MessageHead head, ref BodyReader reader, Batch memory);
 
 /// <summary>

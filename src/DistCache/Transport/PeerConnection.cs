@@ -7,7 +7,7 @@ namespace DistCache.Transport;
 /// <summary>
 /// One channel to one address, connected or not: dials at the first use, shares a dial among all that wait for it, and remembers a failure
 /// for a while that doubles up to a second, so that a dead peer costs next to nothing. Only a request for news dials meanwhile
-/// (<see cref="PeerRequest.DialsAnew"/>).
+/// (<see cref="PeerRequest.SkipsBackOff"/>).
 /// </summary>
 internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerChannel channel, PeerConnection[] channels, Action<PeerAddress> broken)
 {
@@ -60,12 +60,12 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
     /// <summary>Null if the call was added; else what it ends with.</summary>
     private object? Add(PeerCall call)
     {
-        var isAnew = call.Request.DialsAnew;
+        var skipsBackOff = call.Request.SkipsBackOff;
         lock (_lock)
         {
             object? end = call.CancellationToken.IsCancellationRequested ? new OperationCanceledException(call.CancellationToken)
                 : node.Closing.IsCancellationRequested ? Closing
-                : IsIdle && !isAnew && node.Time.GetTimestamp() < _retryAt ? _fault
+                : IsIdle && !skipsBackOff && node.Time.GetTimestamp() < _retryAt ? _fault
                 : null;
             if (end is not null)
             {
@@ -77,7 +77,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
             {
                 DialLocked(isWoken: false);
             }
-            else if (isAnew && _stream is null)
+            else if (skipsBackOff && _stream is null)
             {
                 _latecomers.Add(id);
             }

@@ -77,7 +77,7 @@ internal sealed class PeerServer : IAsyncDisposable
     /// <summary>Where it listens, with the port that the system chose if it was to choose one.</summary>
     public PeerAddress Address => new(_host, _listener?.IPEndPoint?.Port ?? 0);
 
-    /// <summary>Connections that are open now, whoever they are from.</summary>
+    /// <summary>Connections that are open now, authenticated or not.</summary>
     public int Connections => Volatile.Read(ref _connections);
 
     /// <exception cref="IOException">The port cannot be opened; the message names the address and the option.</exception>

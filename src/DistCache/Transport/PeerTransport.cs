@@ -39,7 +39,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         remove => _node.Connected -= value;
     }
 
-    /// <summary>Connections to the port that are open now, whoever they are from.</summary>
+    /// <summary>Connections to the port that are open now, authenticated or not.</summary>
     public int ServedConnections => _server?.Connections ?? 0;
 
     /// <summary>Opens the port, and gives the address with the port that is really bound.</summary>

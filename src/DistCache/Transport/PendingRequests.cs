@@ -4,7 +4,7 @@ namespace DistCache.Transport;
 
 /// <summary>
 /// The calls of one channel, from when they are made until they end. They wait in turn for a stream and for room among those in flight, are sent, and wait
-/// for their replies. Whoever takes a call out ends it, and its request is read no more.
+/// for their replies. The thread that takes a call out ends it, and its request is not read any more.
 /// <para>
 /// Deadlines share one timer, set for the earliest. It does not run while nothing waits: each of the channels to a peer that is asked something now
 /// and then would wake a thread of the pool for nothing some time after. After a read it runs on: a lone caller would stop and start it each time.

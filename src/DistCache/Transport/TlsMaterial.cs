@@ -122,7 +122,7 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
             throw new TlsMaterialException(property, value, "it has no private key. Give the certificate together with its key.");
         }
 
-        // Offline: nobody waits for a download in a handshake.
+        // Offline: a handshake must not wait for a download.
         return SslStreamCertificateContext.Create(certificate, intermediates, offline: true);
     }
 

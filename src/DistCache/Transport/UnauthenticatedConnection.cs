@@ -18,7 +18,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
 
     private const string Closed = "The connection was closed before its handshake was complete.";
 
-    private static readonly string TooMany = $"More than {TransportLimits.UnauthenticatedConnections} connections without a handshake: it had to go for another one.";
+    private static readonly string TooMany = $"Closed to make room: more than {TransportLimits.UnauthenticatedConnections} connections have not completed the handshake.";
 
     private readonly ConnectionContext _connection;
     private readonly UnauthenticatedConnectionLimit _limit;
@@ -43,13 +43,13 @@ internal sealed class UnauthenticatedConnection : IDisposable
     /// <summary>What it sends.</summary>
     public PipeReader Input { get; }
 
-    /// <summary>By which limit are told apart.</summary>
+    /// <summary>The address under which the limit counts it.</summary>
     public IPAddress Address { get; }
 
-    /// <summary>Its own, for <see cref="UnauthenticatedConnectionLimit"/>.</summary>
+    /// <summary>Its place in the list of <see cref="UnauthenticatedConnectionLimit"/>.</summary>
     public LinkedListNode<UnauthenticatedConnection> Place { get; }
 
-    /// <summary>Over when its time is up; not for one that is known.</summary>
+    /// <summary>Cancelled when the time for the handshake is up, unless the connection was accepted.</summary>
     public CancellationToken Patience => _patience.Token;
 
     /// <summary>A request came over it.</summary>
@@ -63,16 +63,16 @@ internal sealed class UnauthenticatedConnection : IDisposable
 
     public bool IsAccepted => _isAccepted;
 
-    /// <summary>It has to go for another one. Set under the lock of <see cref="UnauthenticatedConnectionLimit"/>, so that it is counted there once.</summary>
+    /// <summary>It is being closed to make room. Set under the lock of <see cref="UnauthenticatedConnectionLimit"/>, so that it is counted there once.</summary>
     public bool IsEvicted { get; set; }
 
     /// <summary>A connection carries one channel.</summary>
     public bool TryOpenStream() => Interlocked.Exchange(ref _streams, 1) == 0;
 
     /// <summary>
-    /// The dialler is one of us: no more limits. Said before it is told itself, since it sends requests as soon as it knows.
+    /// Lifts the limits for a dialler that has authenticated itself. Called before the dialler is told, since it then sends requests at once.
     /// </summary>
-    /// <exception cref="ProtocolViolationException">It has to go for another one and is being cut off, or is closed already.</exception>
+    /// <exception cref="ProtocolViolationException">It is being closed to make room, or is closed already.</exception>
     public void Accept()
     {
         if (!_limit.TryAccept(this))
@@ -98,7 +98,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
         _limit.Forget(this);
     }
 
-    /// <summary>Of IPv6 the network: whoever has one address there has 2⁶⁴.</summary>
+    /// <summary>For IPv6 the network, since a client with one address there has 2⁶⁴.</summary>
     private static IPAddress AddressOf(ConnectionContext connection)
     {
         if (connection.RemoteEndPoint is not IPEndPoint { Address: var address })
@@ -117,7 +117,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
     }
 
     /// <summary>
-    /// First whoever greets ends the stream, so that the dialler hears why; a second later the connection goes with GOAWAY, and another later
+    /// First the handshake ends the stream, so that the dialler hears why; a second later the connection goes with GOAWAY, and another later
     /// without.
     /// </summary>
     private void OnTimer()
@@ -136,7 +136,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
                 _connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
                 break;
             default:
-                // In this order: who waits for it to end says why.
+                // In this order: the code that waits for the end logs the reason.
                 Abort($"No channel within {TransportLimits.HandshakeTimeout.TotalSeconds} s.");
                 _patience.Cancel();
                 break;

@@ -3,9 +3,9 @@ using System.Net;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The connections to our port that have not proved who they are, oldest first. Where there are too many one of them goes, not the one that comes. If an address has more
-/// than <see cref="TransportLimits.UnauthenticatedOfAddress"/> it is the oldest of the address that has the most, so that who floods from a few harms only himself. Else it is
-/// the oldest of all: a member proves itself within milliseconds, and what is no member stays for as long as it may.
+/// The connections to the port that have not authenticated themselves, oldest first. If there are too many, an old one is closed and not the new one. If an address has
+/// more than <see cref="TransportLimits.UnauthenticatedOfAddress"/>, the oldest of the address with the most is closed, so that a flood from a few addresses harms only
+/// those. Otherwise it is the oldest of all: a member authenticates itself within milliseconds, and other clients stay for as long as they may.
 /// </summary>
 internal sealed class UnauthenticatedConnectionLimit
 {

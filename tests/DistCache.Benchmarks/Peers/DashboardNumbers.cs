@@ -110,8 +110,8 @@ internal static class DashboardNumbers
         public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) => new(request switch
         {
             StatusRequest => Tell(),
-            RecallRequest recall => new RecallReply(recall.Number, recall.TableHash),
-            SlotInventoryRequest inventory => new SlotInventoryReply(inventory.TableHash, new SlotSet(), [], IsWhole: true),
+            RecallRequest recall => new RecallReply(recall.Number, recall.SlotMapHash),
+            SlotInventoryRequest inventory => new SlotInventoryReply(inventory.SlotMapHash, new SlotSet(), [], IsWhole: true),
             _ => Ack.Instance,
         });
 

@@ -365,7 +365,7 @@ internal sealed class CacheCluster : IDisposable
         {
             var cache = CacheOf(node);
             var routing = cache.Replicator.Ownership.Current;
-            if (routing.StandingOf(slot) != Protocol.SlotRole.NonOwner || routing.TemporaryReplicas(slot).Any(routing.IsSelf))
+            if (routing.RoleOf(slot) != Protocol.SlotRole.NonOwner || routing.TemporaryReplicas(slot).Any(routing.IsSelf))
             {
                 copies.Add(cache.Held(key) is { Value: not null } held ? held : null);
             }

@@ -83,7 +83,7 @@ internal sealed class EmittedMetricsTests
         await stream.ReadAsync();
         await stream.WriteAsync(RawStream.Frame(0x94, 0xCD, 0xFF, 0xFE, 0x07, 0x01, 0xC0));
         await stream.WriteAsync(RawStream.Frame(1, new GossipRequest([member])));
-        await stream.WriteAsync(RawStream.Frame(2, new ReplicateRequest(entry, 0, StandIn: true)));
+        await stream.WriteAsync(RawStream.Frame(2, new ReplicateRequest(entry, 0, IsTemporary: true)));
         await stream.WriteAsync(RawStream.Frame(0xC1));
         await stream.ReadStatusAsync();
     }

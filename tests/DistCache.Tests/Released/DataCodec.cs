@@ -12,7 +12,7 @@ internal static class DataCodec
     {
         new MessageHead(MessageKind.Read, id, clock, 5).Write(writer);
         writer.WriteBinary(request.Key.Span);
-        writer.Write(request.TableHash);
+        writer.Write(request.SlotMapHash);
         writer.Write(request.Renew);
         writer.Write(request.WithValue);
         writer.Write(request.AsHolder);
@@ -32,8 +32,8 @@ internal static class DataCodec
     {
         new MessageHead(MessageKind.ReadReply, id, clock, 7).Write(writer);
         writer.Write((ulong)reply.Outcome);
-        writer.Write((ulong)reply.Standing);
-        writer.Write(reply.TableHash);
+        writer.Write((ulong)reply.Role);
+        writer.Write(reply.SlotMapHash);
         ElementCodec.Write(writer, reply.Version);
         ElementCodec.Write(writer, reply.Remaining);
         writer.WriteBinary(reply.Value.Span);
@@ -86,8 +86,8 @@ internal static class DataCodec
         ElementCodec.Write(writer, request.Remaining);
         writer.WriteBinary(request.Value.Span);
         writer.Write((ulong)request.Ack);
-        writer.Write(request.TableHash);
-        writer.Write(request.PassedOver);
+        writer.Write(request.SlotMapHash);
+        writer.Write(request.SkipsPrimary);
     }
 
     public static WriteRequest ReadWrite(MessageHead head, ref MessagePackReader reader)
@@ -111,7 +111,7 @@ internal static class DataCodec
     {
         new MessageHead(MessageKind.WriteReply, id, clock, 4).Write(writer);
         writer.Write((ulong)reply.Outcome);
-        writer.Write(reply.TableHash);
+        writer.Write(reply.SlotMapHash);
         writer.Write((long)reply.NeededCopies);
         writer.Write((long)reply.Copies);
     }
@@ -130,8 +130,8 @@ internal static class DataCodec
     {
         new MessageHead(MessageKind.Replicate, id, clock, 3).Write(writer);
         ElementCodec.Write(writer, request.Entry);
-        writer.Write(request.TableHash);
-        writer.Write(request.StandIn);
+        writer.Write(request.SlotMapHash);
+        writer.Write(request.IsTemporary);
     }
 
     public static ReplicateRequest ReadReplicate(MessageHead head, ref MessagePackReader reader)
@@ -148,7 +148,7 @@ internal static class DataCodec
         new MessageHead(MessageKind.ReplicateReply, id, clock, 3).Write(writer);
         writer.Write((ulong)reply.Outcome);
         ElementCodec.Write(writer, reply.Held);
-        writer.Write(reply.TableHash);
+        writer.Write(reply.SlotMapHash);
     }
 
     public static ReplicateReply ReadReplicateReply(MessageHead head, ref MessagePackReader reader)

@@ -13,7 +13,7 @@ internal static class MembershipCodec
     {
         new MessageHead(MessageKind.Probe, id, clock, 2).Write(writer);
         ElementCodec.Write(writer, request.Target);
-        Write(writer, request.Rumours);
+        Write(writer, request.Updates);
     }
 
     public static ProbeRequest ReadProbe(MessageHead head, ref MessagePackReader reader)
@@ -46,7 +46,7 @@ internal static class MembershipCodec
         new MessageHead(MessageKind.IndirectProbe, id, clock, 3).Write(writer);
         ElementCodec.Write(writer, request.Target);
         ElementCodec.Write(writer, request.Address);
-        Write(writer, request.Rumours);
+        Write(writer, request.Updates);
     }
 
     public static IndirectProbeRequest ReadIndirectProbe(MessageHead head, ref MessagePackReader reader)
@@ -64,7 +64,7 @@ internal static class MembershipCodec
         new MessageHead(MessageKind.IndirectProbeReply, id, clock, 3).Write(writer);
         writer.Write(reply.Reached);
         writer.Write(reply.Refused);
-        Write(writer, reply.Rumours);
+        Write(writer, reply.Updates);
     }
 
     public static IndirectProbeReply ReadIndirectProbeReply(MessageHead head, ref MessagePackReader reader)

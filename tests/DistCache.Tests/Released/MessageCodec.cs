@@ -34,7 +34,7 @@ internal static class MessageCodec
                 MembershipCodec.Write(writer, id, clock, probe);
                 break;
             case GossipRequest gossip:
-                MembershipCodec.Write(writer, id, clock, MessageKind.Gossip, gossip.Rumours);
+                MembershipCodec.Write(writer, id, clock, MessageKind.Gossip, gossip.Updates);
                 break;
             case ExchangeRequest exchange:
                 MembershipCodec.Write(writer, id, clock, MessageKind.Exchange, exchange.Members);
@@ -74,7 +74,7 @@ internal static class MessageCodec
                 new MessageHead(MessageKind.Done, id, clock, 0).Write(writer);
                 break;
             case ProbeReply probe:
-                MembershipCodec.Write(writer, id, clock, MessageKind.ProbeReply, probe.Rumours);
+                MembershipCodec.Write(writer, id, clock, MessageKind.ProbeReply, probe.Updates);
                 break;
             case IndirectProbeReply probe:
                 MembershipCodec.Write(writer, id, clock, probe);

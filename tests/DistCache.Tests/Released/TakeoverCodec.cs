@@ -14,7 +14,7 @@ internal static class TakeoverCodec
     public static void Write(in MessagePackWriter writer, uint id, ulong clock, SlotInventoryRequest request)
     {
         new MessageHead(MessageKind.Holdings, id, clock, 1).Write(writer);
-        writer.Write(request.TableHash);
+        writer.Write(request.SlotMapHash);
     }
 
     public static SlotInventoryRequest ReadHoldings(MessageHead head, ref MessagePackReader reader)
@@ -29,7 +29,7 @@ internal static class TakeoverCodec
     public static void Write(in MessagePackWriter writer, uint id, ulong clock, SlotInventoryReply reply)
     {
         new MessageHead(MessageKind.HoldingsReply, id, clock, 5).Write(writer);
-        writer.Write(reply.TableHash);
+        writer.Write(reply.SlotMapHash);
         Write(writer, reply.Held);
         writer.WriteArrayHeader(reply.Missing.Count);
         foreach (var absence in reply.Missing)
@@ -107,7 +107,7 @@ internal static class TakeoverCodec
             ElementCodec.Write(writer, held.Version);
         }
 
-        writer.Write(request.TableHash);
+        writer.Write(request.SlotMapHash);
     }
 
     public static CompareRequest ReadCompare(MessageHead head, ref MessagePackReader reader)
@@ -165,7 +165,7 @@ internal static class TakeoverCodec
         }
 
         writer.WriteBinary(digests);
-        writer.Write(request.TableHash);
+        writer.Write(request.SlotMapHash);
     }
 
     public static DigestRequest ReadDigest(MessageHead head, ref MessagePackReader reader)

@@ -96,8 +96,8 @@ public sealed class CoordinatorSelectorTests
         var writer = LetManyJoin(cluster);
         cluster.Replied = static reply => reply switch
         {
-            WriteReply write => write with { Outcome = WriteOutcome.NotMine, TableHash = 1 },
-            ReplicateReply copy => copy with { Outcome = ReplicateOutcome.NotMine, TableHash = 1 },
+            WriteReply write => write with { Outcome = WriteOutcome.NotMine, SlotMapHash = 1 },
+            ReplicateReply copy => copy with { Outcome = ReplicateOutcome.NotMine, SlotMapHash = 1 },
             _ => reply,
         };
         var write = writer.SetAsync(KeyWhere(key => !cluster.OwnersOf(key).Contains(writer)), [1]);

@@ -40,7 +40,7 @@ public sealed class DepartedMembersTests
         longLived.Admit(ViewOf(MemberState.Dead));
         Live(TimeSpan.FromMinutes(minutes), longLived);
         longLived.Admit(ViewOf(MemberState.Alive));
-        Assert.That(longLived.IsStranger(Away), Is.EqualTo(isTooLate));
+        Assert.That(longLived.IsStale(Away), Is.EqualTo(isTooLate));
     }
 
     /// <summary>An answer from before lifetimes were told.</summary>
@@ -73,7 +73,7 @@ public sealed class DepartedMembersTests
         Live(TimeSpan.FromMinutes(52.5) - TimeSpan.FromSeconds(10), absences);
         _time.Advance(TimeSpan.FromSeconds(seconds));
         absences.Admit(ViewOf(MemberState.Alive));
-        Assert.That(absences.IsStranger(Away), Is.EqualTo(isTooLate));
+        Assert.That(absences.IsStale(Away), Is.EqualTo(isTooLate));
     }
 
     /// <summary>It is unsure until all that it knew have spoken, and has no claim against those who say that it was away for too long.</summary>
@@ -81,10 +81,10 @@ public sealed class DepartedMembersTests
     public void Standstill_OfHours_MakesUnsureUntilEverybodySpoke()
     {
         var absences = Of(1);
-        absences.StandStill(TimeSpan.FromMinutes(8), ViewOf(MemberState.Alive));
+        absences.RecordPause(TimeSpan.FromMinutes(8), ViewOf(MemberState.Alive));
         Assert.That(absences.IsDataPossiblyStale, Is.False, "removals live longer than that everywhere");
 
-        absences.StandStill(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
+        absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
         Assert.That(absences.Tell(Self).Missing, Is.EqualTo(new[] { new DepartedMember(Self, 0) }), "it names itself");
 
@@ -103,12 +103,12 @@ public sealed class DepartedMembersTests
     public void Standstill_ThatAMemberWentOnWithout_LeavesItUnsure()
     {
         var absences = Of(1);
-        absences.StandStill(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
+        absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
         var told = new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Self, 0)], IsWhole: true);
         Assert.That(absences.Hear(Other, told, _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive)), Is.True);
         Assert.That(absences.Hear(Away, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive)), Is.True);
         absences.Admit(ViewOf(MemberState.Alive));
-        Assert.That((absences.IsDataPossiblyStale, absences.IsStranger(Other)), Is.EqualTo((true, true)));
+        Assert.That((absences.IsDataPossiblyStale, absences.IsStale(Other)), Is.EqualTo((true, true)));
 
         absences.Reset([]);
         absences.Admit(ViewOf(MemberState.Dead, MemberState.Dead));
@@ -122,11 +122,11 @@ public sealed class DepartedMembersTests
     public void Standstill_OfOneWhoseMembersAreGoneSinceAnEarlierOne_LeavesItSure()
     {
         var absences = Of(1);
-        absences.StandStill(TimeSpan.FromHours(8), ViewOf(MemberState.Dead));
+        absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Dead));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
 
         absences.Admit(ViewOf(MemberState.Dead, MemberState.Dead));
-        absences.StandStill(TimeSpan.FromHours(8), ViewOf(MemberState.Dead, MemberState.Dead));
+        absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Dead, MemberState.Dead));
         Assert.That(absences.IsDataPossiblyStale, Is.False, "there is nobody to ask");
     }
 
@@ -135,7 +135,7 @@ public sealed class DepartedMembersTests
     public void Standstill_ShorterThanTheLifetime_IsDoubtedButNoReasonToYield()
     {
         var absences = Of(1);
-        absences.StandStill(TimeSpan.FromMinutes(20), ViewOf(MemberState.Alive));
+        absences.RecordPause(TimeSpan.FromMinutes(20), ViewOf(MemberState.Alive));
         Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences)), Is.EqualTo((true, false)));
         Assert.That(absences.Tell(Self).Missing, Is.Empty);
 
@@ -151,7 +151,7 @@ public sealed class DepartedMembersTests
         var absences = Of(1);
         var askedAt = _time.GetTimestamp();
         Live(TimeSpan.FromSeconds(1), absences);
-        absences.StandStill(TimeSpan.FromHours(8), ViewOf(MemberState.Dead));
+        absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Dead));
         absences.Hear(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), askedAt, RoutingOf(), ViewOf(MemberState.Dead));
         absences.Admit(ViewOf(MemberState.Dead));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
@@ -169,12 +169,12 @@ public sealed class DepartedMembersTests
         absences.Admit(ViewOf(MemberState.Dead));
         Live(TimeSpan.FromMinutes(53), absences);
         absences.Admit(ViewOf(MemberState.Alive));
-        absences.StandStill(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
+        absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
 
         absences.Hear(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive));
         absences.Admit(ViewOf(MemberState.Alive));
-        Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences), absences.IsStranger(Away)), Is.EqualTo((false, false, true)));
+        Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences), absences.IsStale(Away)), Is.EqualTo((false, false, true)));
     }
 
     /// <summary>What it says of itself is no news about who is a stranger.</summary>
@@ -197,14 +197,14 @@ public sealed class DepartedMembersTests
         var routing = isOfTheTable ? RoutingOf(Self, Other, Away) : RoutingOf(Self, Away);
         Assert.That(absences.Hear(Other, told, _time.GetTimestamp(), routing, ViewOf(MemberState.Alive)), Is.True);
         absences.Admit(ViewOf(MemberState.Alive));
-        Assert.That((absences.IsStranger(Other), absences.IsStranger(Away)), Is.EqualTo((isOtherAStranger, isAwayAStranger)));
+        Assert.That((absences.IsStale(Other), absences.IsStale(Away)), Is.EqualTo((isOtherAStranger, isAwayAStranger)));
     }
 
     [Test]
     public void SmallerSide_YieldsOnceItHasLostTenRoundsInSuccession()
     {
         var (departed, view) = MeetStaleMembers();
-        var told = new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = Answer(tableHash: 1), [Away] = Answer(tableHash: 1) };
+        var told = new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = Answer(slotMapHash: 1), [Away] = Answer(slotMapHash: 1) };
         for (var round = 1; round < 20; round++)
         {
             // In the tenth round no member answers.
@@ -218,7 +218,7 @@ public sealed class DepartedMembersTests
     public void StaleMembers_WithDifferentSlotMaps_AreTwoSides()
     {
         var (departed, view) = MeetStaleMembers();
-        var told = new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = Answer(tableHash: 1), [Away] = Answer(tableHash: 2) };
+        var told = new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = Answer(slotMapHash: 1), [Away] = Answer(slotMapHash: 2) };
         var rounds = Enumerable.Range(0, 10).Select(_ => departed.FindWinner(told, view)).ToList();
         Assert.That(rounds[^1], Is.EqualTo(new[] { Away }), "of equal sides the smallest name decides");
     }
@@ -227,7 +227,7 @@ public sealed class DepartedMembersTests
     public void StaleMember_ThatSaysItWasPaused_IsNoSide()
     {
         var (departed, view) = MeetStaleMembers();
-        var told = new Dictionary<NodeIdentity, SlotInventoryReply> { [Away] = Answer(tableHash: 1, new DepartedMember(Away, 0)) };
+        var told = new Dictionary<NodeIdentity, SlotInventoryReply> { [Away] = Answer(slotMapHash: 1, new DepartedMember(Away, 0)) };
         Assert.That(Enumerable.Range(0, 30).Select(_ => departed.FindWinner(told, view)), Is.All.Null);
     }
 
@@ -236,8 +236,8 @@ public sealed class DepartedMembersTests
     {
         var departed = Of(1);
         var view = ViewOf(MemberState.Alive);
-        departed.StandStill(TimeSpan.FromHours(8), view);
-        var answer = Answer(tableHash: 1, new DepartedMember(Self, 0));
+        departed.RecordPause(TimeSpan.FromHours(8), view);
+        var answer = Answer(slotMapHash: 1, new DepartedMember(Self, 0));
         departed.Hear(Other, answer, _time.GetTimestamp(), RoutingOf(), view);
         Assert.That(departed.FindWinner(new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = answer }, view), Is.EqualTo(new[] { Other }));
     }
@@ -253,7 +253,7 @@ public sealed class DepartedMembersTests
         return (departed, view);
     }
 
-    private static SlotInventoryReply Answer(ulong tableHash, params DepartedMember[] missing) => new(tableHash, new SlotSet(), missing, IsWhole: true);
+    private static SlotInventoryReply Answer(ulong slotMapHash, params DepartedMember[] missing) => new(slotMapHash, new SlotSet(), missing, IsWhole: true);
 
     /// <summary>After a long pause a node tells the others that it was away for too long, until all of them have answered.</summary>
     private static bool SaysItWasAway(DepartedMembers absences) => absences.Tell(Self).Missing.Contains(new DepartedMember(Self, 0));

@@ -41,11 +41,11 @@ public sealed class PauseDetectorTests : IDisposable
         var stuck = new StuckTimers(_cluster.Time);
         var pulse = Start(stuck, stuck);
         _cluster.Time.Advance(Timeout / 4);
-        pulse.NoticeStandstill();
+        pulse.CheckForPause();
         Assert.That(_doubts, Is.Zero, "An answer is a sign.");
 
         _cluster.Time.Advance((Timeout / 4) + TimeSpan.FromMilliseconds(1));
-        pulse.NoticeStandstill();
+        pulse.CheckForPause();
         Assert.That(_doubts, Is.EqualTo(1));
     }
 
@@ -70,7 +70,7 @@ public sealed class PauseDetectorTests : IDisposable
             var threads = Enumerable.Range(0, 4).Select(_ => new Thread(() =>
             {
                 together.SignalAndWait();
-                pulse.NoticeStandstill();
+                pulse.CheckForPause();
             })).ToList();
             threads.ForEach(static thread => thread.Start());
             threads.ForEach(static thread => thread.Join());
@@ -110,7 +110,7 @@ public sealed class PauseDetectorTests : IDisposable
         var pulse = Start(stuck, stuck);
         pulse.Stop();
         _cluster.Time.Advance(10 * Timeout);
-        pulse.NoticeStandstill();
+        pulse.CheckForPause();
         Assert.That(_doubts, Is.Zero);
     }
 
@@ -139,7 +139,7 @@ public sealed class PauseDetectorTests : IDisposable
         for (var end = _cluster.Time.GetTimestamp() + length.Ticks; _cluster.Time.GetTimestamp() < end;)
         {
             _cluster.Time.Advance(Step);
-            pulse.NoticeStandstill();
+            pulse.CheckForPause();
         }
     }
 

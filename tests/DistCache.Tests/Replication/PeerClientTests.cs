@@ -54,7 +54,7 @@ public sealed class PeerClientTests
             exchanges++;
             return ValueTask.CompletedTask;
         };
-        cluster.Replied = static _ => new WriteReply(WriteOutcome.Acknowledged, TableHash: 1, 1, 1);
+        cluster.Replied = static _ => new WriteReply(WriteOutcome.Acknowledged, SlotMapHash: 1, 1, 1);
         var request = new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: false, AsHolder: false);
         await SendAsync(cluster, request);
         await SendAsync(cluster, request);
@@ -158,7 +158,7 @@ public sealed class PeerClientTests
     {
         using var cluster = new InMemoryCluster("a", "b");
         cluster.Nodes[0].Exchange = static (_, _) => new ValueTask(new TaskCompletionSource().Task);
-        cluster.Replied = static _ => new WriteReply(WriteOutcome.NotMine, TableHash: 1, 0, 0);
+        cluster.Replied = static _ => new WriteReply(WriteOutcome.NotMine, SlotMapHash: 1, 0, 0);
         cluster.Hold = (_, _, _) => Task.Delay(TimeSpan.FromMilliseconds(replyTakes), cluster.Time);
         var sent = SendAsync(cluster, new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: false, AsHolder: false));
         cluster.Time.Advance(TimeSpan.FromMilliseconds(replyTakes));

@@ -129,7 +129,7 @@ public sealed class PendingWriteTests
     {
         using var cluster = new InMemoryCluster("a", "b", "c", "d");
         var (writer, key) = FindStranger(cluster);
-        cluster.Replied = reply => reply is ReplicateReply copy ? copy with { TableHash = copy.TableHash + 1 } : reply;
+        cluster.Replied = reply => reply is ReplicateReply copy ? copy with { SlotMapHash = copy.SlotMapHash + 1 } : reply;
 
         await writer.SetAsync(key, [1]);
 

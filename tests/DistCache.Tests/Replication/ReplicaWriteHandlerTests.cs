@@ -23,7 +23,7 @@ public sealed class ReplicaWriteHandlerTests
         }
 
         var version = new EntryVersion(cluster.Nodes[1].Clock.Next(), 1);
-        var reply = await cluster.Nodes[0].Replicator.Owned.HandleAsync(new WriteRequest(key, false, version, RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, TableHash: 0, PassedOver: false));
+        var reply = await cluster.Nodes[0].Replicator.Owned.HandleAsync(new WriteRequest(key, false, version, RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, SlotMapHash: 0, SkipsPrimary: false));
 
         Assert.That(reply, Is.TypeOf<WriteReply>().With.Property("Outcome").EqualTo(closes ? WriteOutcome.NotMine : WriteOutcome.Acknowledged));
     }
@@ -67,7 +67,7 @@ public sealed class ReplicaWriteHandlerTests
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << 16;
         var entry = new EntryRecord(key, new EntryVersion(future, 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 });
 
-        var reply = node.Replicator.Owned.Handle(new ReplicateRequest(entry, 0, StandIn: false));
+        var reply = node.Replicator.Owned.Handle(new ReplicateRequest(entry, 0, IsTemporary: false));
 
         Assert.Multiple(() =>
         {
@@ -86,7 +86,7 @@ public sealed class ReplicaWriteHandlerTests
         var node = cluster.Nodes[1];
         var key = InMemoryCluster.KeyLedBy(node, node);
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
-        var request = new WriteRequest(key, false, new EntryVersion(future, 1), RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, TableHash: 0, PassedOver: false);
+        var request = new WriteRequest(key, false, new EntryVersion(future, 1), RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, SlotMapHash: 0, SkipsPrimary: false);
 
         var reply = (WriteReply)await node.Replicator.Owned.HandleAsync(request);
 
@@ -109,10 +109,10 @@ public sealed class ReplicaWriteHandlerTests
         var entry = new EntryRecord(key, new EntryVersion(1, 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 });
         Assert.Multiple(() =>
         {
-            Assert.That(stranger.Replicator.Owned.Handle(new ReplicateRequest(entry, 0, StandIn: false)).Outcome, Is.EqualTo(ReplicateOutcome.NotMine));
+            Assert.That(stranger.Replicator.Owned.Handle(new ReplicateRequest(entry, 0, IsTemporary: false)).Outcome, Is.EqualTo(ReplicateOutcome.NotMine));
             Assert.That(stranger.Held(key), Is.Null);
             Assert.That(counted["distcache.replication.refused/not_mine"], Is.EqualTo(1));
-            Assert.That(stranger.Replicator.Owned.Handle(new ReplicateRequest(entry, 0, StandIn: true)).Outcome, Is.EqualTo(ReplicateOutcome.Applied));
+            Assert.That(stranger.Replicator.Owned.Handle(new ReplicateRequest(entry, 0, IsTemporary: true)).Outcome, Is.EqualTo(ReplicateOutcome.Applied));
         });
     }
 
@@ -152,7 +152,7 @@ public sealed class ReplicaWriteHandlerTests
         var (older, newer) = (new EntryVersion(node.Clock.Next(), 1), new EntryVersion(node.Clock.Next(), 1));
         node.Replicator.Owned.Take(new EntryRecord(key, older, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
         var tooLarge = new EntryRecord(key, newer, RemainingTime.Unlimited, EntryFlags.None, new byte[node.Memory.SizeLimit]);
-        Assert.That(node.Replicator.Owned.Handle(new ReplicateRequest(tooLarge, 0, StandIn: false)).Outcome, Is.EqualTo(ReplicateOutcome.Refused));
+        Assert.That(node.Replicator.Owned.Handle(new ReplicateRequest(tooLarge, 0, IsTemporary: false)).Outcome, Is.EqualTo(ReplicateOutcome.Refused));
         Assert.That(node.Held(key), Is.Null);
     }
 }

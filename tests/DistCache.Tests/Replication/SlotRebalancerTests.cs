@@ -488,7 +488,7 @@ public sealed class SlotRebalancerTests
         var reborn = cluster.Add("b", 5_000, isOpen: false);
         var request = new ReadRequest(key, hash, Renew: true, WithValue: true, AsHolder: false);
         Assert.That(((ReadReply)await reborn.Replicator.Handle(reborn.Identity, request)!.Value).Outcome, Is.EqualTo(ReadOutcome.NotMine));
-        var write = new WriteRequest(key, false, new EntryVersion(reborn.Clock.Next(), 1), RemainingTime.Unlimited, new byte[] { 2 }, WriteAck.Primary, hash, PassedOver: false);
+        var write = new WriteRequest(key, false, new EntryVersion(reborn.Clock.Next(), 1), RemainingTime.Unlimited, new byte[] { 2 }, WriteAck.Primary, hash, SkipsPrimary: false);
         Assert.That(((WriteReply)await reborn.Replicator.Handle(reborn.Identity, write)!.Value).Outcome, Is.EqualTo(WriteOutcome.NotMine));
         Assert.That(reborn.Held(key), Is.Null);
         reborn.Replicator.Open();

@@ -342,10 +342,10 @@ public sealed class WriteCoordinatorTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         var writer = cluster.Nodes[0];
         var key = InMemoryCluster.KeyLedBy(writer, writer);
-        var (isFailing, isStandIn) = (true, false);
+        var (isFailing, isTemporary) = (true, false);
         cluster.Fault = (_, _, request) =>
-            (isStandIn = request is ReplicateRequest { StandIn: true }) && isFailing ? new PeerFault(FaultKind.Failed, "its life ended") : null;
-        cluster.Replied = reply => reply is ReplicateReply copy && !isStandIn ? copy with { Outcome = ReplicateOutcome.Refused } : reply;
+            (isTemporary = request is ReplicateRequest { IsTemporary: true }) && isFailing ? new PeerFault(FaultKind.Failed, "its life ended") : null;
+        cluster.Replied = reply => reply is ReplicateReply copy && !isTemporary ? copy with { Outcome = ReplicateOutcome.Refused } : reply;
 
         await AssertIsAcknowledgedAfterARestAsync(cluster, writer.SetAsync(key, [1]), () => isFailing = false);
     }

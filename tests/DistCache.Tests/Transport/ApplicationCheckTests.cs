@@ -6,7 +6,7 @@ namespace DistCache.Tests.Transport;
 internal sealed class ApplicationCheckTests
 {
     [TestCase("shop", new ulong[] { 1, 2 }, "shop", new ulong[] { 3 }, ExpectedResult = Relation.Member, Description = "the seeds of one application may change")]
-    [TestCase("shop", new ulong[] { 1, 2 }, "billing", new ulong[] { 3 }, ExpectedResult = Relation.Stranger)]
+    [TestCase("shop", new ulong[] { 1, 2 }, "billing", new ulong[] { 3 }, ExpectedResult = Relation.Unrelated)]
     [TestCase("shop", new ulong[] { 1, 2 }, "billing", new ulong[] { 3, 2 }, ExpectedResult = Relation.Partner)]
     [TestCase("shop", new ulong[] { 1, 2 }, "billing", new ulong[0], ExpectedResult = Relation.Partner, Description = "others find it")]
     [TestCase("shop", new ulong[0], "billing", new ulong[] { 3 }, ExpectedResult = Relation.Partner)]

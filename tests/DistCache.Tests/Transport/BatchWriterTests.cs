@@ -105,10 +105,10 @@ internal sealed class BatchWriterTests
         Assert.That(((WriteRequest)Read(messages[1])).Value.Span.SequenceEqual(value));
         var reply = (ReadReply)Read(messages[2]);
         Assert.That(reply.Value.Span.SequenceEqual(value));
-        Assert.That(reply.TableHash, Is.EqualTo(3));
+        Assert.That(reply.SlotMapHash, Is.EqualTo(3));
         var replicate = (ReplicateRequest)Read(messages[3]);
         Assert.That(replicate.Entry.Value.Span.SequenceEqual(value));
-        Assert.That(replicate.TableHash, Is.EqualTo(7));
+        Assert.That(replicate.SlotMapHash, Is.EqualTo(7));
     }
 
     [Test]

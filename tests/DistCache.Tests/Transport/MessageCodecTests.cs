@@ -149,7 +149,7 @@ internal sealed class MessageCodecTests
 
         var gossip = (GossipRequest)Decode(Convert.FromHexString(Earlier))!;
 
-        Assert.That(gossip.Rumours, Is.EqualTo(new[] { SampleMessages.Member with { WaitedMilliseconds = 0 } }));
+        Assert.That(gossip.Updates, Is.EqualTo(new[] { SampleMessages.Member with { WaitedMilliseconds = 0 } }));
     }
 
     [Test]
@@ -166,7 +166,7 @@ internal sealed class MessageCodecTests
         var atLimit = Encode(new GossipRequest([.. Enumerable.Repeat(SampleMessages.Member, TransportLimits.MemberRecords)]));
         var beyond = Encode(new GossipRequest([.. Enumerable.Repeat(SampleMessages.Member, TransportLimits.MemberRecords + 1)]));
 
-        Assert.That(((GossipRequest)Decode(atLimit)!).Rumours, Has.Count.EqualTo(TransportLimits.MemberRecords));
+        Assert.That(((GossipRequest)Decode(atLimit)!).Updates, Has.Count.EqualTo(TransportLimits.MemberRecords));
         Assert.That(() => Decode(beyond), Throws.TypeOf<ProtocolViolationException>());
     }
 

@@ -32,7 +32,7 @@ internal static class SampleMessages
         yield return new IncrementRequest(Bytes("key"), long.MinValue, Remaining, Table) { Id = Version };
         yield return new CompareAndSetRequest(
             Bytes("key"), Enum.GetValues<ChangeCondition>().Max(), Version, Remove: true, KeepsExpiration: true, Remaining, Bytes("value"), Table) { Id = Version };
-        yield return new ChangeCopyRequest(Entry, Version, Table, StandIn: true);
+        yield return new ChangeCopyRequest(Entry, Version, Table, IsTemporary: true);
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Holder = uint.MaxValue };
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01" };
         yield return new LeaseRequest(Table);
@@ -71,9 +71,9 @@ internal static class SampleMessages
     {
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: true);
         yield return new ReadRequest(default, 0, false, false, false);
-        yield return new WriteRequest(Bytes("key"), Remove: true, Version, Remaining, Bytes("value"), WriteAck.All, Table, PassedOver: true);
+        yield return new WriteRequest(Bytes("key"), Remove: true, Version, Remaining, Bytes("value"), WriteAck.All, Table, SkipsPrimary: true);
         yield return new WriteRequest(new byte[EntryKey.MaximumBytes], false, Version, RemainingTime.Unlimited, new byte[70_000], WriteAck.Primary, 1, false);
-        yield return new ReplicateRequest(Entry, Table, StandIn: true);
+        yield return new ReplicateRequest(Entry, Table, IsTemporary: true);
         yield return new TouchRequest([new Renewal(Bytes("a"), Version, 12), new Renewal(Bytes("b"), default, 0)]);
         yield return new TouchRequest([]);
         yield return new ProbeRequest(Identity, [Member]);

@@ -11,7 +11,7 @@ internal sealed class UnauthenticatedConnectionLimitTests
     private readonly List<(FakeConnection Connection, UnauthenticatedConnection UnauthenticatedConnection)> _arrived = [];
     private UnauthenticatedConnectionLimit _strangers = null!;
 
-    private IEnumerable<FakeConnection> Standing => _arrived.Select(arrived => arrived.Connection).Where(connection => !connection.IsAborted);
+    private IEnumerable<FakeConnection> Role => _arrived.Select(arrived => arrived.Connection).Where(connection => !connection.IsAborted);
 
     [SetUp]
     public void Open()
@@ -28,7 +28,7 @@ internal sealed class UnauthenticatedConnectionLimitTests
             Arrive(AddressOf(i));
         }
 
-        Assert.That(Standing.Count(), Is.EqualTo(TransportLimits.UnauthenticatedConnections));
+        Assert.That(Role.Count(), Is.EqualTo(TransportLimits.UnauthenticatedConnections));
         Assert.That(_strangers.Leaving, Is.Zero);
     }
 
@@ -41,7 +41,7 @@ internal sealed class UnauthenticatedConnectionLimitTests
         }
 
         Assert.That(_arrived.FindIndex(arrived => arrived.Connection.IsAborted), Is.Zero);
-        Assert.That(Standing.Count(), Is.EqualTo(TransportLimits.UnauthenticatedConnections));
+        Assert.That(Role.Count(), Is.EqualTo(TransportLimits.UnauthenticatedConnections));
         Assert.That(_strangers.Leaving, Is.EqualTo(1));
         _arrived[0].UnauthenticatedConnection.Dispose();
         Assert.That(_strangers.Leaving, Is.Zero);
@@ -119,7 +119,7 @@ internal sealed class UnauthenticatedConnectionLimitTests
             Arrive(i % 2 == 0 ? one : other);
         }
 
-        Assert.That(Standing.Count(), Is.EqualTo(TransportLimits.UnauthenticatedConnections));
+        Assert.That(Role.Count(), Is.EqualTo(TransportLimits.UnauthenticatedConnections));
         foreach (var (_, member) in _arrived.Take(2 * ChannelsOfANode))
         {
             member.Accept();
