@@ -56,7 +56,7 @@ internal sealed class RequestStreamTests
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
             Content = new RequestContent(inner, stream => new RequestStream(stream, () => socket!.Writes)),
         };
-        using var response = await client.SendAsync(request, CancellationToken.None).WaitAsync(TestNode.Patience);
+        var responding = client.SendAsync(request, CancellationToken.None);
         var requests = (RequestStream)await inner.OpenAsync(default).WaitAsync(TestNode.Patience);
         for (var i = 1; i < Messages; i++)
         {
@@ -64,6 +64,8 @@ internal sealed class RequestStreamTests
             await requests.SendAsync().WaitAsync(TestNode.Patience);
         }
 
+        // The headers go with the first bytes.
+        using var response = await responding.WaitAsync(TestNode.Patience);
         Assert.That(Messages * MessageBytes, Is.GreaterThan(WindowBytes), "nothing waits");
         expected = Messages * MessageBytes;
         await requests.WriteAsync(new byte[MessageBytes]);
