@@ -12,11 +12,17 @@ internal sealed class Evictor(
     /// </summary>
     private const int OlderByQuarter = 4;
 
+    /// <summary>
+    /// One decision evicts up to a page's worth of entries, but none that is younger by this factor than the one that it was made for. Otherwise one idle entry
+    /// would take those of its size with it that are in constant use.
+    /// </summary>
+    private const int YoungerByFactor = 2;
+
     private const int NoClass = -1;
 
     private readonly PageMemory _memory = tier.Pool.Memory;
     private readonly SizeClasses _classes = tier.Classes;
-    private readonly int[] _evictionsUntilAsked = new int[tier.Classes.Count];
+    private readonly (int Evictions, uint Age)[] _untilAsked = new (int, uint)[tier.Classes.Count];
     private readonly long _tombstoneLimit = tier.SizeLimit / StoreState.TombstoneShare / tier.ShardCount;
 
     /// <summary>The shard holds less than its fair share: it gets its pages from the others.</summary>
@@ -62,8 +68,7 @@ internal sealed class Evictor(
             var giver = wasGiven ? NoClass : OlderClass(sizeClass);
             if (giver >= 0)
             {
-                GivePageOf(giver);
-                wasGiven = true;
+                wasGiven = GivePageOf(giver);
             }
             else
             {
@@ -73,7 +78,7 @@ internal sealed class Evictor(
     }
 
     /// <summary>
-    /// Returns a page, or the pages of a large entry, to the pool. It prefers a class with enough free chunks, where nothing must be
+    /// Returns a page, or the pages of a large entry, to the pool, or evicts entries towards that. It prefers a class with enough free chunks, where nothing must be
     /// evicted, and otherwise takes the class with the oldest value, except for <paramref name="spared"/>. False if there is nothing to free.
     /// </summary>
     public bool TryGivePage(int spared = NoClass)
@@ -126,14 +131,16 @@ internal sealed class Evictor(
     /// </summary>
     private int OlderClass(int sizeClass)
     {
-        if (_evictionsUntilAsked[sizeClass] > 0)
+        ref var until = ref _untilAsked[sizeClass];
+        var taker = policy.Pushed(sizeClass);
+        if (until.Evictions > 0 && store.AgeOf(taker) >= until.Age)
         {
-            _evictionsUntilAsked[sizeClass]--;
+            until.Evictions--;
             return NoClass;
         }
 
-        var giver = FindGiver(sizeClass, policy.Pushed(sizeClass));
-        _evictionsUntilAsked[sizeClass] = giver == NoClass ? _classes.ChunksPerPage(sizeClass) - 1 : 0;
+        var giver = FindGiver(sizeClass, taker);
+        until = (giver == NoClass ? _classes.ChunksPerPage(sizeClass) - 1 : 0, store.AgeOf(taker) / YoungerByFactor);
         return giver;
     }
 
@@ -158,38 +165,37 @@ internal sealed class Evictor(
         return giver;
     }
 
-    private void GivePageOf(int sizeClass)
-    {
-        if (sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass))
-        {
-            EmptyPage(sizeClass, slabs.SparsestPage(sizeClass));
-        }
-        else
-        {
-            GivePageWith(policy.Eldest(sizeClass));
-        }
-    }
+    /// <summary>False if it has evicted only the oldest entries of the class, which frees no page.</summary>
+    private bool GivePageOf(int sizeClass) => sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass)
+        ? EmptyPage(sizeClass, slabs.SparsestPage(sizeClass))
+        : GivePageWith(policy.Eldest(sizeClass));
 
-    private void GivePageWith(uint handle)
+    private bool GivePageWith(uint handle)
     {
-        if (store.IsLarge(handle))
+        if (!store.IsLarge(handle))
         {
-            store.Departures.Evict(handle);
+            return EmptyPage(lists.SizeClassOf(handle), _memory.PageOf(handle), store.AgeOf(handle) / YoungerByFactor);
         }
-        else
-        {
-            EmptyPage(lists.SizeClassOf(handle), _memory.PageOf(handle));
-        }
+
+        store.Departures.Evict(handle);
+        return true;
     }
 
     /// <summary>
-    /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there.
+    /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there. False if it stops because
+    /// the class's values are younger than <paramref name="leastAge"/>.
     /// </summary>
-    private void EmptyPage(int sizeClass, int page)
+    private bool EmptyPage(int sizeClass, int page, uint leastAge = 0)
     {
         slabs.StartLeaving(page);
         while (slabs.FreeChunks(sizeClass) < _memory.Info(page).Live)
         {
+            if (lists.ValueCount(sizeClass) > 0 && store.AgeOf(policy.Eldest(sizeClass)) < leastAge)
+            {
+                slabs.StopLeaving(page);
+                return false;
+            }
+
             var pages = slabs.PageCount;
             var victim = lists.ValueCount(sizeClass) > 0 ? policy.ChooseVictim(sizeClass) : lists.Oldest(sizeClass, Segment.Tombstones);
             if (victim != 0)
@@ -202,7 +208,7 @@ internal sealed class Evictor(
                 // Only locks are left, and they do not fit into other pages. Or evictions emptied another page of the class, which has
                 // returned to the pool: that is enough.
                 slabs.StopLeaving(page);
-                return;
+                return true;
             }
         }
 
@@ -217,6 +223,7 @@ internal sealed class Evictor(
         }
 
         slabs.GivePage(page);
+        return true;
     }
 
     private void Move(uint source, int sizeClass)
