@@ -64,11 +64,12 @@ internal sealed class Evictor(
             }
 
             // Another shard may have taken the page, or a reader may still hold it. Then evict from this class, instead of holding the lock
-            // to free a second page.
+            // to free a second page, unless this class's entries are much younger.
             var giver = wasGiven ? NoClass : OlderClass(sizeClass);
             if (giver >= 0)
             {
-                wasGiven = GivePageOf(giver);
+                var leastAge = policy.Eldest(giver) is var eldest and not 0 ? store.AgeOf(eldest) / YoungerByFactor : 0;
+                wasGiven = GivePageOf(giver) && policy.Eldest(sizeClass) is var own and not 0 && store.AgeOf(own) >= leastAge;
             }
             else
             {
@@ -127,7 +128,7 @@ internal sealed class Evictor(
 
     /// <summary>
     /// The class that should give up a page for this one: a class with enough free chunks, else the one with the oldest entries that are
-    /// clearly older and worth less. If there is none, the next search waits for a page's worth of evictions.
+    /// clearly older and worth less. If there is none, the next search waits for up to a page's worth of evictions.
     /// </summary>
     private int OlderClass(int sizeClass)
     {

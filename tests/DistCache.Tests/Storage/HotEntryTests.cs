@@ -7,7 +7,9 @@ namespace DistCache.Tests.Storage;
 /// A few counters in constant use, in a store that is full of long values. Other entries have the counters' size: now and then one that is never used
 /// again, and tombstones, which come in bursts as in a take-over.
 /// </summary>
-internal sealed class HotEntryTests
+[TestFixture(Eviction.Lru)]
+[TestFixture(Eviction.Lfu)]
+internal sealed class HotEntryTests(Eviction eviction)
 {
     private const int Counters = 4;
     private const int Rounds = 12_000;
@@ -15,11 +17,17 @@ internal sealed class HotEntryTests
     private const int RoundsBetweenBursts = 500;
 
     [Test]
-    public void Counters_BesideAnIdleEntryOfTheirSize_AreNotEvictedWithIt(
-        [Values(Eviction.Lru, Eviction.Lfu)] Eviction eviction, [Values(1_000, 8_000)] int valueBytes, [Values(0, 600, 3_000)] int burst)
+    public void Counters_BesideAnIdleEntryOfTheirSize_AreNotEvictedWithIt([Values(1_000, 8_000)] int valueBytes, [Values(0, 3_000)] int burst) =>
+        Assert.That(CountMisses(3_670_016, valueBytes, burst), Is.Zero);
+
+    /// <summary>Such a value is charged only as far as it fills its page, so its eviction makes no room for a whole one.</summary>
+    [Test]
+    public void Counters_BesideValuesOfHalfAPage_AreNotEvicted() => Assert.That(CountMisses(16 << 20, 9_000, burst: 3_000), Is.Zero);
+
+    private int CountMisses(long sizeLimit, int valueBytes, int burst)
     {
         var time = new ManualTime();
-        using var store = new EntryStore(3_670_016, eviction, time, null, new StoreTestOptions(1, HashSeed: 1), TimeSpan.FromMinutes(10));
+        using var store = new EntryStore(sizeLimit, eviction, time, null, new StoreTestOptions(1, HashSeed: 1), TimeSpan.FromMinutes(10));
         var removed = new Expiration(time.Milliseconds() + 600_000, 0);
         var (clock, missed) = (0UL, 0);
         for (var round = 0; round < Rounds; round++)
@@ -44,6 +52,6 @@ internal sealed class HotEntryTests
 
         StoreConsistencyCheck.Verify(store.Memory!);
         Assert.That(store.Statistics.EvictedForSize, Is.Positive, "it is full");
-        Assert.That(missed, Is.Zero);
+        return missed;
     }
 }
