@@ -47,8 +47,16 @@ internal sealed class RequestStream(Stream stream, Func<long> socketWrites) : Me
         var isOneFrame = bytes.Length <= OneFrameBytes;
         SetLength(0);
         var write = stream.WriteAsync(isOneFrame ? _bytes.Over(bytes) : bytes);
-        await (isOneFrame ? stream.FlushAsync() : Task.CompletedTask).ConfigureAwait(false);
-        await write.ConfigureAwait(false);
+        try
+        {
+            await (isOneFrame ? stream.FlushAsync() : Task.CompletedTask).ConfigureAwait(false);
+        }
+        finally
+        {
+            // Also if the flush fails: the application would hear of a failure that no code has observed.
+            await write.ConfigureAwait(false);
+        }
+
         if (!isOneFrame || socketWrites() == _bytes.WritesBeforeCopy)
         {
             await stream.FlushAsync().ConfigureAwait(false);
