@@ -439,6 +439,7 @@ internal sealed class BadInputTests
 
         Assert.That(response.Headers.GetValues(GrpcProtocol.StatusName), Is.EqualTo(new[] { "12" }));
         Assert.That((int)response.StatusCode, Is.EqualTo(contentType == "application/json" ? 415 : 200));
+        Assert.That(_metrics["distcache.wire.connections.refused/path"], Is.EqualTo(1));
     }
 
     private static IEnumerable<TestCaseData> NotHttp2()

@@ -18,6 +18,7 @@ internal sealed class HostilePeerTests
         yield return Case("not MessagePack", RawStream.Frame(0xC1), FaultKind.Refused);
         yield return Case("too long", [0, 0x7F, 0xFF, 0xFF, 0xFF], FaultKind.Refused);
         yield return Case("a clock far ahead", RawStream.Frame(0x93, 0x17, 0x01, 0xCF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF), FaultKind.Refused);
+        yield return Case("a batch that was not announced", RawStream.Frame([.. Reply(1_000, Ack.Instance)[5..], .. Reply(1, TestNode.Hit(default))[5..]]), FaultKind.Refused);
         yield return Case("the end", [], FaultKind.Unreachable);
         yield return Case("half a message", [0, 0, 0, 0, 9, 1], FaultKind.Unreachable);
 
