@@ -8,7 +8,7 @@ namespace DistCache.Replication;
 /// Keeps a hint for each copy that an owner did not store, because it was unreachable for a time too short to be suspected. The hints are
 /// replayed as soon as the owner answers again: otherwise it would serve the old version until the next round of <see cref="AntiEntropy"/>.
 /// While there are hints, this node probes the owner and does not wait for the next read or write. An owner that stays away is left to
-/// <see cref="AntiEntropy"/> and <see cref="SlotRebalancer"/>.
+/// <see cref="AntiEntropy"/> and <see cref="SlotRebalancer"/>. A temporary replica in the place of a missing owner gets hints too.
 /// </summary>
 internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, SlotSync sync, BackgroundTasks tasks, TimeProvider time)
 {
@@ -90,12 +90,12 @@ internal sealed class HintedHandoff(RoutingManager ownership, PeerClient calls, 
         {
             // Read the routing after the hints: a hint that comes later may be for an owner in a later slot map.
             var routing = ownership.Current;
-            var index = routing.Table.IndexOf(name);
+            var holder = routing.View.Find(name);
 
             // If another node owns the slot by now, that node imports everything, and this one would never accept the copy.
-            var batch = oldest.FindAll(entry => index >= 0 && routing.Table.Owners(Slot.Of(entry.Key.Span)).Contains((ushort)index));
-            lacking = batch.Count > 0 && await IsBackAsync(routing.Owners[index], routing).ConfigureAwait(false)
-                ? (await sync.OfferAsync(routing.Owners[index], batch, routing).ConfigureAwait(false)).Lacking
+            var batch = holder is null ? [] : routing.ByHolder(oldest, static entry => Slot.Of(entry.Key.Span)).GetValueOrDefault(holder) ?? [];
+            lacking = batch.Count > 0 && await IsBackAsync(holder!, routing).ConfigureAwait(false)
+                ? (await sync.OfferAsync(holder!, batch, routing).ConfigureAwait(false)).Lacking
                 : batch;
             lock (_lock)
             {

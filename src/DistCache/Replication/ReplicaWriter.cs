@@ -162,7 +162,7 @@ internal sealed class ReplicaWriter(
                 HasFailed |= reply is PeerFault;
                 _wasRefused |= reply is not PeerFault;
                 Cause ??= CauseOf(copy.To, reply);
-                if (!copy.IsTemporary)
+                if (!copy.IsTemporary || routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Contains(copy.To))
                 {
                     AddHint(copy.To);
                 }
