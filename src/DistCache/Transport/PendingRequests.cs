@@ -155,13 +155,17 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         ThreadPool.UnsafeQueueUserWorkItem(sendOnBulk, call, preferLocal: false);
     }
 
-    /// <summary>About what the request weighs among those in flight: its key and value.</summary>
-    private static int WeightOf(PeerRequest request) => request switch
+    /// <summary>
+    /// About what the request weighs among those in flight: its key and value. Each request that can be large must be here, or the peer
+    /// closes the stream when several exceed its limit together.
+    /// </summary>
+    internal static int WeightOf(PeerRequest request) => request switch
     {
         WriteRequest write => write.Key.Length + write.Value.Length,
         ReplicateRequest replicate => replicate.Entry.Key.Length + replicate.Entry.Value.Length,
         CompareAndSetRequest set => set.Key.Length + set.Value.Length,
         ChangeCopyRequest copy => copy.Entry.Key.Length + copy.Entry.Value.Length,
+        PublishRequest publish => publish.ChannelName.Length + publish.Message.Length,
         _ => 0,
     };
 

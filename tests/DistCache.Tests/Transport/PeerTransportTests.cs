@@ -30,6 +30,18 @@ internal sealed class PeerTransportTests
     }
 
     [Test]
+    public async Task Messages_ThatExceedTheLimitOfTheChannelTogether_WaitForEachOther()
+    {
+        await using var here = TestNode.Create("here");
+        await using var there = await TestNode.StartAsync("there");
+        var message = new PublishRequest(here.Identity, 1, "channel"u8.ToArray(), new byte[50 << 20]);
+
+        var replies = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => here.SendAsync(there, message).AsTask()));
+
+        Assert.That(replies, Is.All.TypeOf<Ack>());
+    }
+
+    [Test]
     public async Task Request_OnEachChannel_IsAnsweredByTheHandler()
     {
         NodeIdentity from = default;

@@ -23,6 +23,17 @@ internal sealed class PendingRequestsTests
     public void Requests_OneAfterTheOther_NeverShareAnId() =>
         Assert.That(Enumerable.Range(0, 1_000).Select(_ => _table.Remove(Add().Id)!.Id).ToArray(), Is.Unique);
 
+    /// <summary>A request with a large value gets extra time for it. So this finds each kind that has one, also kinds that are added later.</summary>
+    [Test]
+    public void Requests_ThatCanHaveALargeValue_CountTowardsTheBytesInFlight()
+    {
+        var withValues = MessageFormat.All.Select(static format => format.Type)
+            .Where(static type => type.GetProperty(nameof(PeerRequest.ExtraTime))?.DeclaringType == type);
+        var weighed = SampleMessages.Requests().Where(static request => PendingRequests.WeightOf(request) > 0).Select(static request => request.GetType());
+
+        Assert.That(withValues, Is.Not.Empty.And.SubsetOf(weighed.Distinct()));
+    }
+
     [Test]
     public void Requests_InAnyOrder_AreFoundByTheirIdsOnce()
     {
