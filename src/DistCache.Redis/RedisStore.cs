@@ -35,6 +35,9 @@ internal abstract class RedisStore(TimeProvider time)
 
     protected TimeProvider Time { get; } = time;
 
+    /// <summary>Cancelled when the caller of the command has given up.</summary>
+    protected virtual CancellationToken Cancellation => CancellationToken.None;
+
     /// <summary>Reads an entry.</summary>
     /// <param name="key">The key.</param>
     /// <param name="isUse">Renews a sliding expiration.</param>
@@ -57,7 +60,7 @@ internal abstract class RedisStore(TimeProvider time)
     public async ValueTask<Reply> UpdateAsync(ReadOnlyMemory<byte> key, Func<RedisEntry, (RedisUpdate? Next, Reply Reply)> function, bool withValue = true)
     {
         var queue = Queues[(uint)BytesComparer.Instance.GetHashCode(key) % Queues.Length];
-        await queue.WaitAsync().ConfigureAwait(false);
+        await queue.WaitAsync(Cancellation).ConfigureAwait(false);
         try
         {
             for (var attempt = 1; attempt <= MaximumAttempts; attempt++)

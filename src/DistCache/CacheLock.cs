@@ -23,7 +23,7 @@ public sealed class CacheLock : IAsyncDisposable
     }
 
     /// <summary>
-    /// A number that is higher than that of each earlier holder. Send it with each write to the protected resource, and let that refuse a write with a lower number than it
+    /// A number that is higher than that of each earlier holder, and differs between holders on two sides of a split network. Send it with each write to the protected resource, and let that refuse a write with a lower number than it
     /// has seen: then a holder that is late does no harm.
     /// </summary>
     public long Token { get; }
@@ -45,7 +45,7 @@ public sealed class CacheLock : IAsyncDisposable
         }
     }
 
-    /// <summary>Releases the lock. If no node can be told, the lock ends with its lease.</summary>
+    /// <summary>Releases the lock. If no node can be told, this node keeps trying in the background until the lease ends.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isReleased, 1) == 0)

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using DistCache.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache;
@@ -30,7 +31,9 @@ public static class DistCacheExtensions
     /// <param name="cancellationToken">Cancels the update. A change that has begun may still be made.</param>
     /// <returns>The new object.</returns>
     /// <exception cref="JsonException">The value is no JSON of this type.</exception>
-    /// <exception cref="DistCacheUnavailableException">Whether the entry was changed is unknown, or other callers were faster 100 times.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No owner answered the read, also with <see cref="OnReadFailure.Miss"/>; whether the entry was changed is unknown; or other callers were faster 100 times.
+    /// </exception>
     public static async ValueTask<T?> UpdateAsync<T>(
         this IDistCache cache,
         string key,
@@ -49,7 +52,7 @@ public static class DistCacheExtensions
                 await Task.Delay(Random.Shared.Next(LongestDelayMilliseconds), cancellationToken).ConfigureAwait(false);
             }
 
-            var item = await cache.GetAsync(key, cancellationToken).ConfigureAwait(false);
+            var item = await cache.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);
             var updated = update(item is null ? default : JsonSerializer.Deserialize(item.Value.Span, type));
             if (await TryStoreAsync(cache, key, updated, item?.Version, type, options, cancellationToken).ConfigureAwait(false))
             {
@@ -59,6 +62,11 @@ public static class DistCacheExtensions
 
         throw new DistCacheUnavailableException($"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile.");
     }
+
+    /// <summary>Reads an entry on which a change depends: null only if there certainly is none.</summary>
+    /// <exception cref="DistCacheUnavailableException">No owner answered, also with <see cref="OnReadFailure.Miss"/>.</exception>
+    internal static ValueTask<CacheItem?> GetForChangeAsync(this IDistCache cache, string key, CancellationToken cancellationToken = default) =>
+        CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
 
     private static async ValueTask<bool> TryStoreAsync<T>(
         IDistCache cache, string key, T? updated, CacheVersion? version, JsonTypeInfo<T> type, DistributedCacheEntryOptions? options, CancellationToken cancellationToken)

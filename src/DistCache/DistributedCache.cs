@@ -82,6 +82,7 @@ internal sealed class DistributedCache(
         var expiration = ExpirationOf(options, value.Length);
         if (!TryWriteLocal(bytes, value, expiration, EntryFlags.None))
         {
+            WaitForTurn(bytes);
             BlockWrite(
                 value.Length > PeerLimits.InlineBytes ? SetCopiedAsync(bytes.ToArray(), value, expiration) : SetRemoteAsync(bytes, value, expiration, default),
                 (int)value.Length);
@@ -131,6 +132,7 @@ internal sealed class DistributedCache(
         var bytes = Encode(key, stackalloc byte[EntryKey.MaximumBytes]);
         if (!TryRemoveLocal(bytes))
         {
+            WaitForTurn(bytes);
             BlockWrite(RemoveRemoteAsync(bytes, default), valueLength: 0);
         }
     }
@@ -219,6 +221,16 @@ internal sealed class DistributedCache(
         }
     }
 
+    /// <summary>Waits for cancelled changes of the key first, so that the write itself has all of its time.</summary>
+    private void WaitForTurn(ReadOnlySpan<byte> key)
+    {
+        if (writes.Order.MustWait(key))
+        {
+            var turn = writes.Order.BeginInTurnAsync(key.ToArray(), static () => Task.FromResult(true));
+            BlockingWait.Wait(turn, BlockingWait.Grace + WriteCoordinator.LimitFor(options.Memory.MaximumValueBytes, options.Replication));
+        }
+    }
+
     /// <summary>Answers from this node's own entries, or from a near copy that is certainly up to date. False if another node must be asked.</summary>
     private bool TryGetHere(ReadOnlySpan<byte> key, out Slot slot, out byte[]? value)
     {
@@ -280,7 +292,7 @@ internal sealed class DistributedCache(
             return TryWriteLocal(key, ReadOnlySequence<byte>.Empty, TombstoneTime.ToExpiration(Now), EntryFlags.Tombstone);
         }
 
-        if (!CanWriteLocally(ownership.Current))
+        if (!CanWriteLocally(ownership.Current) || writes.Order.MustWait(key))
         {
             return false;
         }
@@ -301,7 +313,7 @@ internal sealed class DistributedCache(
     public bool TryWriteLocal(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration, EntryFlags flags)
     {
         var routing = ownership.Current;
-        if (!CanWriteLocally(routing))
+        if (!CanWriteLocally(routing) || writes.Order.MustWait(key))
         {
             return false;
         }
@@ -330,7 +342,7 @@ internal sealed class DistributedCache(
     public static ReadReply? Unanswered(ReplicationOptions options, string reason)
     {
         Metrics.ReadUnanswered();
-        return options.OnReadFailure == OnReadFailure.Miss
+        return options.OnReadFailure == OnReadFailure.Miss && !CertainRead.IsRunning
             ? null
             : throw new DistCacheUnavailableException($"The read was not answered: {reason}.");
     }

@@ -9,7 +9,7 @@ namespace DistCache;
 /// <remarks>
 /// <para>
 /// The node that leads a key makes all changes of it one after another, so of two changes at the same time neither is lost. After the loss of a node or of a connection
-/// the outcome of a change can be unknown: it then throws <see cref="DistCacheUnavailableException"/> and is never repeated.
+/// the outcome of a change can be unknown: it then throws <see cref="DistCacheUnavailableException"/> and is never repeated. It does not replace a write that begins after the exception.
 /// </para>
 /// <para>
 /// When the network splits, both sides change their copies of a key, and one of them is lost after it heals. <see cref="ReplicationOptions.MinimumMembers"/> above half of the
@@ -66,11 +66,11 @@ public interface IDistCache
     /// A lock saves work, it does not protect data: its lease may end while the holder still works, and both sides of a split network can hold it. What must not happen twice
     /// also checks <see cref="CacheLock.Token"/> at the resource.
     /// </remarks>
-    /// <param name="name">The name of the lock. Locks and entries of the same name do not touch each other.</param>
+    /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. Locks and entries of the same name do not touch each other.</param>
     /// <param name="lease">After this time the lock ends by itself, 10 ms to 1 hour.</param>
     /// <param name="waitAtMost">How long to wait for another holder; by default not at all.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <exception cref="DistCacheUnavailableException">Whether the lock was acquired is unknown. If it was, no caller has it until its lease ends.</exception>
+    /// <param name="cancellationToken">Cancels the wait. If the lock was acquired meanwhile, the node releases it.</param>
+    /// <exception cref="DistCacheUnavailableException">The lock was refused, or no answer came. If it was acquired all the same, the node releases it.</exception>
     ValueTask<CacheLock?> TryLockAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default);
 
     /// <summary>Reads several entries at once, and returns those that exist.</summary>

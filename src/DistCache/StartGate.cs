@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Replication;
 
 namespace DistCache;
 
@@ -74,7 +75,7 @@ internal sealed class StartGate(DistCacheOptions options)
             Metrics.ReadUnanswered();
         }
 
-        return isRead && options.Replication.OnReadFailure == OnReadFailure.Miss
+        return isRead && options.Replication.OnReadFailure == OnReadFailure.Miss && !CertainRead.IsRunning
             ? false
             : throw new DistCacheUnavailableException($"The {(isRead ? "read was not answered" : "write was rejected")}, because the node cannot start: {failure.Message}", failure);
     }

@@ -14,12 +14,14 @@ namespace DistCache;
 /// <param name="inner">Checks arguments.</param>
 /// <param name="entries">Reads entries.</param>
 /// <param name="changes">Changes entries where their keys live.</param>
+/// <param name="locks">Acquires and releases locks.</param>
 /// <param name="cleaner">Removes entries by prefix.</param>
 /// <param name="time">The clock of expirations and leases.</param>
 /// <param name="prefix">What stands before each key.</param>
 /// <param name="mark">Begins the keys of entries that are neither evicted nor seen by the application's caches; null for the application's own.</param>
 internal sealed class VersionedCache(
-    InstrumentedCache plain, DistributedCache inner, EntryReader entries, ChangeCoordinator changes, PrefixCleaner cleaner, TimeProvider time, string prefix = "", byte[]? mark = null) : IDistCache
+    InstrumentedCache plain, DistributedCache inner, EntryReader entries, ChangeCoordinator changes, LockCoordinator locks, PrefixCleaner cleaner,
+    TimeProvider time, string prefix = "", byte[]? mark = null) : IDistCache
 {
     /// <summary>
     /// So many keys of one call are under way at the same time. More would not be faster, and would only wait in memory.
@@ -33,19 +35,24 @@ internal sealed class VersionedCache(
     private static readonly DistributedCacheEntryOptions Default = new();
 
     /// <summary>The same cache for keys that begin with a prefix.</summary>
-    public VersionedCache WithPrefix(string added) => new(plain, inner, entries, changes, cleaner, time, added);
+    public VersionedCache WithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added);
 
     /// <summary>The records of unfinished writes whose keys begin with a prefix.</summary>
-    public VersionedCache RecordsWithPrefix(string added) => new(plain, inner, entries, changes, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
+    public VersionedCache RecordsWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
 
     /// <summary>What nodes tell each other about themselves.</summary>
-    public VersionedCache NoticesWithPrefix(string added) => new(plain, inner, entries, changes, cleaner, time, added, mark: EntryKey.NoticeMark.ToArray());
+    public VersionedCache NoticesWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.NoticeMark.ToArray());
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         var bytes = Encode(key);
         using var operation = InstrumentedCache.Observe(Operation.Get);
         var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
+        if (item is null && CertainRead.IsRunning && changes.HasSilentOwners(bytes) && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+        {
+            throw new DistCacheUnavailableException("The read was not answered: the key exists, but its owners have not imported it yet.");
+        }
+
         operation?.Found(item is not null);
         return item;
     }
@@ -70,16 +77,13 @@ internal sealed class VersionedCache(
 
     public async ValueTask<bool> TryRemoveAsync(string key, CacheVersion expected, CancellationToken cancellationToken = default)
     {
-        var bytes = Encode(key);
-        return expected != CacheVersion.None && await TryRemoveAsync(Operation.TryRemove, bytes, expected.Value, cancellationToken).ConfigureAwait(false);
+        var request = new CompareAndSetRequest(Encode(key), ChangeCondition.Version, expected.Value, Remove: true, KeepsExpiration: false, default, default, 0);
+        return expected != CacheVersion.None
+            && (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
     }
 
     /// <summary>Whether there is no entry. Unlike a read it does not take "no answer" for "none".</summary>
-    public async ValueTask<bool> IsAbsentAsync(string key)
-    {
-        var request = new CompareAndSetRequest(Encode(key), ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
-        return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, CancellationToken.None).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
-    }
+    public ValueTask<bool> IsAbsentAsync(string key) => IsAbsentAsync(key, CancellationToken.None);
 
     public async ValueTask<long> IncrementAsync(
         string key, long by = 1, DistributedCacheEntryOptions? whenCreated = null, CancellationToken cancellationToken = default)
@@ -94,20 +98,18 @@ internal sealed class VersionedCache(
         ArgumentOutOfRangeException.ThrowIfLessThan(lease, ShortestLease);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LongestLease);
         ArgumentOutOfRangeException.ThrowIfLessThan(waitAtMost, TimeSpan.Zero);
-        byte[] key = [EntryKey.LockMark, .. Encode(name)];
-        var request = new CompareAndSetRequest(
-            key, ChangeCondition.Nothing, default, Remove: false, KeepsExpiration: false, new RemainingTime((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0), default, 0);
+        var request = locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
         var began = time.GetTimestamp();
         for (var poll = FirstLockPoll; ; poll = 2 * poll < LongestLockPoll ? 2 * poll : LongestLockPoll)
         {
             var (startedAt, startedOn) = (time.GetTimestamp(), time.GetUtcNow());
-            var reply = await ChangeAsync(Operation.Lock, request, valueLength: 0, cancellationToken).ConfigureAwait(false);
+            var reply = await ChangeAsync(Operation.Lock, () => locks.AcquireAsync(request, cancellationToken), valueLength: 0, cancellationToken).ConfigureAwait(false);
             if (reply.Outcome == ChangeOutcome.Changed)
             {
                 // Those around the writes to databases are not the application's.
                 var counted = mark is null ? 1 : 0;
                 plain.CountLocks(counted);
-                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, time, () => ReleaseAsync(key, reply.Version), () => plain.CountLocks(-counted));
+                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, time, () => ReleaseAsync(request, reply.Version), () => plain.CountLocks(-counted));
             }
 
             var left = waitAtMost - time.GetElapsedTime(began);
@@ -170,7 +172,24 @@ internal sealed class VersionedCache(
         operation?.Succeeded();
     }
 
-    private byte[] Encode(string key) => mark is not null ? [.. mark, .. inner.Encode(FullKey(key))] : inner.Encode(FullKey(key));
+    /// <summary>Checks a key in its final form, with all marks: a peer closes the stream at a longer one.</summary>
+    private byte[] Encode(string key, bool isLock = false)
+    {
+        var text = inner.Encode(FullKey(key));
+
+        // A key with a mark needs room for a lock's mark too, because a record is saved under the lock of the same name.
+        var maximum = EntryKey.MaximumBytes - (mark is not null ? mark.Length + 1 : isLock ? 1 : 0);
+        if (text.Length > maximum)
+        {
+            var what = mark is null ? "name of the lock" : "key";
+            var with = prefix.Length > 0 ? $" with the prefix \"{prefix}\"" : "";
+            throw new ArgumentException(
+                string.Create(CultureInfo.InvariantCulture, $"The {what} has {text.Length} bytes of UTF-8{with}; at most {maximum} are allowed. Use a shorter one, or its hash."),
+                mark is null ? "name" : nameof(key));
+        }
+
+        return mark is null ? text : [.. mark, .. text];
+    }
 
     private string FullKey(string key) => prefix + (key ?? throw new ArgumentNullException(nameof(key)));
 
@@ -192,30 +211,33 @@ internal sealed class VersionedCache(
         return new CacheItem(value, new CacheVersion(version), milliseconds == Expiration.Never ? null : TimeSpan.FromMilliseconds(milliseconds));
     }
 
-    private async ValueTask<bool> TryRemoveAsync(string name, byte[] key, EntryVersion expected, CancellationToken cancellationToken)
+    private async ValueTask<bool> IsAbsentAsync(string key, CancellationToken cancellationToken)
     {
-        var request = new CompareAndSetRequest(key, ChangeCondition.Version, expected, Remove: true, KeepsExpiration: false, default, default, 0);
-        return (await ChangeAsync(name, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
+        var request = new CompareAndSetRequest(Encode(key), ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
+        return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
     }
 
-    private async ValueTask ReleaseAsync(byte[] key, EntryVersion version)
+    private async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
     {
         try
         {
-            await TryRemoveAsync(Operation.Unlock, key, version, CancellationToken.None).ConfigureAwait(false);
+            await ChangeAsync(Operation.Unlock, () => locks.ReleaseAsync(acquire, version), valueLength: 0, CancellationToken.None).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
         {
-            // The lock ends with its lease.
+            // The release is repeated in the background. At the latest the lock ends with its lease.
         }
     }
 
+    private ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken) =>
+        ChangeAsync(name, () => changes.ChangeAsync(request, cancellationToken), valueLength, cancellationToken);
+
     /// <summary>Makes a change. Returns a reply that it was made, or that the entry was not the expected one.</summary>
-    private async ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken)
+    private async ValueTask<ChangeReply> ChangeAsync(string name, Func<Task<ChangeReply>> begin, long valueLength, CancellationToken cancellationToken)
     {
         using var operation = InstrumentedCache.Observe(name);
         await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        var change = changes.ChangeAsync(request, cancellationToken);
+        var change = begin();
         var hasWaited = !change.IsCompleted;
         var reply = await change.ConfigureAwait(false);
         if (hasWaited)
@@ -244,6 +266,9 @@ internal sealed class VersionedCache(
         ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(string.Create(
             CultureInfo.InvariantCulture,
             $"The {operation} was rejected: {changes.FindReleased()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade.")),
+        ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
+            $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, so its value is unknown (Replication.MinimumMembers). "
+            + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, when the key counts as absent."),
         ChangeOutcome.Unknown => new DistCacheUnavailableException($"Whether the {operation} took effect is unknown: a node did not answer in time."),
         _ => new DistCacheUnavailableException($"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, or this node has stopped."),
     };

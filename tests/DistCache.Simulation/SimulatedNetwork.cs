@@ -7,8 +7,11 @@ namespace DistCache.Simulation;
 /// <param name="MaximumDelay">Of a message; messages overtake each other within the difference.</param>
 /// <param name="Loss">The share of the messages that vanish, 0 to 1.</param>
 /// <param name="Duplication">The share of the requests that arrive twice.</param>
-internal sealed record Link(TimeSpan MinimumDelay, TimeSpan MaximumDelay, double Loss = 0, double Duplication = 0)
+/// <param name="Lateness">The share of the writes and changes that arrive up to <see cref="LongestStall"/> later, mostly after their time-out.</param>
+internal sealed record Link(TimeSpan MinimumDelay, TimeSpan MaximumDelay, double Loss = 0, double Duplication = 0, double Lateness = 0)
 {
+    public static readonly TimeSpan LongestStall = TimeSpan.FromSeconds(5);
+
     public static readonly Link Good = new(TimeSpan.FromMicroseconds(100), TimeSpan.FromMilliseconds(1));
 
     public static readonly Link Cut = Good with { Loss = 1 };
@@ -22,7 +25,7 @@ internal sealed record Link(TimeSpan MinimumDelay, TimeSpan MaximumDelay, double
 /// </summary>
 internal sealed class SimulatedNetwork(Simulation simulation)
 {
-    private static readonly PeerFault Refused = new(FaultKind.NotListening, "Connection refused.");
+    private static readonly PeerFault Refused = new(FaultKind.NotListening, "Connection refused.") { IsUnsent = true };
 
     private readonly Random _random = new(simulation.Seed ^ 0x5EED);
     private readonly Random _restRandom = new(simulation.Seed ^ 0x4E57);
@@ -114,7 +117,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
             return;
         }
 
-        simulation.Schedule(Delay(link), null, () => Arrive(call));
+        simulation.Schedule(Delay(link) + Stall(link, call.Request), null, () => Arrive(call));
         if (_random.NextDouble() < link.Duplication)
         {
             simulation.Schedule(Delay(link), null, () => Arrive(call));
@@ -127,7 +130,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     {
         if (_listeners.TryGetValue(call.To, out var to) && to == call.From)
         {
-            call.Complete(new PeerFault(FaultKind.Self, "This is the node itself."));
+            call.Complete(new PeerFault(FaultKind.Self, "This is the node itself.") { IsUnsent = true });
         }
         else if (to is not null)
         {
@@ -205,6 +208,13 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     }
 
     private bool Passes(Link link) => !link.IsCut && (link.Loss == 0 || _random.NextDouble() >= link.Loss);
+
+    private TimeSpan Stall(Link link, PeerRequest request) =>
+        link.Lateness > 0
+        && request is Replication.StampedRequest { Request: ChangeRequest or ChangeCopyRequest or WriteRequest or ReplicateRequest }
+        && _random.NextDouble() < link.Lateness
+            ? Link.LongestStall * _random.NextDouble()
+            : TimeSpan.Zero;
 
     private TimeSpan Delay(Link link) =>
         link.MinimumDelay + ((link.MaximumDelay - link.MinimumDelay) * _random.NextDouble());

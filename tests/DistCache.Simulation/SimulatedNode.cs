@@ -48,7 +48,14 @@ internal sealed class SimulatedNode(
     public PeerAddress? Advertised { get; set; }
 
     /// <summary>By how much the wall clock is ahead of the true time.</summary>
-    public TimeSpan ClockError { get; set; }
+    public TimeSpan ClockError
+    {
+        get;
+        set => (field, HasHadWrongClock) = (value, HasHadWrongClock || value != TimeSpan.Zero);
+    }
+
+    /// <summary>The hybrid clocks of other nodes may still show that error.</summary>
+    public bool HasHadWrongClock { get; private set; }
 
     public bool IsRunning => _life is { IsOver: false };
 

@@ -16,7 +16,7 @@ internal sealed class SimulatedTransport(Simulation simulation, Life life) : IPe
         simulation.CheckThread();
         if (to == life.Address)
         {
-            return new ValueTask<PeerReply>(new PeerFault(FaultKind.Self, "This is the node itself."));
+            return new ValueTask<PeerReply>(new PeerFault(FaultKind.Self, "This is the node itself.") { IsUnsent = true });
         }
 
         var call = new Call(simulation, life, to, request);

@@ -29,6 +29,13 @@ internal sealed class CacheStore : RedisStore
         (_cache, _key, _keyBytes, _type, _whenCreated) = (cache, key, Encoding.UTF8.GetBytes(key), type, whenCreated);
     }
 
+    /// <summary>The same entry for one command. A command that went on after its caller has cancelled could replace that caller's next one.</summary>
+    private CacheStore(CacheStore entry, CancellationToken cancellationToken)
+        : base(entry.Time) => (_cache, _key, _keyBytes, _type, _whenCreated, Cancellation) =
+            (entry._cache, entry._key, entry._keyBytes, entry._type, entry._whenCreated, cancellationToken);
+
+    protected override CancellationToken Cancellation { get; }
+
     /// <summary>Runs a command on the entry.</summary>
     /// <param name="command">The command, in small letters.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
@@ -37,10 +44,11 @@ internal sealed class CacheStore : RedisStore
     {
         cancellationToken.ThrowIfCancellationRequested();
         var name = Encoding.ASCII.GetBytes(command);
-        var call = new CommandCall(CommandTable.Find(name)!, [name, _keyBytes, .. arguments.Select(static item => item.OrThrow())], this, client: null);
+        var store = cancellationToken.CanBeCanceled ? new CacheStore(this, cancellationToken) : this;
+        var call = new CommandCall(CommandTable.Find(name)!, [name, _keyBytes, .. arguments.Select(static item => item.OrThrow())], store, client: null);
         try
         {
-            return await call.Command.Run(call).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);
+            return await call.Command.Run(call).ConfigureAwait(false);
         }
         catch (WrongTypeException exception)
         {
@@ -54,9 +62,7 @@ internal sealed class CacheStore : RedisStore
 
     /// <inheritdoc/>
     public override async ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) =>
-        await _cache.GetAsync(_key).ConfigureAwait(false) is { } item
-            ? new RedisEntry(RedisValue.Read(item.Value), item.Version.Value, new RemainingTime((long?)item.ExpiresIn?.TotalMilliseconds ?? Expiration.Never, 0, 0))
-            : default;
+        EntryOf(await _cache.GetAsync(_key, Cancellation).ConfigureAwait(false));
 
     /// <inheritdoc/>
     public override async ValueTask<bool> TryWriteAsync(ReadOnlyMemory<byte> key, ChangeCondition condition, EntryVersion expected, RedisValue? value, RemainingTime? remaining)
@@ -64,17 +70,24 @@ internal sealed class CacheStore : RedisStore
         var version = new CacheVersion(expected);
         if (value is null)
         {
-            return await _cache.TryRemoveAsync(_key, version).ConfigureAwait(false);
+            return await _cache.TryRemoveAsync(_key, version, Cancellation).ConfigureAwait(false);
         }
 
         if (condition == ChangeCondition.Always)
         {
-            await _cache.SetAsync(_key, value.ToBytes(), OptionsOf(remaining!.Value)).ConfigureAwait(false);
+            await _cache.SetAsync(_key, value.ToBytes(), OptionsOf(remaining!.Value), Cancellation).ConfigureAwait(false);
             return true;
         }
 
-        return await _cache.TrySetAsync(_key, value.ToBytes(), version, condition == ChangeCondition.Nothing ? _whenCreated : null).ConfigureAwait(false) is not null;
+        return await _cache.TrySetAsync(_key, value.ToBytes(), version, condition == ChangeCondition.Nothing ? _whenCreated : null, Cancellation).ConfigureAwait(false) is not null;
     }
+
+    protected override async ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>
+        EntryOf(await _cache.GetForChangeAsync(_key, Cancellation).ConfigureAwait(false));
+
+    private static RedisEntry EntryOf(CacheItem? item) => item is null
+        ? default
+        : new RedisEntry(RedisValue.Read(item.Value), item.Version.Value, new RemainingTime((long?)item.ExpiresIn?.TotalMilliseconds ?? Expiration.Never, 0, 0));
 
     private static DistributedCacheEntryOptions OptionsOf(RemainingTime remaining) => new()
     {

@@ -138,6 +138,12 @@ internal static partial class Log
     [LoggerMessage(309, LogLevel.Warning, "This node's clock was more than a day ahead and has been set back. Other nodes reject what it stamped in the future, so it dropped its {Count} entries and rejoins as {Identity}.")]
     public static partial void ClockCorrected(ILogger logger, long count, NodeIdentity identity);
 
+    [LoggerMessage(320, LogLevel.Warning, "Member {Member} is silent, and may have the only copies of {Slots} slots. Counters, locks and compare-and-set of their keys are refused until an owner is back, for {Seconds} s at most. After that the keys count as absent. If its process has ended for good, start it again to end the wait.")]
+    public static partial void WaitsForSilentOwner(ILogger logger, NodeIdentity member, int slots, long seconds);
+
+    [LoggerMessage(321, LogLevel.Warning, "Member {Member} is silent, and may have the only copies of {Slots} slots. Their keys count as absent: counters begin again at zero, and locks can get a second holder. To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.")]
+    public static partial void GoesOnWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);
+
     // Storage
 
     [LoggerMessage(400, LogLevel.Warning,

@@ -32,7 +32,28 @@ internal sealed class HybridClock(TimeProvider time)
         }
     }
 
-    /// <summary>Advances the clock so that <see cref="Next"/> is above <paramref name="remote"/>. False, without a change, if that is too far ahead.</summary>
+    /// <summary>
+    /// The same as <see cref="Next()"/>, but the low byte of the value is that of <paramref name="lane"/>. The first value in a millisecond
+    /// also has the next seven bits of it, which leaves room for at least 128 more before the clock runs ahead.
+    /// </summary>
+    public ulong Next(ushort lane)
+    {
+        while (true)
+        {
+            var last = Volatile.Read(ref _last);
+            var lowest = Math.Max(Now + (lane & 0x7F00u), last + 1);
+            var next = lowest + (unchecked(lane - lowest) & 0xFF);
+            if (Interlocked.CompareExchange(ref _last, next, last) == last)
+            {
+                return next;
+            }
+        }
+    }
+
+    /// <summary>The value that a clock has so much later, rounded up to a millisecond.</summary>
+    public static ulong Add(ulong value, TimeSpan duration) => value + ((ulong)Math.Ceiling(duration.TotalMilliseconds) << CounterBits);
+
+    /// <summary>Advances the clock so that <see cref="Next()"/> is above <paramref name="remote"/>. False, without a change, if that is too far ahead.</summary>
     public bool TryMerge(ulong remote)
     {
         for (var last = Volatile.Read(ref _last); remote > last; last = Volatile.Read(ref _last))

@@ -106,7 +106,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
         var cache = new DistributedCache(_replicator.Ownership, _memory, _replicator.Reads, _replicator.Writes, clock, lifetimeClock, _options, _logger);
         Cache = new InstrumentedCache(cache, new StartGate(_options));
-        Items = new VersionedCache(Cache, cache, _replicator.Entries, _replicator.Changes, _replicator.Cleaner, lifetimeClock);
+        Items = new VersionedCache(Cache, cache, _replicator.Entries, _replicator.Changes, _replicator.Locks, _replicator.Cleaner, lifetimeClock);
         ApplicationCache = _options.Replication.OnWriteFailure == OnWriteFailure.Ignore ? new InstrumentedCache(cache, Cache.Gate, new IgnoredWrites(time, _logger)) : Cache;
         var objects = new ObjectMemory(forObjects);
         Hybrid = MakeHybridStore(ApplicationCache);

@@ -1,5 +1,6 @@
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Replication;
 
 namespace DistCache.Hybrid;
 
@@ -11,6 +12,7 @@ namespace DistCache.Hybrid;
 /// claimed → claimed                       renewed, while the factory runs
 /// claimed → object                        the factory has returned
 /// claimed → none or old object            the factory has failed
+/// claimed → unclaimed            all callers have left; the object is still stored if no other node claims the key before
 /// claimed → claimed by another            the node is gone, or has not renewed its claim in time
 /// </code>
 /// </summary>
@@ -25,6 +27,12 @@ internal sealed class Claim
     private readonly TimeSpan _lease;
     private readonly long _readAt;
     private EntryVersion _version;
+
+    /// <summary>The entry is known to have had this claim. Until then a read that does not find it proves nothing: a silent owner may have it.</summary>
+    private bool _wasTaken;
+
+    /// <summary>The claim was taken, and a later read has not found it.</summary>
+    private bool _isLost;
 
     private Claim(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
     {
@@ -53,11 +61,21 @@ internal sealed class Claim
         var reply = await store.ChangeAsync(key, claim._version, value, milliseconds).ConfigureAwait(false);
         if (reply.Outcome == ChangeOutcome.Changed)
         {
-            claim._version = reply.Version;
+            (claim._version, claim._wasTaken) = (reply.Version, true);
             return (claim, reply.Outcome);
         }
 
-        return reply.Outcome == ChangeOutcome.Unknown && await claim.TryFindAsync().ConfigureAwait(false) ? (claim, ChangeOutcome.Changed) : (null, reply.Outcome);
+        if (reply.Outcome == ChangeOutcome.Unknown)
+        {
+            if (await claim.TryFindAsync().ConfigureAwait(false))
+            {
+                return (claim, ChangeOutcome.Changed);
+            }
+
+            claim.ReleaseInBackground();
+        }
+
+        return (null, reply.Outcome);
     }
 
     /// <summary>Renews the claim until it is stopped or lost.</summary>
@@ -72,11 +90,18 @@ internal sealed class Claim
             }
 
             var (value, milliseconds) = Present();
-            if (!await TryReplaceAsync(value, milliseconds).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false))
+            if (!await TryReplaceAsync(value, milliseconds).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false) && _isLost)
             {
                 return;
             }
         }
+    }
+
+    /// <summary>Lets other callers claim the key at once. Until one does, <see cref="StoreAsync"/> still succeeds.</summary>
+    public async Task YieldAsync()
+    {
+        var (value, milliseconds) = Present(isClaimed: false);
+        await TryReplaceAsync(value, milliseconds).ConfigureAwait(false);
     }
 
     /// <summary>Stores the object, unless the claim is lost.</summary>
@@ -85,33 +110,45 @@ internal sealed class Claim
     /// <summary>Gives the right up without an object. The old one, if there is one, counts as fresh for up to a lease more, before a node tries again; but it lives no longer.</summary>
     public async Task ReleaseAsync()
     {
+        if (!await TryReleaseAsync().ConfigureAwait(false) && !_isLost)
+        {
+            ReleaseInBackground();
+        }
+    }
+
+    /// <summary>Other nodes would wait for a claim that no factory runs under, until its lease ends.</summary>
+    private void ReleaseInBackground() =>
+        _store.Retry(_lease, async () => (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost);
+
+    private ValueTask<bool> TryReleaseAsync()
+    {
         if (_old is not { } old || (old.Remaining != Expiration.Never && old.Remaining <= Passed))
         {
-            await TryReplaceAsync(null, 0).ConfigureAwait(false);
-            return;
+            return TryReplaceAsync(null, 0);
         }
 
         var lease = (long)_lease.TotalMilliseconds;
         var remaining = old.Remaining == Expiration.Never ? Expiration.Never : old.Remaining - Passed;
         var fresh = Math.Min(Math.Max(old.FreshFor - Passed, lease), remaining);
         var kept = old with { Claim = 0, Claimant = 0, Lifetime = fresh, Staleness = Math.Max(0, remaining - fresh) };
-        await TryReplaceAsync(kept.ToBytes(), remaining).ConfigureAwait(false);
+        return TryReplaceAsync(kept.ToBytes(), remaining);
     }
 
     private long Passed => (long)_store.Time.GetElapsedTime(_readAt).TotalMilliseconds;
 
     /// <summary>The claimed entry as it must be now, and how long it lives. An old object stays exactly as old as it is.</summary>
-    private (ReadOnlyMemory<byte> Value, long Milliseconds) Present()
+    private (ReadOnlyMemory<byte> Value, long Milliseconds) Present(bool isClaimed = true)
     {
+        var (number, claimant) = isClaimed ? (Number, _store.Self) : default;
         var shortest = 2 * (long)_lease.TotalMilliseconds;
         if (_old is not { } old)
         {
-            return (new HybridEntry { Claim = Number, Claimant = _store.Self }.ToBytes(), shortest);
+            return (new HybridEntry { Claim = number, Claimant = claimant }.ToBytes(), shortest);
         }
 
         var remaining = old.Remaining == Expiration.Never ? Expiration.Never : Math.Max(old.Remaining - Passed, shortest);
         var staleness = old.Remaining == Expiration.Never ? old.Staleness : remaining - (old.FreshFor - Passed);
-        return ((old with { Claim = Number, Claimant = _store.Self, Staleness = staleness }).ToBytes(), remaining);
+        return ((old with { Claim = number, Claimant = claimant, Staleness = staleness }).ToBytes(), remaining);
     }
 
     private async ValueTask<bool> TryReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds)
@@ -135,13 +172,14 @@ internal sealed class Claim
     /// <summary>Whether the entry still has this claim. Takes its version.</summary>
     private async ValueTask<bool> TryFindAsync()
     {
-        var held = await _store.TryReadAsync(_key, CancellationToken.None).ConfigureAwait(false);
+        var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);
         if (held.Entry is not { } entry || entry.Claim != Number)
         {
+            _isLost = held.IsKnown && _wasTaken;
             return false;
         }
 
-        _version = entry.Version;
+        (_version, _wasTaken) = (entry.Version, true);
         return true;
     }
 }

@@ -169,7 +169,7 @@ internal sealed class Flight<T>(Demand<T> demand) : Flight(demand.Store)
         Volatile.Write(ref _startedAt, startedAt);
         ClaimNumber = claim?.Number ?? 0;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(_abandoned.Token);
-        var renewal = claim?.RenewAsync(stop.Token) ?? Task.CompletedTask;
+        var renewal = claim is null ? Task.CompletedTask : KeepAsync(claim, stop.Token);
         T value;
         Exception? failure = null;
         try
@@ -187,6 +187,16 @@ internal sealed class Flight<T>(Demand<T> demand) : Flight(demand.Store)
         return failure is null
             ? await StoreAsync(value, startedAt, claim, isStored).ConfigureAwait(false)
             : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
+    }
+
+    /// <summary>Renews the claim while the factory runs. If all callers leave, other callers need not wait for a factory that ignores its token.</summary>
+    private async Task KeepAsync(Claim claim, CancellationToken stop)
+    {
+        await claim.RenewAsync(stop).ConfigureAwait(false);
+        if (_abandoned.IsCancellationRequested)
+        {
+            await claim.YieldAsync().ConfigureAwait(false);
+        }
     }
 
     private async Task<Made> StoreAsync(T value, ulong startedAt, Claim? claim, bool isStored)

@@ -166,7 +166,10 @@ internal sealed class HybridStore(
         }
 
         var condition = expected == default ? ChangeCondition.Nothing : ChangeCondition.Version;
-        var request = new CompareAndSetRequest(key, condition, expected, value is null, KeepsExpiration: false, new RemainingTime(milliseconds, 0, 0), value ?? default, 0);
+        var request = new CompareAndSetRequest(key, condition, expected, value is null, KeepsExpiration: false, new RemainingTime(milliseconds, 0, 0), value ?? default, 0)
+        {
+            IsExpendable = true,
+        };
         var change = replicator.Changes.ChangeAsync(request, CancellationToken.None);
         var hasWaited = !change.IsCompleted;
         var reply = await change.ConfigureAwait(false);
@@ -178,6 +181,9 @@ internal sealed class HybridStore(
 
         return reply;
     }
+
+    /// <summary>Repeats an attempt in the background until it returns true, or the time is over.</summary>
+    public void Retry(TimeSpan within, Func<Task<bool>> attempt) => replicator.Tasks.Retry(nameof(Claim), within, attempt);
 
     public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken)
     {

@@ -12,6 +12,15 @@ internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHa
     /// <summary>A version of the sender that no other request has. The leader knows by it a request that arrives twice.</summary>
     public EntryVersion Id { get; init; }
 
+    /// <summary>
+    /// The last reading of the hybrid clock that the new entry's version may have. So a request that is late replaces no write which began
+    /// after its deadline. 0 from a node of release 0.2.
+    /// </summary>
+    public ulong Deadline { get; init; }
+
+    /// <summary>A wrong "there is no entry" would do harm: see <see cref="ChangeReply.AreOwnersSilent"/>.</summary>
+    public virtual bool NeedsPresentEntry => true;
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -41,6 +50,14 @@ internal sealed record CompareAndSetRequest(
     ReadOnlyMemory<byte> Value,
     ulong SlotMapHash) : ChangeRequest(Key, SlotMapHash)
 {
+    /// <summary>The condition also holds if the present entry is a lock with this id as its value. Empty for none.</summary>
+    public ReadOnlyMemory<byte> LockId { get; init; }
+
+    /// <summary>The entry can be made again at any time, as an object of <c>HybridCache</c> can. It need not wait for silent owners.</summary>
+    public bool IsExpendable { get; init; }
+
+    public override bool NeedsPresentEntry => !IsExpendable && (Condition != ChangeCondition.Always || KeepsExpiration);
+
     public override PeerChannel Channel => Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
     /// <summary>The value travels twice: to the leader, and from there to the other owners.</summary>
@@ -70,7 +87,7 @@ internal enum ChangeOutcome : byte
     /// <summary>The receiver does not lead the key in its own slot map. Nothing was changed.</summary>
     NotMine,
 
-    /// <summary>The receiver cannot find out what the last acknowledged entry is, because too few members answer. Nothing was changed.</summary>
+    /// <summary>The receiver cannot find out what the last acknowledged entry is, or the request is past its deadline. Nothing was changed.</summary>
     Refused,
 
     /// <summary>Too few copies of the new entry were stored. Whether the change will last is unknown.</summary>
@@ -97,7 +114,11 @@ internal enum ChangeOutcome : byte
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Version">The version of the new entry, or of the present one that was not expected.</param>
 /// <param name="Number">The sum, after an increment.</param>
-internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, EntryVersion Version = default, long Number = 0) : PeerReply;
+internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, EntryVersion Version = default, long Number = 0) : PeerReply
+{
+    /// <summary>The reason of a refusal: the entry may exist only at members that are silent. Asking again at once is of no use.</summary>
+    public bool AreOwnersSilent { get; init; }
+}
 
 /// <summary>
 /// Sends a copy of a changed entry, which the receiver stores only if it has no other node's version above <paramref name="MadeFrom"/>: that one would be lost. The

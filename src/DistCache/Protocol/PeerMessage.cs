@@ -92,6 +92,12 @@ internal sealed record PeerFault(FaultKind Kind, string Reason) : PeerReply
 
     /// <summary>From a handler to the transport: the sender is to ask again on the bulk connection.</summary>
     public static readonly PeerFault ForBulk = new(FaultKind.Failed, "The reply is too long for this channel.");
+
+    /// <summary>
+    /// The request never left this node, so it may be sent again. The kind does not tell that: whatever ends a stream also ends the
+    /// requests that the peer has carried out. Not sent to other nodes.
+    /// </summary>
+    public bool IsUnsent { get; init; }
 }
 
 /// <summary>An entry in a message: for replication, slot migration or repair.</summary>

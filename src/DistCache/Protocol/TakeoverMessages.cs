@@ -20,7 +20,19 @@ internal sealed record SlotInventoryRequest(ulong SlotMapHash) : PeerRequest
 /// <param name="IsWhole">The sender has imported all slots that it owns.</param>
 /// <param name="TombstoneLifetime">The shortest tombstone lifetime in the cluster, as far as the sender knows; zero if the sender's release does not send it.</param>
 internal sealed record SlotInventoryReply(
-    ulong SlotMapHash, SlotSet Held, IReadOnlyList<DepartedMember> Missing, bool IsWhole, TimeSpan TombstoneLifetime = default) : PeerReply;
+    ulong SlotMapHash, SlotSet Held, IReadOnlyList<DepartedMember> Missing, bool IsWhole, TimeSpan TombstoneLifetime = default) : PeerReply
+{
+    /// <summary>The dead members that may have the only copies of some slots.</summary>
+    public IReadOnlyList<SilentOwner> Silent { get; init; } = [];
+}
+
+/// <summary>A dead member that may only be paused or cut off, and may have the only copies of some slots.</summary>
+/// <param name="Identity">The member.</param>
+/// <param name="Address">Its address.</param>
+/// <param name="Slots">The slots that it owned only together with members that are gone too.</param>
+/// <param name="Since">The hybrid clock when that was noticed.</param>
+/// <param name="Milliseconds">For how much longer it is waited for.</param>
+internal sealed record SilentOwner(NodeIdentity Identity, PeerAddress Address, SlotSet Slots, ulong Since, long Milliseconds);
 
 /// <summary>A member that was declared dead. It may return with its entries within <paramref name="Milliseconds"/>; 0 means that it is too late.</summary>
 internal readonly record struct DepartedMember(NodeIdentity Identity, long Milliseconds)

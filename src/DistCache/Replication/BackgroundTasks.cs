@@ -6,6 +6,9 @@ namespace DistCache.Replication;
 /// <summary>Repeats the background tasks of the replication until the node stops.</summary>
 internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
 {
+    private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(1);
+
     private readonly CancellationTokenSource _stopping = new();
     private string? _lastTickFailure;
 
@@ -26,6 +29,15 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
         // The rounds do not belong to the caller that happens to start them: do not pass on its execution context.
         using var flow = ExecutionContext.SuppressFlow();
         return RunAsync(part, interval, round, isDone);
+    }
+
+    /// <summary>
+    /// Begins an attempt on the caller's thread, and repeats it with growing delays until it returns true, the time is over or the node stops.
+    /// </summary>
+    public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt)
+    {
+        using var flow = ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow();
+        _ = RetryAsync(part, within, attempt);
     }
 
     /// <summary>Ticks on the timer's own thread, and does not wait for the last tick to end. Ticks are many, so the same failure is logged once.</summary>
@@ -49,6 +61,29 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
                     Log.BackgroundFailed(logger, part, exception);
                 }
             }
+        }
+    }
+
+    private async Task RetryAsync(string part, TimeSpan within, Func<Task<bool>> attempt)
+    {
+        var startedAt = time.GetTimestamp();
+        try
+        {
+            var delay = FirstRetryDelay;
+            while (!Stopping.IsCancellationRequested && !await attempt().ConfigureAwait(false) && time.GetElapsedTime(startedAt) < within)
+            {
+                await Task.Delay(delay, time).ConfigureAwait(false);
+                delay = 2 * delay < LongestRetryDelay ? 2 * delay : LongestRetryDelay;
+            }
+        }
+        catch (ObjectDisposedException)
+        {
+            // The application has disposed the cache.
+        }
+        catch (Exception exception)
+        {
+            Metrics.BackgroundFailed(part);
+            Log.BackgroundFailed(logger, part, exception);
         }
     }
 

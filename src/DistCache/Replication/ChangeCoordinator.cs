@@ -5,8 +5,13 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Sends a change of a caller on this node to the node that leads the key: the first owner in ring order that is likely to answer. Asks the next one only if the change
-/// was certainly not made. After silence or a lost connection that is unknown, and a second increment would count.
+/// Sends a change of a caller on this node to the node that leads the key: the first owner in ring order that is likely to answer.
+/// <list type="bullet">
+/// <item>It asks again only if the request never left, or was refused before anything was stored. A second increment would count.</item>
+/// <item>The request has a <see cref="ChangeRequest.Deadline"/>. If no answer comes, the caller learns of that only after the deadline, so
+/// each write that begins afterwards has a higher version than the change can get.</item>
+/// <item>A caller that cancels does not wait for that. This node's next writes of the key do: see <see cref="WriteOrder"/>.</item>
+/// </list>
 /// </summary>
 internal sealed class ChangeCoordinator(
     RoutingManager ownership, ChangeLeader leader, WriteCoordinator writes, RunningWrites running, PeerClient calls, HybridClock clock, TimeProvider time, ReplicationOptions options)
@@ -20,10 +25,38 @@ internal sealed class ChangeCoordinator(
             : routing.LiveMembers.FirstOrDefault(member => !routing.IsSelf(member) && calls.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false);
     }
 
-    /// <summary>Makes a change. If the caller cancels, it may still be made.</summary>
+    /// <summary>Whether a miss of this key may prove nothing, so that only its leader can say that there is no entry.</summary>
+    public bool HasSilentOwners(ReadOnlySpan<byte> key) =>
+        options.MinimumMembers > 1 && ownership.Silent.DoubtOf(Slot.Of(key), ownership.Current) is not null;
+
+    /// <summary>Makes a change. If the caller cancels, it may still be made, and the request's memory is still read.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
-    public async Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
+    public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
+        var change = writes.Order.MustWait(request.Key.Span) ? RunInTurnAsync(request, cancellationToken) : RunAsync(request, cancellationToken);
+        return change.IsCompleted || !cancellationToken.CanBeCanceled ? change : WaitAsync(request, change, cancellationToken);
+    }
+
+    private Task<ChangeReply> RunInTurnAsync(ChangeRequest request, CancellationToken cancellationToken) =>
+        writes.Order.BeginInTurnAsync(request.Key, () => RunAsync(request, cancellationToken));
+
+    private async Task<ChangeReply> WaitAsync(ChangeRequest request, Task<ChangeReply> change, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await change.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (!change.IsCompleted)
+        {
+            writes.Order.HoldUntil(request.Key.Span, change);
+            throw;
+        }
+    }
+
+    /// <summary>Cancellation prevents the next request. It does not end the wait for one that was sent.</summary>
+    private async Task<ChangeReply> RunAsync(ChangeRequest request, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
         running.Begin();
         var outcome = ChangeOutcome.Unknown;
         writes.Near?.Forget(request.Key.Span);
@@ -54,6 +87,9 @@ internal sealed class ChangeCoordinator(
         {
             cancellationToken.ThrowIfCancellationRequested();
             var routing = ownership.Current;
+
+            // The clock before the time that is left: a pause between the two makes the deadline earlier, not later.
+            var id = new EntryVersion(clock.Next(), routing.Origin);
             var left = options.Timeout - time.GetElapsedTime(startedAt);
             var target = left > TimeSpan.Zero ? search.Find(routing) : null;
             if (target is null && await search.TryRestAsync(left, valueLength: 0, cancellationToken).ConfigureAwait(false))
@@ -66,9 +102,15 @@ internal sealed class ChangeCoordinator(
                 return new ChangeReply(ChangeOutcome.Refused, routing.Table.Hash);
             }
 
-            var reply = await AskAsync(target, routing, request with { SlotMapHash = routing.Table.Hash, Id = new EntryVersion(clock.Next(), routing.Origin) }, left, cancellationToken).ConfigureAwait(false);
+            var sent = request with { SlotMapHash = routing.Table.Hash, Id = id, Deadline = HybridClock.Add(id.Clock, left + request.ExtraTime) };
+            var reply = await AskAsync(target, routing, sent, left).ConfigureAwait(false);
             switch (reply)
             {
+                case ChangeReply { AreOwnersSilent: true } final:
+                    return final;
+                case ChangeReply { Outcome: ChangeOutcome.Refused } when clock.Current > sent.Deadline:
+                    // The leader's clock is ahead. Its reply has advanced this node's clock, so the next deadline lies in its future.
+                    break;
                 case ChangeReply { Outcome: ChangeOutcome.NotMine or ChangeOutcome.Refused } refusal:
                     // It has another slot map, or lacks an answer of another member. Both may change in a moment.
                     search.Refuses(target, routing, refusal.SlotMapHash);
@@ -77,29 +119,43 @@ internal sealed class ChangeCoordinator(
                     return answer;
                 case PeerFault { Kind: FaultKind.Unsupported }:
                     return new ChangeReply(ChangeOutcome.NotUpgraded, routing.Table.Hash);
-                case PeerFault { Kind: FaultKind.NotListening or FaultKind.Refused or FaultKind.Self }:
+                case PeerFault { IsUnsent: true }:
                     search.GiveUp(target, reply);
                     break;
                 default:
+                    await WaitForDeadlineAsync(sent, startedAt).ConfigureAwait(false);
                     return new ChangeReply(ChangeOutcome.Unknown, routing.Table.Hash);
             }
         }
     }
 
-    private async ValueTask<PeerReply> AskAsync(Member target, RoutingSnapshot routing, ChangeRequest request, TimeSpan left, CancellationToken cancellationToken)
+    private async ValueTask<PeerReply> AskAsync(Member target, RoutingSnapshot routing, ChangeRequest request, TimeSpan left)
     {
         if (!routing.IsSelf(target))
         {
-            return await calls.SendAsync(target, request, routing, left, cancellationToken).ConfigureAwait(false);
+            return await calls.SendAsync(target, request, routing, left, CancellationToken.None).ConfigureAwait(false);
         }
 
         try
         {
-            return await leader.RunAsync(request).WaitAsync(left + request.ExtraTime, time, cancellationToken).ConfigureAwait(false);
+            return await leader.RunAsync(request).WaitAsync(left + request.ExtraTime, time).ConfigureAwait(false);
         }
         catch (TimeoutException)
         {
             return PeerFault.TimedOut;
         }
+    }
+
+    /// <summary>A request may outlive its connection, in the buffers of a proxy or of a paused leader.</summary>
+    private async Task WaitForDeadlineAsync(ChangeRequest sent, long startedAt)
+    {
+        var left = options.Timeout + sent.ExtraTime - time.GetElapsedTime(startedAt);
+        if (left > TimeSpan.Zero)
+        {
+            await Task.Delay(left, time).ConfigureAwait(false);
+        }
+
+        // The hybrid clock stands still while it is ahead of the wall clock, so it has not passed the deadline by itself in every case.
+        clock.TryMerge(sent.Deadline);
     }
 }

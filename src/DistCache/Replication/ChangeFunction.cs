@@ -68,14 +68,16 @@ internal static class ChangeFunction
             ChangeCondition.Nothing => !held.Exists,
             _ => held.Exists && held.Version == request.Expected,
         };
-        if (!isExpected)
+        var isOwnLock = !request.LockId.IsEmpty && held.Exists && held.Value.Span.SequenceEqual(request.LockId.Span);
+        if (!isExpected && !isOwnLock)
         {
             return (held, ChangeOutcome.NotExpected, 0);
         }
 
-        if (request is { Condition: ChangeCondition.Nothing, Remove: true })
+        if (request is { Condition: ChangeCondition.Nothing, Remove: true, LockId.IsEmpty: true })
         {
-            // Only a question: a new tombstone would replace what owners have that are away.
+            // Only a question: a new tombstone would replace what owners have that are away. The release of a lock needs just that, because
+            // an owner that is away may have stored the lock.
             return (held, ChangeOutcome.Changed, 0);
         }
 

@@ -4,11 +4,9 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>A change that waits for its turn, and then for its reply.</summary>
-internal sealed class PendingChange(ChangeRequest request, long startedAt) : TaskCompletionSource<ChangeReply>
+internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSource<ChangeReply>
 {
     public ChangeRequest Request { get; } = request;
-
-    public long StartedAt { get; } = startedAt;
 
     /// <summary>What the last attempt came to. It is passed on when the attempt has succeeded.</summary>
     public ChangeReply? Reply { get; set; }
@@ -18,7 +16,7 @@ internal sealed class PendingChange(ChangeRequest request, long startedAt) : Tas
 /// Leads changes of the keys that this node owns, one batch for each key at a time: see <see cref="ChangeRound"/>. Those that arrive meanwhile are the next batch,
 /// so a hot counter costs no more copies than a cold one.
 /// </summary>
-internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf, RoutingManager ownership, RunningWrites running, TimeProvider time)
+internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf, RoutingManager ownership, RunningWrites running)
 {
     private readonly Lock _lock = new();
     private readonly RecentVersions<Task<ChangeReply>> _recent = new();
@@ -31,7 +29,7 @@ internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRoun
     /// <param name="isOpen">This node has joined. If not it refuses, and does so again later: the sender has asked another node since.</param>
     public async ValueTask<PeerReply> HandleAsync(ChangeRequest request, bool isOpen)
     {
-        var change = new PendingChange(request, time.GetTimestamp());
+        var change = new PendingChange(request);
         var first = _recent.GetOrAdd(request.Id, change.Task);
         if (ReferenceEquals(first, change.Task))
         {
@@ -48,7 +46,7 @@ internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRoun
     }
 
     /// <summary>Makes a change for a caller on this node.</summary>
-    public Task<ChangeReply> RunAsync(ChangeRequest request) => RunAsync(new PendingChange(request, time.GetTimestamp()));
+    public Task<ChangeReply> RunAsync(ChangeRequest request) => RunAsync(new PendingChange(request));
 
     private Task<ChangeReply> RunAsync(PendingChange change)
     {

@@ -10,7 +10,7 @@ namespace DistCache.Replication;
 /// One batch of changes of a key, at the node that leads it.
 /// <list type="number">
 /// <item>The slot's primary reads the present entry from its own memory. Any other leader asks all live members, and takes the highest version.</item>
-/// <item>It computes the new entry, with a version above the one that it read.</item>
+/// <item>It computes the new entry, with a version above the one that it read. It refuses a change whose deadline is below that version.</item>
 /// <item>A leader that is not the primary first sends the new entry to the first owner before it that answered: callers that reach that one change the key there.</item>
 /// <item>It stores the new entry, unless a write came in between.</item>
 /// <item>It sends the new entry to the other owners, with the version that it was made from.</item>
@@ -57,6 +57,12 @@ internal sealed class ChangeRound(
     /// <summary>The time is over, or whether the changes were made is unknown. What earlier attempts have left is replaced, and the changes are not made again.</summary>
     private bool _isGivenUp;
 
+    /// <summary>Why the key may have an entry that this node could not read; null if <see cref="_held"/> is the present one.</summary>
+    private SlotDoubt? _doubt;
+
+    /// <summary>A version above all attempts and within the deadline, under which they can be undone however late that happens.</summary>
+    private EntryVersion _spare;
+
     public async Task RunAsync()
     {
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
@@ -84,6 +90,14 @@ internal sealed class ChangeRound(
 
             _isGivenUp |= time.GetElapsedTime(_startedAt) > options.Timeout / 2;
             var next = Compute(routing);
+            var spare = NewVersion(routing);
+            if (!IsAnyInTime(spare))
+            {
+                await EndLateAsync(routing).ConfigureAwait(false);
+                return;
+            }
+
+            _spare = spare;
             if (next.Version == _held.Version)
             {
                 if (!_isBehind && batch.Any(change => change.Request is CompareAndSetRequest { Condition: ChangeCondition.Version } set && set.Expected > _held.Version))
@@ -138,7 +152,8 @@ internal sealed class ChangeRound(
     private async ValueTask<bool> TryReadAsync(RoutingSnapshot routing, SlotRole role)
     {
         Take(ReadLocal());
-        if (role == SlotRole.Primary && !_isBehind)
+        _doubt = options.MinimumMembers > 1 ? ownership.Silent.DoubtOf(_slot, routing) : null;
+        if (role == SlotRole.Primary && !_isBehind && (_doubt is null || !routing.Others.Any(IsFormerOwner)))
         {
             return _ahead.Count == 0 || (await AskAsync(routing, _ahead).ConfigureAwait(false)).Count == _ahead.Count;
         }
@@ -151,6 +166,7 @@ internal sealed class ChangeRound(
         // Also a member that has not answered lately: only the membership can say that it leads no changes any more.
         var members = routing.LiveMembers.Where(member => !routing.IsSelf(member) && (member.State == MemberState.Alive || calls.IsUsable(member) || holders.Contains(member.Address)));
         var answered = await AskAsync(routing, [.. members]).ConfigureAwait(false);
+        _doubt = answered.Exists(answer => IsFormerOwner(answer.Member)) ? null : _doubt;
         _first = Array.Find(earlier, owner => answered.Exists(answer => answer.Member == owner));
         if (holders.Any(holder => !answered.Exists(answer => answer.Member.Address == holder))
             || earlier.Any(owner => owner.State == MemberState.Alive && !answered.Exists(answer => answer.Member == owner))
@@ -165,6 +181,9 @@ internal sealed class ChangeRound(
         var copies = Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.Table.ReplicaCount), owners.Length);
         return position == 0 || complete + copies > owners.Length;
     }
+
+    /// <summary>The member was silent, and is back with all entries of the slot.</summary>
+    private bool IsFormerOwner(Member member) => _doubt?.Owners.Contains(member.Record.Identity) == true;
 
     /// <summary>Asks members for their entries, takes the highest version into account, and returns who answered.</summary>
     private async ValueTask<List<(Member Member, SlotRole Role, ulong SlotMapHash)>> AskAsync(RoutingSnapshot routing, IReadOnlyList<Member> members)
@@ -204,13 +223,18 @@ internal sealed class ChangeRound(
         var next = _held;
         foreach (var change in batch)
         {
-            if (_isGivenUp || time.GetElapsedTime(change.StartedAt) > options.Timeout + change.Request.ExtraTime)
+            var version = TakesLock(change.Request, next) ? new(clock.Next(routing.TokenLane), routing.ChangeOrigin) : NewVersion(routing);
+            var isInDoubt = _doubt is not null && next.Version.Clock <= _doubt.Since && change.Request.NeedsPresentEntry;
+            if (_isGivenUp || isInDoubt || !IsInTime(change, version))
             {
-                change.Reply = new ChangeReply(_undone.Count == 0 ? ChangeOutcome.Refused : ChangeOutcome.Unknown, routing.Table.Hash);
+                change.Reply = new ChangeReply(_undone.Count == 0 ? ChangeOutcome.Refused : ChangeOutcome.Unknown, routing.Table.Hash)
+                {
+                    AreOwnersSilent = isInDoubt && _doubt!.IsConfirmed && _undone.Count == 0,
+                };
                 continue;
             }
 
-            var (changed, outcome, number) = ChangeFunction.Apply(change.Request, next, NewVersion(routing), Now);
+            var (changed, outcome, number) = ChangeFunction.Apply(change.Request, next, version, Now);
             next = changed;
             change.Reply = new ChangeReply(outcome, routing.Table.Hash, next.Version, number);
         }
@@ -221,13 +245,67 @@ internal sealed class ChangeRound(
 
     private EntryVersion NewVersion(RoutingSnapshot routing) => new(clock.Next(), routing.ChangeOrigin);
 
+    /// <summary>The clock in the version of a lock is its fencing token.</summary>
+    private static bool TakesLock(ChangeRequest request, in ChangeState held) =>
+        !held.Exists && EntryKey.IsPinned(request.Key.Span) && request is CompareAndSetRequest { Condition: ChangeCondition.Nothing, Remove: false };
+
+    /// <summary>
+    /// The deadline bounds the version, not the moment of storing. So this node may be paused at any point, and its wall clock may be wrong:
+    /// what it stores still loses against each write that began after the deadline.
+    /// </summary>
+    private bool IsInTime(PendingChange change, EntryVersion version)
+    {
+        var request = change.Request;
+        return version.Clock <= (request.Deadline != 0 ? request.Deadline : HybridClock.Add(request.Id.Clock, options.Timeout + request.ExtraTime));
+    }
+
+    private bool IsAnyInTime(EntryVersion version)
+    {
+        for (var i = batch.Count - 1; i >= 0; i--)
+        {
+            if (IsInTime(batch[i], version))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// Refuses all changes, and replaces what earlier attempts have left. A new version must not be used for that: with it the old value would
+    /// replace writes that were acknowledged since.
+    /// </summary>
+    private async Task EndLateAsync(RoutingSnapshot routing)
+    {
+        End(ChangeOutcome.Refused, routing);
+        if (_undone.Count == 0 || !_held.IsWhole)
+        {
+            return;
+        }
+
+        if (_spare > _held.Version)
+        {
+            await TryStoreAsync(routing, _held with { Version = _spare }).ConfigureAwait(false);
+        }
+        else
+        {
+            owned.Take(RecordOf(_held, Now, out _), out _);
+        }
+    }
+
+    private EntryRecord RecordOf(in ChangeState state, long now, out Expiration expiration)
+    {
+        expiration = state.Exists ? state.Expiration : new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0).ToExpiration(now);
+        return new EntryRecord(_key, state.Version, expiration.ToRemaining(now, now), state.Exists ? EntryFlags.None : EntryFlags.Tombstone, state.Value);
+    }
+
     /// <summary>Stores the new entry and its copies. False if it must be computed again.</summary>
     private async ValueTask<bool> TryStoreAsync(RoutingSnapshot routing, ChangeState next)
     {
         var isAlone = routing.IsAlone && routing.Owners.Length == 1;
         var now = Now;
-        var expiration = next.Exists ? next.Expiration : new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0).ToExpiration(now);
-        var entry = new EntryRecord(_key, next.Version, expiration.ToRemaining(now, now), next.Exists ? EntryFlags.None : EntryFlags.Tombstone, next.Value);
+        var entry = RecordOf(next, now, out var expiration);
         using var copies = owned.WriterOf(entry, _held.Version, routing, WriteCoordinator.LimitFor(entry.Value.Length, options));
         if (_first is not null)
         {

@@ -13,7 +13,8 @@ namespace DistCache.Replication;
 /// <item>A member that does not answer is told every second by all that know, until it has answered. One that joins asks them first.</item>
 /// </list>
 /// </summary>
-internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory, PeerClient calls, HybridClock clock, BackgroundTasks tasks, ReplicationOptions options)
+internal sealed class PrefixCleaner(
+    RoutingManager ownership, EntryStore memory, PeerClient calls, WriteOrder order, HybridClock clock, BackgroundTasks tasks, ReplicationOptions options)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -40,6 +41,7 @@ internal sealed class PrefixCleaner(RoutingManager ownership, EntryStore memory,
     /// <summary>The same for several prefixes, or tags.</summary>
     public async Task<IReadOnlyList<Member>> ClearAsync(IEnumerable<ReadOnlyMemory<byte>> prefixes, CancellationToken cancellationToken)
     {
+        await order.WaitForAllAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         await AskAllAsync(new ClearRequest([]), cancellationToken).ConfigureAwait(false);
         var version = new EntryVersion(clock.Next(), ownership.Current.Origin);
         HashSet<Member> silent = [];

@@ -29,6 +29,7 @@ internal sealed class Replicator
     private readonly SafeShutdownCheck _shutdownCheck;
     private readonly SplitBrainResolver _splitBrain;
     private readonly ClockCorrection _clockCorrection;
+    private readonly SilentOwnerProbe _silentOwnerProbe;
     private volatile bool _isOpen;
 
     public Replicator(
@@ -49,7 +50,7 @@ internal sealed class Replicator
     {
         _tasks = new BackgroundTasks(time, logger);
         _departed = new DepartedMembers(time, options.TombstoneLifetime);
-        Ownership = new RoutingManager(view, _departed, options.ReplicaCount, logger);
+        Ownership = new RoutingManager(view, _departed, new SilentOwners(clock, time), options.ReplicaCount, logger);
         Calls = new PeerClient(transport, time, exchangeMembers);
         _greetTimeout = 2 * options.Timeout;
         _accesses = new AccessSync(Ownership, memory, Calls, _tasks, time, options);
@@ -65,12 +66,14 @@ internal sealed class Replicator
         var repair = new ReadRepair(Ownership, Owned, Calls, stable, options);
         Reads = new ReadCoordinator(Ownership, memory, Calls, repair, _accesses, _pauseDetector, Copies, time, options, unanswered);
         Entries = new EntryReader(Ownership, Reads, _accesses, _pauseDetector, Writes.Led, time);
-        _leader = new ChangeLeader(batch => new ChangeRound(batch, Ownership, memory, Owned, Calls, _pauseDetector, Copies, Running, clock, time, options), Ownership, Running, time);
+        _leader = new ChangeLeader(batch => new ChangeRound(batch, Ownership, memory, Owned, Calls, _pauseDetector, Copies, Running, clock, time, options), Ownership, Running);
         Changes = new ChangeCoordinator(Ownership, _leader, Writes, Running, Calls, clock, time, options);
+        Locks = new LockCoordinator(Ownership, Changes, Running, _tasks, clock);
+        _silentOwnerProbe = new SilentOwnerProbe(Ownership.Silent, Calls, _tasks, options, logger);
         _rebalancer = new SlotRebalancer(Ownership, memory, Owned, Calls, _sync, _departed, clock, _tasks, time, options, logger);
         _handoff = new SlotHandoff(Ownership, memory, _sync, stable, _tasks, logger);
         _antiEntropy = new AntiEntropy(Ownership, memory, Calls, _sync, _hints, _departed, stable, _tasks, time, random, logger);
-        Cleaner = new PrefixCleaner(Ownership, memory, Calls, clock, _tasks, options);
+        Cleaner = new PrefixCleaner(Ownership, memory, Calls, Writes.Order, clock, _tasks, options);
         _shutdownCheck = new SafeShutdownCheck(Ownership, memory, Calls, _hints, _handoff, options);
     }
 
@@ -85,6 +88,10 @@ internal sealed class Replicator
     public RunningWrites Running { get; } = new();
 
     public ChangeCoordinator Changes { get; }
+
+    public LockCoordinator Locks { get; }
+
+    public BackgroundTasks Tasks => _tasks;
 
     public ReplicaWriteHandler Owned { get; }
 
@@ -127,6 +134,7 @@ internal sealed class Replicator
         _ = _antiEntropy.RunAsync();
         _splitBrain.Start();
         _clockCorrection.Start();
+        _silentOwnerProbe.Start();
         Cleaner.Start();
         _accesses.Start();
     }
@@ -183,7 +191,7 @@ internal sealed class Replicator
             ChangeRequest change => _leader.HandleAsync(change, _isOpen),
             ChangeCopyRequest copy => Owned.AfterDropsAsync(copy.Entry.Key.Span, Owned.Handle(copy)),
             TouchRequest touch => new(_accesses.Handle(touch)),
-            SlotInventoryRequest holdings => new(_sync.Handle(holdings)),
+            SlotInventoryRequest holdings => new(_sync.Handle(holdings) with { Silent = Ownership.Silent.Tell() }),
             TransferRequest when Ownership.Current.IsDataPossiblyStale => new(PossiblyStale),
             TransferRequest transfer => new(_rebalancer.Handle(transfer)),
             CompareRequest compare => new(_sync.Handle(compare)),

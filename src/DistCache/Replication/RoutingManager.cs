@@ -11,7 +11,7 @@ namespace DistCache.Replication;
 /// Builds the slot map from the members, and decides which slots this node must import when the slot map changes. One thread writes at a
 /// time; readers take <see cref="Current"/> once for each operation.
 /// </summary>
-internal sealed class RoutingManager(MembershipView view, DepartedMembers departed, int replicaCount, ILogger logger)
+internal sealed class RoutingManager(MembershipView view, DepartedMembers departed, SilentOwners silent, int replicaCount, ILogger logger)
 {
     private readonly Lock _lock = new();
     private volatile MembershipView _members = view;
@@ -28,12 +28,23 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// <summary>All members, including stale ones, which <see cref="Current"/> leaves out.</summary>
     public MembershipView Members => _members;
 
+    /// <summary>The slots whose owners have all gone silent.</summary>
+    public SilentOwners Silent => silent;
+
     /// <summary>Whether this node still uses the slot map of <paramref name="routing"/>.</summary>
     public bool IsCurrent(RoutingSnapshot routing) => ReferenceEquals(_current.Table, routing.Table);
 
     /// <summary>Records which members another member misses; it was asked at the timestamp <paramref name="askedAt"/>.</summary>
     public void Hear(NodeIdentity from, SlotInventoryReply told, long askedAt)
     {
+        if (told.Silent.Count > 0 && !departed.IsStale(from))
+        {
+            lock (_lock)
+            {
+                silent.Hear(told.Silent, _current);
+            }
+        }
+
         if (departed.Hear(from, told, askedAt, _current, _members))
         {
             Update();
@@ -49,7 +60,9 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         {
             _members = newView ?? _members;
             old = _current;
-            routing = _current = Next(old, departed.Admit(_members));
+            routing = Next(old, departed.Admit(_members));
+            silent.Follow(old, routing);
+            _current = routing;
         }
 
         Announce(old, routing);
@@ -76,7 +89,9 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
             pauseLength = length;
             old = _current;
             departed.RecordPause(pauseLength, _members);
-            routing = _current = new RoutingSnapshot(old.View, old.Table, ImportFor(old, old.View, old.Table, revalidatesAll: true), departed.IsDataPossiblyStale);
+            routing = new RoutingSnapshot(old.View, old.Table, ImportFor(old, old.View, old.Table, revalidatesAll: true), departed.IsDataPossiblyStale);
+            silent.Follow(old, routing);
+            _current = routing;
             noted();
         }
 

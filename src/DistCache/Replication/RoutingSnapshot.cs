@@ -15,6 +15,8 @@ internal sealed class RoutingSnapshot
     /// <summary>The ring of <see cref="Waiting"/>. It is built for the first caller, since it is seldom needed and expensive.</summary>
     private readonly Lazy<HashRing> _waitingRing;
 
+    private readonly Lazy<ushort> _tokenLane;
+
     public RoutingSnapshot(MembershipView view, SlotTable table, SlotImportState import, bool isPossiblyStale = false)
     {
         View = view;
@@ -28,6 +30,8 @@ internal sealed class RoutingSnapshot
         Others = LiveMembers.RemoveAll(IsSelf);
         Waiting = [.. LiveMembers.Where(member => member.State != MemberState.Leaving && !member.IsHeldBack && table.IndexOf(member.Name) < 0)];
         _waitingRing = new Lazy<HashRing>(() => HashRing.Build([.. Waiting.Select(static member => new RingNode(member.Name, member.Record.Zone))]));
+        _tokenLane = new Lazy<ushort>(() => TokenLanes.Of(view));
+        HasDeadOwners = Owners.Any(static owner => owner.State == MemberState.Dead);
         IsAlone = SelfIndex >= 0 && !isPossiblyStale && Others.IsEmpty;
     }
 
@@ -57,6 +61,12 @@ internal sealed class RoutingSnapshot
 
     /// <summary>The members in the slot map, by their index there. A member that died recently may be among them.</summary>
     public ImmutableArray<Member> Owners { get; }
+
+    /// <summary>A member in the slot map is dead, so the slot map changes soon.</summary>
+    public bool HasDeadOwners { get; }
+
+    /// <summary>The low bits of the fencing tokens that this node makes: see <see cref="TokenLanes"/>.</summary>
+    public ushort TokenLane => _tokenLane.Value;
 
     /// <summary>All members that may hold entries, including this node.</summary>
     public ImmutableArray<Member> LiveMembers { get; }

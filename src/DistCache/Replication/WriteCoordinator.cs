@@ -59,6 +59,9 @@ internal sealed class WriteCoordinator(
     /// <summary>The writes for which reads of the same key wait.</summary>
     public LedWrites Led { get; } = new();
 
+    /// <summary>The cancelled changes for which writes of the same key wait.</summary>
+    public WriteOrder Order { get; } = new();
+
     /// <summary>This node has stopped, and has written its last changes to disk. What it acknowledged alone from then on would be lost.</summary>
     public bool HasSaved { get => _hasSaved; set => _hasSaved = value; }
 
@@ -85,6 +88,28 @@ internal sealed class WriteCoordinator(
 
     /// <summary>Writes an entry for a caller on this node. If the caller cancels, the write may still succeed.</summary>
     public ValueTask<WriteReply> WriteAsync(
+        ReadOnlySpan<byte> key, bool remove, RemainingTime remaining, in ReadOnlySequence<byte> value, CancellationToken cancellationToken) =>
+        Order.MustWait(key)
+            ? new(WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), cancellationToken).WaitAsync(cancellationToken))
+            : WriteNowAsync(key, remove, remaining, value, cancellationToken);
+
+    private async Task<WriteReply> WriteInTurnAsync(
+        byte[] key, bool remove, RemainingTime remaining, ReadOnlySequence<byte> value, CancellationToken cancellationToken)
+    {
+        var end = Led.Begin(key);
+        try
+        {
+            return await Order.BeginInTurnAsync(key, () => cancellationToken.IsCancellationRequested
+                ? Task.FromCanceled<WriteReply>(cancellationToken)
+                : WriteNowAsync(key, remove, remaining, value, cancellationToken).AsTask()).ConfigureAwait(false);
+        }
+        finally
+        {
+            Led.End(key, end);
+        }
+    }
+
+    private ValueTask<WriteReply> WriteNowAsync(
         ReadOnlySpan<byte> key, bool remove, RemainingTime remaining, in ReadOnlySequence<byte> value, CancellationToken cancellationToken)
     {
         Near?.Forget(key);

@@ -59,6 +59,8 @@ internal sealed class SourceWriter(
     private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), time);
     private volatile bool _isStopping;
 
+    private LateRecords LateRecords => LazyInitializer.EnsureInitialized(ref field, () => new LateRecords(LookForRecordAsync, time));
+
     /// <summary>The keys that wait for the database on this node.</summary>
     public int Count
     {
@@ -73,22 +75,23 @@ internal sealed class SourceWriter(
 
     /// <summary>The last write of the key that the database may not have yet; null if there is none.</summary>
     public async ValueTask<SourceRecord?> FindAsync(string key, CancellationToken cancellationToken) =>
-        await records.GetAsync(key, cancellationToken).ConfigureAwait(false) is { } item ? SourceRecord.Read(item.Value) : null;
+        await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is { } item ? SourceRecord.Read(item.Value) : null;
 
     /// <summary>Returns when the cluster has the value; the database gets it afterwards. A null value is deleted.</summary>
     public async ValueTask WriteBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
     {
         var record = new SourceRecord(value is null ? SourceTask.Delete : SourceTask.Save, self(), value ?? default);
-        var version = CacheVersion.None;
         Task finished;
         try
         {
-            version = await records.SetAsync(key, record.ToBytes(), Unlimited, cancellationToken).ConfigureAwait(false);
+            finished = FinishAsync(key, await records.SetAsync(key, record.ToBytes(), Unlimited, cancellationToken).ConfigureAwait(false));
         }
-        finally
+        catch (Exception exception) when (exception is DistCacheUnavailableException or OperationCanceledException)
         {
-            // Also after a failure, which may have stored the record.
-            finished = FinishAsync(key, version);
+            // The record may have been stored all the same.
+            _ = FinishAsync(key);
+            LateRecords.Expect(key);
+            throw;
         }
 
         await forget(key, cancellationToken).ConfigureAwait(false);
@@ -133,7 +136,8 @@ internal sealed class SourceWriter(
     /// <summary>Finishes what is recorded for the key. The task completes when that write or a later one is finished.</summary>
     /// <param name="key">The key.</param>
     /// <param name="written">The version of the record, if it is known.</param>
-    public Task FinishAsync(string key, CacheVersion written = default)
+    /// <param name="mustForget">The database may have another value than the cache, even if there is no record.</param>
+    public Task FinishAsync(string key, CacheVersion written = default, bool mustForget = false)
     {
         Finish finish;
         Task finished;
@@ -141,11 +145,11 @@ internal sealed class SourceWriter(
         {
             if (_unfinished.TryGetValue(key, out var running))
             {
-                return running.AddWaiterLocked(written);
+                return running.AddWaiterLocked(written, mustForget);
             }
 
             _unfinished[key] = finish = new Finish();
-            finished = finish.AddWaiterLocked(written);
+            finished = finish.AddWaiterLocked(written, mustForget);
         }
 
         Metrics.PendingWritesChanged(name, 1);
@@ -185,6 +189,23 @@ internal sealed class SourceWriter(
         }
     }
 
+    private async Task<bool> LookForRecordAsync(string key)
+    {
+        try
+        {
+            if (!_isStopping && await FindAsync(key, CancellationToken.None).ConfigureAwait(false) is { } record && record.Writer == self())
+            {
+                _ = FinishAsync(key);
+            }
+
+            return !_isStopping;
+        }
+        catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
+        {
+            return exception is DistCacheUnavailableException;
+        }
+    }
+
     /// <summary>Stores the record of a write-through. A value that another node has written behind stays in it: that was acknowledged, and this write may fail.</summary>
     private async Task<(CacheVersion Version, bool IsPending)> RecordAsync(string key, CancellationToken cancellationToken)
     {
@@ -197,7 +218,7 @@ internal sealed class SourceWriter(
                 return (version, record.Task != SourceTask.Forget);
             }
 
-            found = await records.GetAsync(key, cancellationToken).ConfigureAwait(false);
+            found = await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);
         }
 
         throw new DistCacheUnavailableException($"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} attempts. Nothing was written.");
@@ -275,6 +296,12 @@ internal sealed class SourceWriter(
     /// <summary>Finishes the recorded write. False if another node does it, or if there is a newer one by now.</summary>
     private async Task<bool> TryFinishAsync(string key, Finish finish)
     {
+        if (finish.MustForget)
+        {
+            await forget(key, CancellationToken.None).ConfigureAwait(false);
+            finish.MustForget = false;
+        }
+
         var held = await records.TryLockAsync(key, options.SaveTimeout).ConfigureAwait(false);
         if (held is null)
         {
@@ -291,9 +318,9 @@ internal sealed class SourceWriter(
 
     private async Task<bool> TrySaveAsync(string key, Finish finish, CacheLock? held)
     {
-        if (await records.GetAsync(key).ConfigureAwait(false) is not { } item)
+        if (await records.GetForChangeAsync(key).ConfigureAwait(false) is not { } item)
         {
-            // A read that no node answered may look like this too.
+            // A write of this node that was cancelled may still be on its way. Unlike the read, this question waits for it.
             return await isAbsent(key).ConfigureAwait(false);
         }
 
@@ -335,15 +362,30 @@ internal sealed class SourceWriter(
         using var unlocked = held is null ? new CancellationTokenSource(options.SaveTimeout, time) : null;
         var timeout = held?.Lost ?? unlocked!.Token;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
+        var saving = save(key, value, version, end.Token);
         try
         {
             // A call that ignores its token must not keep the others waiting.
-            await save(key, value, version, end.Token).WaitAsync(end.Token).ConfigureAwait(false);
+            await saving.WaitAsync(end.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
             throw new TimeoutException($"The database of \"{name}\" has not answered within {options.SaveTimeout} (SaveTimeout). Whether it has the value is unknown.");
         }
+        finally
+        {
+            if (!saving.IsCompleted)
+            {
+                _ = ForgetAfterAsync(key, saving);
+            }
+        }
+    }
+
+    /// <summary>A save that was given up may still commit, after a read has brought the old row back into the cache.</summary>
+    private async Task ForgetAfterAsync(string key, Task saving)
+    {
+        await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _ = FinishAsync(key, mustForget: true);
     }
 
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "It is the application's code; without an answer from it the value is kept.")]
@@ -363,6 +405,10 @@ internal sealed class SourceWriter(
     {
         private CacheVersion _highest;
         private CacheVersion _awaited;
+        private bool _mustForgetNext;
+
+        /// <summary>The running attempt begins by removing the value from the cache.</summary>
+        public bool MustForget { get; set; }
 
         /// <summary>For the writes that began before the running attempt.</summary>
         public TaskCompletionSource? Current { get; private set; }
@@ -387,15 +433,16 @@ internal sealed class SourceWriter(
         /// <summary>How often it was tried.</summary>
         public int Attempts { get; set; }
 
-        public Task AddWaiterLocked(CacheVersion written)
+        public Task AddWaiterLocked(CacheVersion written, bool mustForget)
         {
+            _mustForgetNext |= mustForget;
             _highest = written > _highest ? written : _highest;
             return (Later ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
         }
 
         public void BeginAttemptLocked()
         {
-            IsOvertaken = false;
+            (IsOvertaken, MustForget, _mustForgetNext) = (false, MustForget || _mustForgetNext, false);
             if (Current is null)
             {
                 (Current, Later, _awaited) = (Later, null, _highest);

@@ -68,10 +68,12 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
 
         // Takeover
         Of(48, (ref w, m) => w.Write(m.SlotMapHash), (ref r) => new SlotInventoryRequest(r.ReadUInt64())),
-        Of(49, (ref w, m) => w.Write(m.SlotMapHash).Write(m.Held).List(m.Missing, (ref w, absence) => w.Array(2).Write(absence.Identity).Write(absence.Milliseconds))
-                .Write(m.IsWhole).Write((long)m.TombstoneLifetime.TotalMilliseconds),
+        Of(49, WriteInventory,
             (ref r) => new SlotInventoryReply(r.ReadUInt64(), r.ReadSlots(), r.ReadList((ref r) => r.ReadArray((ref r) => new DepartedMember(r.ReadIdentity(), r.ReadInt32()))),
-                r.ReadBoolean(), r.HasMore ? TimeSpan.FromMilliseconds((double)r.ReadInt32()) : default)),
+                r.ReadBoolean(), r.HasMore ? TimeSpan.FromMilliseconds((double)r.ReadInt32()) : default)
+            {
+                Silent = r.HasOptional(MessagePackType.Array) ? r.ReadList(ReadSilentOwner, TransportLimits.MemberRecords) : [],
+            }),
         Of(50, (ref w, m) => w.Write(m.Slots).Write(m.Cursor).Write(m.MaximumBytes),
             (ref r) => new TransferRequest(r.ReadSlots(), r.ReadUInt64(), r.ReadInt32())),
         Of(51, (ref w, m) => w.List(m.Entries, (ref w, entry) => w.Write(entry)).Write(m.Cursor).Write(m.IsEnd).Write(m.Lookups),
@@ -84,19 +86,32 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
         Of(55, (ref w, m) => w.Write(m.IsSameTable).Write(m.Differing), (ref r) => new DigestReply(r.ReadBoolean(), r.ReadSlots())),
 
         // Changes
-        Of(64, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write(unchecked((ulong)m.By)).Write(m.WhenCreated).Write(m.SlotMapHash), (ref r) =>
+        Of(64, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write(unchecked((ulong)m.By)).Write(m.WhenCreated).Write(m.SlotMapHash).Write(m.Deadline), (ref r) =>
         {
             var id = r.ReadVersion();
-            return new IncrementRequest(r.ReadKey(), unchecked((long)r.ReadUInt64()), r.ReadRemaining(), r.ReadUInt64()) { Id = id };
+            return new IncrementRequest(r.ReadKey(), unchecked((long)r.ReadUInt64()), r.ReadRemaining(), r.ReadUInt64())
+            {
+                Id = id,
+                Deadline = r.HasOptional(MessagePackType.Integer) ? r.ReadUInt64() : 0,
+            };
         }),
-        Of(65, (ref w, m) => w.Write((int)m.Outcome).Write(m.SlotMapHash).Write(m.Version).Write(unchecked((ulong)m.Number)),
-            (ref r) => new ChangeReply(r.ReadEnum(ChangeOutcome.NotUpgraded), r.ReadUInt64(), r.ReadVersion(), unchecked((long)r.ReadUInt64()))),
+        Of(65, (ref w, m) => w.Write((int)m.Outcome).Write(m.SlotMapHash).Write(m.Version).Write(unchecked((ulong)m.Number)).Write(m.AreOwnersSilent),
+            (ref r) => new ChangeReply(r.ReadEnum(ChangeOutcome.NotUpgraded), r.ReadUInt64(), r.ReadVersion(), unchecked((long)r.ReadUInt64()))
+            {
+                AreOwnersSilent = r.HasOptional(MessagePackType.Boolean) && r.ReadBoolean(),
+            }),
         Of(66, (ref w, m) => w.Write(m.Id).Write(m.Key.Span).Write((int)m.Condition).Write(m.Expected).Write(m.Remove).Write(m.KeepsExpiration)
-            .Write(m.Remaining).Value(m.Value).Write(m.SlotMapHash), (ref r) =>
+            .Write(m.Remaining).Value(m.Value).Write(m.SlotMapHash).Write(m.Deadline).Write(m.LockId.Span).Write(m.IsExpendable), (ref r) =>
         {
             var id = r.ReadVersion();
             return new CompareAndSetRequest(r.ReadKey(), r.ReadEnum(ChangeCondition.Version), r.ReadVersion(), r.ReadBoolean(), r.ReadBoolean(),
-                r.ReadRemaining(), r.ReadValue(), r.ReadUInt64()) { Id = id };
+                r.ReadRemaining(), r.ReadValue(), r.ReadUInt64())
+            {
+                Id = id,
+                Deadline = r.HasOptional(MessagePackType.Integer) ? r.ReadUInt64() : 0,
+                LockId = r.HasOptional(MessagePackType.Binary) ? r.ReadKey() : default,
+                IsExpendable = r.HasOptional(MessagePackType.Boolean) && r.ReadBoolean(),
+            };
         }, reply: 65),
         Of(68, (ref w, m) => w.Write(m.Entry).Write(m.MadeFrom).Write(m.SlotMapHash).Write(m.IsTemporary),
             (ref r) => new ChangeCopyRequest(r.ReadEntry(), r.ReadVersion(), r.ReadUInt64(), r.ReadBoolean()), reply: 21),
@@ -140,6 +155,22 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
             writer.Write(read.Holder);
         }
     }
+
+    /// <summary>The last field is left out where it says nothing.</summary>
+    private static void WriteInventory(ref BodyWriter writer, SlotInventoryReply reply)
+    {
+        writer.Write(reply.SlotMapHash).Write(reply.Held)
+            .List(reply.Missing, static (ref w, absence) => w.Array(2).Write(absence.Identity).Write(absence.Milliseconds))
+            .Write(reply.IsWhole).Write((long)reply.TombstoneLifetime.TotalMilliseconds);
+        if (reply.Silent.Count > 0)
+        {
+            writer.List(reply.Silent, static (ref w, owner) =>
+                w.Array(5).Write(owner.Identity).Write(owner.Address).Write(owner.Slots).Write(owner.Since).Write(owner.Milliseconds));
+        }
+    }
+
+    private static SilentOwner ReadSilentOwner(ref BodyReader reader) =>
+        reader.ReadArray(static (ref r) => new SilentOwner(r.ReadIdentity(), r.ReadAddress(), r.ReadSlots(), r.ReadUInt64(), r.ReadInt32()));
 
     private static DigestRequest ReadDigest(ref BodyReader reader)
     {

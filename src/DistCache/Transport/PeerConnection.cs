@@ -65,7 +65,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
         {
             object? end = call.CancellationToken.IsCancellationRequested ? new OperationCanceledException(call.CancellationToken)
                 : node.Closing.IsCancellationRequested ? Closing
-                : IsIdle && !skipsBackOff && node.Time.GetTimestamp() < _retryAt ? _fault
+                : IsIdle && !skipsBackOff && node.Time.GetTimestamp() < _retryAt ? _fault! with { IsUnsent = true }
                 : null;
             if (end is not null)
             {
@@ -187,7 +187,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
         }
         finally
         {
-            calls.ForEach(call => node.Completions.Fail(call, fault));
+            calls.ForEach(call => node.Completions.Fail(call, call.Weight is null ? fault with { IsUnsent = true } : fault));
         }
     }
 

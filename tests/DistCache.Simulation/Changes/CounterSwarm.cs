@@ -31,7 +31,7 @@ public sealed class CounterSwarm
         cluster.Form();
         var callers = new ChangeCallers(cluster, Keys, Era);
         callers.Start(changesPerSecond: 10);
-        var faults = new CacheFaults(cluster, withCuts: false);
+        var faults = new CacheFaults(cluster, withCuts: false, withLateRequests: true);
         while (cluster.Simulation.Elapsed < War)
         {
             faults.InjectOne();

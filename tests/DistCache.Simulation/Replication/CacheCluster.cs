@@ -200,19 +200,28 @@ internal sealed class CacheCluster : IDisposable
 
     public async Task WriteAsync(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false, int valueBytes = sizeof(int))
     {
-        var write = History.Begin(key, isRemove, Simulation.Elapsed, lifetime, isSliding);
+        var write = Begin(node, key, isRemove, lifetime, isSliding);
         var milliseconds = (long?)lifetime?.TotalMilliseconds;
         RemainingTime? life = milliseconds is null ? null : isSliding ? new(Expiration.Never, milliseconds.Value, 0) : new(milliseconds.Value, 0, 0);
-        var cache = CacheOf(node);
-        if (await cache.WriteAsync(key, write.Value, life, valueBytes))
+        End(node, write, await CacheOf(node).WriteAsync(key, write.Value, life, valueBytes));
+    }
+
+    /// <summary>Enters a write into the history. <see cref="End"/> follows when its caller has the result.</summary>
+    public Write Begin(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false) =>
+        History.Begin(key, isRemove, Simulation.Elapsed, lifetime, isSliding, CacheOf(node));
+
+    public void End(SimulatedNode node, Write write, bool isAcknowledged)
+    {
+        if (isAcknowledged)
         {
-            write.Acknowledge(Simulation.Elapsed, HighestHeld(node, key), IsSettled() && IsQuick);
+            write.Acknowledge(Simulation.Elapsed, HighestHeld(node, write.Key), IsSettled() && IsQuick);
+            return;
         }
-        else
-        {
-            UnacknowledgedWrites += cache.HasStopped ? 0 : 1;
-            Simulation.Trace.Write(Simulation.Elapsed, node.Name, $"its write of {key}, begun at {write.Start}, is not acknowledged");
-        }
+
+        var cache = write.Caller!.Value.Process;
+        write.Fail(Simulation.Elapsed, Nodes.Any(static other => other.HasHadWrongClock) ? cache.Clock.Current : 0);
+        UnacknowledgedWrites += cache.HasStopped ? 0 : 1;
+        Simulation.Trace.Write(Simulation.Elapsed, node.Name, $"its write of {write.Key}, begun at {write.Start}, is not acknowledged");
     }
 
     /// <summary>

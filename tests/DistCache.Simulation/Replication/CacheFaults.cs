@@ -6,7 +6,7 @@ namespace DistCache.Simulation.Replication;
 /// Breaks something, or mends it, as the simulation's seed says. Knows what the promise covers: where more copies go at once than it does,
 /// the history is told.
 /// </summary>
-internal sealed class CacheFaults(CacheCluster cluster, bool withCuts)
+internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool withLateRequests = false)
 {
     /// <summary>After the last fault ended, what it left behind is offered, fetched and released within this.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
@@ -27,7 +27,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts)
         }
 
         var node = cluster.Nodes[_random.Next(cluster.Nodes.Count)];
-        switch (_random.Next(12))
+        switch (_random.Next(withLateRequests ? 14 : 12))
         {
             case 0 or 1 when node.IsRunning && IsAllowedToLose():
                 node.Crash(isMachineOff: _random.Next(2) == 0);
@@ -73,6 +73,12 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts)
                 var loss = withCuts ? _random.Next(2) * 0.05 : 0;
                 Break($"messages take up to {delay}, of {loss:P0} nothing is heard", () => cluster.Members.Network.Default =
                     Link.Good with { MaximumDelay = delay, Loss = loss, Duplication = _random.NextDouble() });
+                break;
+            case 12 or 13:
+                var lateness = _random.NextDouble() / 5;
+                cluster.History.ExpirySlack += Link.LongestStall;
+                Break($"{lateness:P0} of the writes arrive late", () => cluster.Members.Network.Default =
+                    cluster.Members.Network.Default with { Lateness = lateness });
                 break;
         }
     }

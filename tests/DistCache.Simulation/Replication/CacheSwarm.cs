@@ -69,7 +69,7 @@ public sealed class CacheSwarm
         }
 
         cluster.StartLoad(operationsPerSecond: 15);
-        var faults = new CacheFaults(cluster, withCuts);
+        var faults = new CacheFaults(cluster, withCuts, withLateRequests: true);
         for (var round = 0; round < war.Count; round++)
         {
             Disturb(cluster, faults, war.Length, war.LongestGap);

@@ -23,12 +23,28 @@ internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? L
     /// <summary>All nodes worked by one table when it was acknowledged, and answered each other in time.</summary>
     public bool WasSettled { get; private set; }
 
+    /// <summary>The process of its caller, with that process's hybrid clock when it began.</summary>
+    public (CacheProcess Process, ulong Clock)? Caller { get; init; }
+
+    /// <summary>When its caller got an exception; the end of time if it got none.</summary>
+    public TimeSpan FailedAt { get; private set; } = TimeSpan.MaxValue;
+
+    /// <summary>The hybrid clock of its process when it failed, if a clock was wrong by then; else 0.</summary>
+    public ulong WrongClock { get; private set; }
+
+    /// <summary>When its caller cancelled it; the end of time if it did not.</summary>
+    public TimeSpan CancelledAt { get; private set; } = TimeSpan.MaxValue;
+
+    public void Fail(TimeSpan now, ulong wrongClock) => (FailedAt, WrongClock) = (now, wrongClock);
+
+    public void Cancel(TimeSpan now) => CancelledAt = now;
+
     public void Acknowledge(TimeSpan now, EntryVersion? held, bool isSettled) => (End, Version, WasSettled) = (now, held, isSettled);
 }
 
 /// <summary>
-/// Everything that callers wrote, and what of it a read may give. A write is over when it was acknowledged; one that was not may take
-/// effect at any time.
+/// Everything that callers wrote, and what of it a read may give. A write is over when it was acknowledged. One that was not may take
+/// effect at any time, but not in place of a write that began after it had failed.
 /// </summary>
 internal sealed class History
 {
@@ -85,9 +101,12 @@ internal sealed class History
         }
     }
 
-    public Write Begin(string key, bool isRemove, TimeSpan now, TimeSpan? lifetime = null, bool isSliding = false)
+    public Write Begin(string key, bool isRemove, TimeSpan now, TimeSpan? lifetime = null, bool isSliding = false, CacheProcess? caller = null)
     {
-        var write = new Write(key, isRemove ? null : ++_lastValue, now, isRemove ? null : lifetime, isSliding);
+        var write = new Write(key, isRemove ? null : ++_lastValue, now, isRemove ? null : lifetime, isSliding)
+        {
+            Caller = caller is null ? null : (caller, caller.Clock.Current),
+        };
         (_writes.TryGetValue(key, out var writes) ? writes : _writes[key] = []).Add(write);
         return write;
     }
@@ -134,9 +153,17 @@ internal sealed class History
     /// a write superseded is gone with it.
     /// </summary>
     private bool MayHide(Write source, Write write) =>
-        source.End >= write.Start - (write.WasSettled ? Resolution : UnsettledResolution)
+        (source.End >= write.Start - (write.WasSettled ? Resolution : UnsettledResolution) && !WasGivenUpBefore(source, write))
         || source.Version > write.Version
         || MayBeUndone(write);
+
+    /// <summary>
+    /// The source threw or was cancelled before the write began in the same process, or it threw before the write began in another one. There
+    /// the node whose clock is ahead still wins, as long as the other one has not heard that clock.
+    /// </summary>
+    private static bool WasGivenUpBefore(Write source, Write write) => write.Caller is var (process, clock) && (source.Caller?.Process == process
+        ? source.FailedAt <= write.Start || source.CancelledAt <= write.Start
+        : source.FailedAt <= write.Start - Resolution && source.WrongClock <= clock);
 
     /// <summary>It ends, or ends another one, and was made while a side was unknown.</summary>
     private bool MayBeUndone(Write write) => write.HasEnd && _estranged.Exists(time => write.Start >= time.From && write.Start <= time.To);

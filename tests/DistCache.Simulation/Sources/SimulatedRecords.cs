@@ -25,14 +25,14 @@ internal sealed class SimulatedRecords(Replicator replicator, Seams seams, strin
 
     public async ValueTask<CacheLock?> TryLockAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default)
     {
-        byte[] key = [EntryKey.LockMark, .. Encode(name)];
+        var acquire = replicator.Locks.NewAcquire([EntryKey.LockMark, .. Encode(name)], lease);
         for (var began = seams.Time.GetTimestamp(); ;)
         {
             var (startedAt, startedOn) = (seams.Time.GetTimestamp(), seams.Time.GetUtcNow());
-            var reply = await ChangeAsync(key, ChangeCondition.Nothing, default, ReadOnlyMemory<byte>.Empty, (long)lease.TotalMilliseconds);
+            var reply = Checked(await replicator.Locks.AcquireAsync(acquire, cancellationToken));
             if (reply.Outcome == ChangeOutcome.Changed)
             {
-                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, seams.Time, () => ReleaseAsync(key, reply.Version), ended: static () => { });
+                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, seams.Time, () => new(replicator.Locks.ReleaseAsync(acquire, reply.Version)), ended: static () => { });
             }
 
             if (seams.Time.GetElapsedTime(began) >= waitAtMost)
@@ -63,23 +63,13 @@ internal sealed class SimulatedRecords(Replicator replicator, Seams seams, strin
 
     private byte[] Encode(string key) => [.. EntryKey.RecordMark, .. Encoding.UTF8.GetBytes(prefix + key)];
 
-    private async ValueTask ReleaseAsync(byte[] key, EntryVersion version)
+    private async ValueTask<ChangeReply> ChangeAsync(byte[] key, ChangeCondition condition, EntryVersion expected, ReadOnlyMemory<byte>? value)
     {
-        try
-        {
-            await ChangeAsync(key, ChangeCondition.Version, version, value: null);
-        }
-        catch (DistCacheUnavailableException)
-        {
-            // The lock ends with its lease.
-        }
+        var remaining = value is null ? default : RemainingTime.Unlimited;
+        var request = new CompareAndSetRequest(key, condition, expected, value is null, KeepsExpiration: false, remaining, value ?? default, 0);
+        return Checked(await replicator.Changes.ChangeAsync(request, CancellationToken.None));
     }
 
-    private async ValueTask<ChangeReply> ChangeAsync(byte[] key, ChangeCondition condition, EntryVersion expected, ReadOnlyMemory<byte>? value, long milliseconds = Expiration.Never)
-    {
-        var remaining = value is null ? default : new RemainingTime(milliseconds, 0, 0);
-        var request = new CompareAndSetRequest(key, condition, expected, value is null, KeepsExpiration: false, remaining, value ?? default, 0);
-        var reply = await replicator.Changes.ChangeAsync(request, CancellationToken.None);
-        return reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected ? reply : throw new DistCacheUnavailableException($"{reply.Outcome}");
-    }
+    private static ChangeReply Checked(ChangeReply reply) =>
+        reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected ? reply : throw new DistCacheUnavailableException($"{reply.Outcome}");
 }

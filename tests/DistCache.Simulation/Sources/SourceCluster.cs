@@ -102,7 +102,7 @@ internal sealed class SourceCluster : IDisposable
     public void Dispose() => Caches.Dispose();
 
     private bool IsRight(Item item) =>
-        Database[item.Key] == item.Acknowledged || (item.IsUnknown && Database[item.Key] == item.Attempted) || IsForgiven(item);
+        Database[item.Key] == item.Acknowledged || item.Unknown.Contains(Database[item.Key]) || IsForgiven(item);
 
     /// <summary>Since then more nodes were away at once than the promise covers, or there were two clusters.</summary>
     private bool IsForgiven(Item item) => item.Begun <= _disturbedUntil || (item.Begun <= Caches.History.ForgivenUntil && Caches.History.ForgivenUntil > TimeSpan.Zero);
@@ -113,6 +113,7 @@ internal sealed class SourceCluster : IDisposable
     private async Task CallAsync()
     {
         Item? item = null;
+        Life? failedIn = null;
         for (var number = 1; _isOn; number++)
         {
             await PauseAsync(40);
@@ -123,29 +124,31 @@ internal sealed class SourceCluster : IDisposable
                 continue;
             }
 
-            if (item is null || IsForgiven(item))
+            // The clocks are wrong, so a write that threw is certain to be older than the next one only in the same process.
+            var node = ready.FirstOrDefault(node => node.Life == failedIn) ?? ready[Simulation.Random.Next(ready.Length)];
+            if (item is null || IsForgiven(item) || (failedIn is not null && failedIn != node.Life))
             {
                 _items.Add(item = new Item($"k{_items.Count}", Simulation.Elapsed));
             }
 
-            var node = ready[Simulation.Random.Next(ready.Length)];
             var life = node.Life;
-            item.Attempted = Simulation.Random.Next(5) == 0 ? null : number;
-            item.IsUnknown = true;
-            var call = SourceOf(node).WriteAsync(item.Key, item.Attempted);
+            int? value = Simulation.Random.Next(5) == 0 ? null : number;
+            item.Unknown.Add(value);
+            var call = SourceOf(node).WriteAsync(item.Key, value);
             while (!call.IsCompleted && !life.IsOver)
             {
                 await PauseAsync(5);
             }
 
-            if (call.IsCompleted && call.Result)
+            var isLastWrite = failedIn is not null;
+            failedIn = call.IsCompleted && call.Result ? null : life;
+            if (failedIn is null)
             {
-                (item.Acknowledged, item.IsUnknown) = (item.Attempted, false);
-            }
-            else
-            {
-                // It may still be written, by a node that is paused now: the key is left as it is.
-                item = null;
+                item.Acknowledged = value;
+                item.Unknown.Clear();
+
+                // No further write may hide that a late request has replaced this one.
+                item = isLastWrite ? null : item;
             }
         }
     }
@@ -168,12 +171,9 @@ internal sealed class SourceCluster : IDisposable
         /// <summary>The last value that was acknowledged; null if the key was removed.</summary>
         public int? Acknowledged { get; set; }
 
-        /// <summary>The value that was written last.</summary>
-        public int? Attempted { get; set; }
+        /// <summary>The values of later writes, whose outcome is unknown.</summary>
+        public List<int?> Unknown { get; } = [];
 
-        /// <summary>Whether <see cref="Attempted"/> was written is unknown.</summary>
-        public bool IsUnknown { get; set; }
-
-        public override string ToString() => $"{Key} = {Acknowledged}{(IsUnknown ? $" or {Attempted}" : "")}";
+        public override string ToString() => $"{Key} = {Acknowledged}{string.Concat(Unknown.Select(static value => $" or {value}"))}";
     }
 }

@@ -23,7 +23,7 @@ public sealed class SourceSwarm
         var shape = new Random(seed);
         using var cluster = new SourceCluster(shape.Next(2, 5), seed, shape.Next(3) == 0 ? SourceWrite.Through : SourceWrite.Behind).Form();
         cluster.StartCallers(Callers);
-        var faults = new CacheFaults(cluster.Caches, withCuts: false);
+        var faults = new CacheFaults(cluster.Caches, withCuts: false, withLateRequests: true);
         for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end;)
         {
             cluster.Database.IsAway = shape.Next(4) == 0;

@@ -19,6 +19,8 @@ internal sealed class ChangeClusterTests
             await host.StopAsync(limit.Token);
             host.Dispose();
         }
+
+        _hosts.Clear();
     }
 
     [Test]
@@ -39,6 +41,33 @@ internal sealed class ChangeClusterTests
 
         var locks = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => caches[i % 2].TryLockAsync("job", TimeSpan.FromHours(1), cancellationToken: token).AsTask()));
         Assert.That(locks.Count(static held => held is not null), Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task Locks_WhoseCallersCancel_AreFreeAgain(CancellationToken token)
+    {
+        var caches = new[] { await StartAsync(token), await StartAsync(token) };
+        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        var cancelled = 0;
+        for (var i = 0; i < 50; i++)
+        {
+            using var aborted = new CancellationTokenSource();
+            var call = caches[0].TryLockAsync($"order:{i}", TimeSpan.FromHours(1), cancellationToken: aborted.Token);
+            aborted.Cancel();
+            try
+            {
+                await using var held = await call;
+            }
+            catch (OperationCanceledException)
+            {
+                cancelled++;
+            }
+        }
+
+        for (var i = 0; i < 50; i++)
+        {
+            Assert.That(await caches[1].TryLockAsync($"order:{i}", TimeSpan.FromHours(1), Patience.Time / 2, token), Is.Not.Null, $"after {cancelled} cancelled calls");
+        }
     }
 
     private async Task<IDistCache> StartAsync(CancellationToken token)

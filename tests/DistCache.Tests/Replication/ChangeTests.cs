@@ -54,16 +54,75 @@ internal sealed class ChangeTests
         Assert.That(Text(primary.Held(key)), Is.EqualTo("1"));
     }
 
+    /// <summary>A stream that is closed for a protocol violation ends its calls as refused, also those that the leader has carried out.</summary>
+    [Test]
+    public async Task Increment_ThatWasSent_IsNotRepeatedWhateverEndsItsStream([Values] FaultKind kind)
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c");
+        var (primary, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var key = cluster.KeyOfOthers(caller, primary);
+        cluster.Replied = reply => reply is ChangeReply { Number: 1 } ? new PeerFault(kind, "Test.") : reply;
+        var increment = IncrementAsync(caller, key);
+        cluster.Time.Advance(cluster.Options.Timeout);
+
+        Assert.That((await increment).Outcome, Is.EqualTo(kind == FaultKind.Unsupported ? ChangeOutcome.NotUpgraded : ChangeOutcome.Unknown));
+        Assert.That(Text(primary.Held(key)), Is.EqualTo("1"));
+    }
+
     [Test]
     public async Task Increment_ThatArrivesTwice_CountsOnce()
     {
         using var cluster = new InMemoryCluster("a", "b");
         var (leader, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
-        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0) { Id = new EntryVersion(5, 5) };
+        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0) { Id = new EntryVersion(caller.Clock.Next(), 5) };
         var first = await leader.Replicator.Handle(caller.Identity, request)!.Value;
         var second = await leader.Replicator.Handle(caller.Identity, request)!.Value;
         Assert.That(((ChangeReply)first).Number, Is.EqualTo(1));
         Assert.That(second, Is.EqualTo(first));
+    }
+
+    [Test]
+    public async Task Increment_WhoseConnectionBreaks_IsUnknownOnlyAfterItsDeadline()
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c");
+        var (primary, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var key = cluster.KeyOfOthers(caller, primary);
+        PeerRequest? late = null;
+        cluster.Fault = (_, _, request) => request is ChangeRequest && (late = request) is not null ? new PeerFault(FaultKind.Unreachable, "Test.") : null;
+        var increment = IncrementAsync(caller, key);
+        Assert.That(increment.IsCompleted, Is.False);
+        cluster.Time.Advance(cluster.Options.Timeout);
+        Assert.That((await increment).Outcome, Is.EqualTo(ChangeOutcome.Unknown));
+
+        cluster.Time.Advance(TimeSpan.FromMilliseconds(1));
+        await cluster.Nodes[2].SetAsync(key, Encoding.UTF8.GetBytes("100"));
+        await primary.Replicator.Handle(caller.Identity, late!)!.Value;
+        Assert.That(Text(primary.Held(key)), Is.EqualTo("100"));
+    }
+
+    /// <summary>A node of release 0.2 sends no deadline. Its request's id tells when it was sent.</summary>
+    [TestCase(0, ChangeOutcome.Changed)]
+    [TestCase(2, ChangeOutcome.Refused)]
+    public async Task Increment_WithoutADeadline_IsMadeWithinTheLeadersTimeout(int secondsLate, ChangeOutcome expected)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var (leader, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0) { Id = new(caller.Clock.Next(), 5) };
+        cluster.Time.Advance(TimeSpan.FromSeconds(secondsLate));
+
+        Assert.That(((ChangeReply)await leader.Replicator.Handle(caller.Identity, request)!.Value).Outcome, Is.EqualTo(expected));
+    }
+
+    [Test]
+    public async Task Increment_AtALeaderWhoseClockIsAhead_IsSentAgainAndCountsOnce()
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c");
+        var (primary, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var key = cluster.KeyOfOthers(caller, primary);
+        primary.Clock.TryMerge(HybridClock.Add(primary.Clock.Current, TimeSpan.FromHours(1)));
+
+        Assert.That((await IncrementAsync(caller, key)).Number, Is.EqualTo(1));
+        Assert.That(cluster.Delivered.Where(static sent => sent.Request is IncrementRequest).Select(static sent => sent.To), Is.EqualTo(new[] { primary.Identity.Name, primary.Identity.Name }));
     }
 
     [Test]
@@ -81,7 +140,7 @@ internal sealed class ChangeTests
         using var cluster = new InMemoryCluster("a", "b");
         byte[] key = [.. EntryKey.RecordMark, 1];
         var (primary, leader) = (cluster.OwnersOf(key).First(), cluster.OwnersOf(key).Last());
-        cluster.Fault = static (_, _, request) => request is CompareAndSetRequest ? new PeerFault(FaultKind.Refused, "Test.") : null;
+        cluster.Fault = static (_, _, request) => request is CompareAndSetRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;
 
         // More than a new record may take, and less than a copy.
         var request = new CompareAndSetRequest(key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, new byte[leader.Memory.SizeLimit * 7 / 100], 0);
@@ -98,7 +157,7 @@ internal sealed class ChangeTests
         var (primary, leader) = (cluster.Nodes[0], cluster.Nodes[1]);
         var key = Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(leader, primary, skip))
             .First(key => cluster.OwnersOf(key).Contains(leader) && InMemoryCluster.IsLedBy(later.Nodes[0], later.Nodes[0], key));
-        cluster.Fault = static (_, _, request) => request is IncrementRequest ? new PeerFault(FaultKind.Refused, "Test.") : null;
+        cluster.Fault = static (_, _, request) => request is IncrementRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;
         var arrives = new TaskCompletionSource();
         cluster.HoldReply = (from, reply) => from == leader && reply is ReplicateReply ? arrives.Task : null;
         var increment = IncrementAsync(leader, key);

@@ -119,7 +119,7 @@ public sealed class PauseDetectorTests : IDisposable
     public void Doubt_WhoseLogFails_IsSeenToAllTheSame()
     {
         var view = _cluster.Nodes[0].Replicator.Ownership.Current.View;
-        var ownership = new RoutingManager(view, new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)), 1, new FaultyLogger());
+        var ownership = new RoutingManager(view, new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)), new SilentOwners(new(_cluster.Time), _cluster.Time), 1, new FaultyLogger());
         ownership.ImportBegins += _ => _doubts++;
         Assert.That(() => ownership.RequireRevalidation(static () => Timeout, static () => { }), Throws.InvalidOperationException);
         Assert.That(_doubts, Is.EqualTo(1));

@@ -34,6 +34,7 @@ internal sealed class HostilePeerTests
         var fault = await here.Transport.SendAsync(peer.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
 
         Assert.That(fault, Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(expected), $"{fault}");
+        Assert.That(((PeerFault)fault).IsUnsent, Is.False, "the peer may have carried the request out");
         await using var friend = await TestNode.StartAsync("friend");
         Assert.That(await here.SendAsync(friend, TestNode.Read("key")), Is.TypeOf<ReadReply>());
     }
@@ -61,6 +62,7 @@ internal sealed class HostilePeerTests
 
         Assert.That(fault, Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.Refused));
         Assert.That(((PeerFault)fault).Reason, Does.Contain("nonce"));
+        Assert.That(((PeerFault)fault).IsUnsent, "the request may be sent to another node");
     }
 
     /// <summary>A dial that was refused before the peer's port was open, and hears of it after another channel already stands.</summary>

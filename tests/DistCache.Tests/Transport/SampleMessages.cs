@@ -29,9 +29,15 @@ internal static class SampleMessages
             yield return request;
         }
 
-        yield return new IncrementRequest(Bytes("key"), long.MinValue, Remaining, Table) { Id = Version };
+        yield return new IncrementRequest(Bytes("key"), long.MinValue, Remaining, Table) { Id = Version, Deadline = ulong.MaxValue };
         yield return new CompareAndSetRequest(
-            Bytes("key"), Enum.GetValues<ChangeCondition>().Max(), Version, Remove: true, KeepsExpiration: true, Remaining, Bytes("value"), Table) { Id = Version };
+            Bytes("key"), Enum.GetValues<ChangeCondition>().Max(), Version, Remove: true, KeepsExpiration: true, Remaining, Bytes("value"), Table)
+        {
+            Id = Version,
+            Deadline = ulong.MaxValue,
+            LockId = Bytes("id"),
+            IsExpendable = true,
+        };
         yield return new ChangeCopyRequest(Entry, Version, Table, IsTemporary: true);
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Holder = uint.MaxValue };
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01" };
@@ -56,7 +62,11 @@ internal static class SampleMessages
             yield return reply;
         }
 
-        yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1);
+        yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1) { AreOwnersSilent = true };
+        yield return new SlotInventoryReply(Table, Slots(), [], IsWhole: true, TimeSpan.FromHours(1))
+        {
+            Silent = [new SilentOwner(Identity, new PeerAddress("host", 7_600), Slots(), ulong.MaxValue, 5_000)],
+        };
         yield return new RecallReply(ulong.MaxValue, Table);
         yield return new LeaseReply(uint.MaxValue, ulong.MaxValue, Drops: 7, Milliseconds: 1);
         yield return ClearReply.Instance;

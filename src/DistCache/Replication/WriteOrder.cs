@@ -1,0 +1,85 @@
+using DistCache.Entries;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Keeps the writes of this node's callers behind a change that was cancelled. The leader gives a change its version when it makes the
+/// change, so one that is still on its way would replace a later write. The next writes of the key therefore wait until the change has
+/// its answer or is past its deadline, and then begin in the order of their calls.
+/// </summary>
+internal sealed class WriteOrder
+{
+    private readonly Lock _lock = new();
+
+    /// <summary>The end of the last turn for each hash of a key. A write may wait in vain if two keys have the same hash.</summary>
+    private readonly Dictionary<ulong, TaskCompletionSource> _lastTurns = [];
+    private volatile bool _isEmpty = true;
+
+    /// <summary>Whether a write of this key must begin with <see cref="BeginInTurnAsync"/>. Nearly always this only reads a flag.</summary>
+    public bool MustWait(ReadOnlySpan<byte> key)
+    {
+        if (_isEmpty)
+        {
+            return false;
+        }
+
+        lock (_lock)
+        {
+            return _lastTurns.ContainsKey(StableHash.Compute(key));
+        }
+    }
+
+    /// <summary>Makes later writes of the key wait for a change whose caller has cancelled.</summary>
+    public void HoldUntil(ReadOnlySpan<byte> key, Task change) => _ = TakeTurnAsync(StableHash.Compute(key), () => change);
+
+    /// <summary>Begins a write when it is its turn, and returns its result. The next write begins without waiting for that result.</summary>
+    public async Task<T> BeginInTurnAsync<T>(ReadOnlyMemory<byte> key, Func<Task<T>> begin)
+    {
+        Task<T>? write = null;
+        await TakeTurnAsync(StableHash.Compute(key.Span), () =>
+        {
+            write = begin();
+            return Task.CompletedTask;
+        }).ConfigureAwait(false);
+        return await write!.ConfigureAwait(false);
+    }
+
+    /// <summary>Completes when no change that was cancelled before this call can get a version any more, of whichever key.</summary>
+    public Task WaitForAllAsync()
+    {
+        lock (_lock)
+        {
+            return Task.WhenAll([Task.CompletedTask, .. _lastTurns.Values.Select(static turn => turn.Task)]);
+        }
+    }
+
+    private async Task TakeTurnAsync(ulong hash, Func<Task> act)
+    {
+        var turn = new TaskCompletionSource();
+        TaskCompletionSource? previous;
+        lock (_lock)
+        {
+            previous = _lastTurns.GetValueOrDefault(hash);
+            (_lastTurns[hash], _isEmpty) = (turn, false);
+        }
+
+        try
+        {
+            await (previous?.Task ?? Task.CompletedTask).ConfigureAwait(false);
+            await act().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                if (_lastTurns[hash] == turn)
+                {
+                    _lastTurns.Remove(hash);
+                    _isEmpty = _lastTurns.Count == 0;
+                }
+            }
+
+            turn.SetResult();
+        }
+    }
+}

@@ -1,0 +1,133 @@
+using System.Buffers;
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Simulation.Membership;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Changes;
+
+/// <summary>
+/// Each caller writes a key of its own, by changes and plain writes in turn, while requests arrive after their callers have timed out or
+/// cancelled. After a write that failed it writes once more, and leaves the key: so the late request meets exactly one later write, and must
+/// not replace it. Seeds as in <see cref="CacheSwarm"/>.
+/// </summary>
+public sealed class LateRequestSwarm
+{
+    private const int Batches = 4;
+    private const int Callers = 6;
+
+    private static readonly TimeSpan War = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
+
+    [Test]
+    public void Writes_ThatFailed_ReplaceNoLaterWrite([Range(0, Batches - 1)] int batch) => Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 20);
+
+    private static void Run(int seed)
+    {
+        var shape = new Random(seed);
+        var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
+        using var cluster = new CacheCluster(shape.Next(3, 6), seed, options: options);
+
+        // Without cuts the clocks are wrong.
+        var withCuts = shape.Next(2) == 0;
+        if (!withCuts)
+        {
+            cluster.History.UnsettledResolution = TimeSpan.FromSeconds(1);
+            cluster.Nodes[0].ClockError = TimeSpan.FromHours(shape.Next(-1, 2));
+        }
+
+        cluster.Form();
+        var end = cluster.Simulation.Elapsed + War;
+        var callers = Enumerable.Range(0, Callers).Select(number => new Caller(cluster, number).RunAsync(end)).ToArray();
+        var faults = new CacheFaults(cluster, withCuts, withLateRequests: true);
+        while (cluster.Simulation.Elapsed < end)
+        {
+            faults.InjectOne();
+            cluster.Simulation.Run(LongestGap * cluster.Simulation.Random.NextDouble());
+        }
+
+        faults.EndAll();
+        cluster.CheckEverything();
+        cluster.CheckErrors();
+        Assert.That(callers.Select(static caller => caller.Status), Is.All.EqualTo(TaskStatus.RanToCompletion));
+    }
+
+    private sealed class Caller(CacheCluster cluster, int number)
+    {
+        private readonly Simulation _simulation = cluster.Simulation;
+
+        public async Task RunAsync(TimeSpan end)
+        {
+            var (keys, hasFailed) = (0, false);
+            SimulatedNode? cancelledOn = null;
+            while (_simulation.Elapsed < end)
+            {
+                await PauseAsync(hasFailed ? 2 : 100);
+                var ready = _simulation.RunningNodes.Where(static node => !node.IsPaused && CacheCluster.CacheOf(node).HasStarted).ToArray();
+                if (ready.Length == 0)
+                {
+                    continue;
+                }
+
+                // A cancelled write is ordered before the next writes of its own process only.
+                var node = ready.Contains(cancelledOn) ? cancelledOn! : ready[_simulation.Random.Next(ready.Length)];
+                var life = node.Life;
+                var call = WriteAsync(node, $"k{number}.{keys}");
+                while (!call.IsCompleted && !life.IsOver)
+                {
+                    await PauseAsync(4);
+                }
+
+                var isAcknowledged = call.IsCompleted && await call == true;
+                cancelledOn = call.IsCompleted && await call is null ? node : null;
+                keys += hasFailed && isAcknowledged ? 1 : 0;
+                hasFailed = !isAcknowledged;
+            }
+        }
+
+        /// <summary>Whether the write was acknowledged; null if it was cancelled.</summary>
+        private async Task<bool?> WriteAsync(SimulatedNode node, string key)
+        {
+            var write = cluster.Begin(node, key);
+            using var cancellation = new CancellationTokenSource();
+            var cancel = _simulation.Random.Next(10) == 0
+                ? _simulation.Schedule(TimeSpan.FromMilliseconds(Math.Pow(500, _simulation.Random.NextDouble()) - 1), node.Life, cancellation.Cancel)
+                : null;
+            try
+            {
+                var isAcknowledged = await SendAsync(CacheCluster.CacheOf(node), Encoding.UTF8.GetBytes(key), BitConverter.GetBytes(write.Value!.Value), cancellation.Token);
+                cluster.End(node, write, isAcknowledged);
+                return isAcknowledged;
+            }
+            catch (OperationCanceledException)
+            {
+                write.Cancel(_simulation.Elapsed);
+                return null;
+            }
+            finally
+            {
+                cancel?.IsCancelled = true;
+            }
+        }
+
+        private async Task<bool> SendAsync(CacheProcess cache, byte[] key, byte[] value, CancellationToken token)
+        {
+            if (_simulation.Random.Next(3) == 0)
+            {
+                var written = await cache.Replicator.Writes.WriteAsync(key, remove: false, RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
+                return written.Outcome == WriteOutcome.Acknowledged;
+            }
+
+            var set = new CompareAndSetRequest(key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, value, 0);
+            return (await cache.Replicator.Changes.ChangeAsync(set, token)).Outcome == ChangeOutcome.Changed;
+        }
+
+        private Task PauseAsync(int milliseconds)
+        {
+            var pause = new TaskCompletionSource();
+            _simulation.Schedule(TimeSpan.FromMilliseconds(milliseconds * _simulation.Random.NextDouble()), null, pause.SetResult);
+            return pause.Task;
+        }
+    }
+}

@@ -1,0 +1,208 @@
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Changes;
+
+/// <summary>Both owners of a counter of 1,000 go away. A leader that has reached neither must not count from zero.</summary>
+public sealed class SilentOwnerScenarios
+{
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+    private static readonly byte[] Key = "counter"u8.ToArray();
+
+    [Test]
+    public void Counter_WhoseOwnersAreSilent_IsRefusedUntilTheyAreBack([Values] bool arePaused, [Values(0, 1, 2)] int secondsApart, [Range(1, 2)] int seed)
+    {
+        using var cluster = Form(seed, out var owners);
+        Silence(cluster, owners[0], arePaused);
+        cluster.Members.Network.Loses = static message => message is StampedRequest { Request: TransferRequest };
+        cluster.Simulation.Run(secondsApart * 2 * Second);
+        Silence(cluster, owners[1], arePaused);
+        cluster.Members.Network.Loses = null;
+
+        AssertIsRefusedFor(cluster, owners, 30 * Second);
+
+        cluster.Members.Network.Heal();
+        Array.ForEach(arePaused ? owners : [], static owner => owner.Resume());
+        cluster.Settle();
+        Assert.That(Increment(cluster, cluster.Nodes[0]).Number, Is.EqualTo(1_001), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Counter_WithOneOwnerBack_GoesOn([Range(1, 3)] int seed)
+    {
+        using var cluster = Form(seed, out var owners);
+        Array.ForEach(owners, static owner => owner.Pause());
+        AssertIsRefusedFor(cluster, owners, 20 * Second);
+
+        owners[1].Resume();
+        Assert.That(IncrementSoon(cluster, owners), Is.EqualTo(1_001), cluster.Simulation.Describe);
+    }
+
+    /// <summary>An orchestrator replaces the silent nodes. The new ones have never seen the slot map in which those owned the key.</summary>
+    [Test]
+    public void Counter_WhoseOwnersAreSilent_IsRefusedByNodesThatJoinToo([Values(0, 2, 15)] int afterSeconds, [Range(1, 3)] int seed)
+    {
+        using var cluster = Form(seed, out var owners);
+        Array.ForEach(owners, static owner => owner.Pause());
+        cluster.Simulation.Run(afterSeconds * Second);
+        var survivors = cluster.Nodes.Except(owners).ToArray();
+        cluster.Members.Seeds.Add(survivors[0].Address);
+        for (var i = 0; i < 6; i++)
+        {
+            cluster.Members.Add().Start();
+        }
+
+        AssertIsRefusedFor(cluster, owners, 30 * Second);
+    }
+
+    [Test]
+    public void Counter_WithOneOwnerRestartedAndOneSilent_IsRefused([Range(0, 1)] int restarted, [Range(1, 2)] int seed)
+    {
+        using var cluster = Form(seed, out var owners);
+        var silent = owners[1 - restarted];
+        silent.Pause();
+        owners[restarted].Crash();
+        owners[restarted].Start();
+
+        AssertIsRefusedFor(cluster, [silent], 30 * Second);
+    }
+
+    [Test]
+    public void Counter_WhoseOwnersWentSilentAfterItsCopiesWereRestored_GoesOn([Range(1, 3)] int seed)
+    {
+        using var cluster = Form(seed, out var owners);
+        foreach (var owner in owners)
+        {
+            owner.Crash(isMachineOff: true);
+            cluster.Simulation.Run(15 * Second);
+        }
+
+        Assert.That(Increment(cluster, cluster.Nodes.Except(owners).First()).Number, Is.EqualTo(1_001), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Counter_WhoseOwnersHaveCrashed_BeginsAgain()
+    {
+        using var cluster = Form(1, out var owners);
+        Array.ForEach(owners, static owner => owner.Crash());
+
+        Assert.That(IncrementSoon(cluster, owners), Is.EqualTo(1), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Counter_WhoseOwnersStaySilent_BeginsAgainAfterFiveMinutes()
+    {
+        using var cluster = Form(1, out var owners);
+        Array.ForEach(owners, static owner => owner.Crash(isMachineOff: true));
+        cluster.Simulation.Run(290 * Second);
+        AssertIsRefusedFor(cluster, owners, Second);
+
+        Assert.That(IncrementSoon(cluster, owners), Is.EqualTo(1), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Counter_WithoutMinimumMembers_StaysAvailable()
+    {
+        using var cluster = Form(1, out var owners, minimumMembers: 1);
+        Array.ForEach(owners, static owner => owner.Pause());
+
+        Assert.That(IncrementSoon(cluster, owners), Is.EqualTo(1), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Counter_ThatIsSetWhileItsOwnersAreSilent_GoesOnFromThere()
+    {
+        using var cluster = Form(1, out var owners);
+        Array.ForEach(owners, static owner => owner.Pause());
+        cluster.Simulation.Run(20 * Second);
+        var caller = cluster.Nodes.Except(owners).First();
+
+        var set = new CompareAndSetRequest(Key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, "50"u8.ToArray(), 0);
+        Assert.That(Change(cluster, caller, set).Outcome, Is.EqualTo(ChangeOutcome.Changed));
+        Assert.That(Increment(cluster, caller).Number, Is.EqualTo(51));
+    }
+
+    [Test]
+    public void Tokens_OfHoldersOnTwoSidesOfASplit_Differ([Values] bool haveMet, [Range(1, 3)] int seed)
+    {
+        using var cluster = new CacheCluster(2, seed);
+        if (haveMet)
+        {
+            cluster.Form();
+        }
+
+        cluster.Members.Isolate(cluster.Nodes[0]);
+        Array.ForEach(haveMet ? [] : cluster.Nodes.ToArray(), static node => node.Start());
+        cluster.Simulation.Run(20 * Second);
+        for (var i = 0; i < 50; i++)
+        {
+            byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes($"job{i}")];
+            var acquire = new CompareAndSetRequest(key, ChangeCondition.Nothing, default, false, false, new RemainingTime(60_000, 0, 0), default, 0);
+            var replies = cluster.Nodes.Select(node => Change(cluster, node, acquire)).ToArray();
+
+            Assert.That(replies.Select(static reply => reply.Outcome), Is.All.EqualTo(ChangeOutcome.Changed));
+            Assert.That(replies.Select(static reply => reply.Version.Clock), Is.Unique);
+            var now = SimulatedTime.TrueTime(cluster.Simulation).ToUnixTimeMilliseconds();
+            Assert.That((long)(replies[0].Version.Clock >> HybridClock.CounterBits), Is.EqualTo(now), "a token keeps the scale of the clock");
+            cluster.Simulation.Run(TimeSpan.FromMilliseconds(i % 2));
+        }
+    }
+
+    private static CacheCluster Form(int seed, out SimulatedNode[] owners, int minimumMembers = 3)
+    {
+        var cluster = new CacheCluster(5, seed, options: new ReplicationOptions { MinimumMembers = minimumMembers }).Form();
+        owners = cluster.OwnersOf("counter", cluster.Nodes[0]);
+        Assert.That(Change(cluster, cluster.Nodes[0], new IncrementRequest(Key, 1_000, RemainingTime.Unlimited, 0)).Number, Is.EqualTo(1_000));
+        return cluster;
+    }
+
+    private static void Silence(CacheCluster cluster, SimulatedNode node, bool isPaused)
+    {
+        if (isPaused)
+        {
+            node.Pause();
+        }
+        else
+        {
+            cluster.Members.Isolate(node);
+        }
+    }
+
+    /// <summary>Asks on all other nodes all the time. The increments are 0, so those that are made in secret change nothing.</summary>
+    private static void AssertIsRefusedFor(CacheCluster cluster, SimulatedNode[] silent, TimeSpan time)
+    {
+        List<Task<ChangeReply>> calls = [];
+        for (var end = cluster.Simulation.Elapsed + time; cluster.Simulation.Elapsed < end; cluster.Simulation.Run(Second / 5))
+        {
+            calls.AddRange(cluster.Nodes.Except(silent).Select(CacheCluster.CacheOf).Where(static cache => cache.HasStarted)
+                .Select(static cache => cache.Replicator.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)));
+        }
+
+        cluster.Simulation.Run(2 * Second);
+        Assert.That(calls.Select(static call => call.Result).Where(static reply => reply.Outcome == ChangeOutcome.Changed), Is.Empty, cluster.Simulation.Describe);
+    }
+
+    /// <summary>Waits until the counter can be read by a change, and increments it.</summary>
+    private static long IncrementSoon(CacheCluster cluster, SimulatedNode[] away)
+    {
+        var caller = cluster.Nodes.Except(away).First();
+        for (var i = 0; i < 20 && Increment(cluster, caller, by: 0).Outcome != ChangeOutcome.Changed; i++)
+        {
+            cluster.Simulation.Run(Second);
+        }
+
+        return Increment(cluster, caller).Number;
+    }
+
+    private static ChangeReply Increment(CacheCluster cluster, SimulatedNode node, long by = 1) =>
+        Change(cluster, node, new IncrementRequest(Key, by, RemainingTime.Unlimited, 0));
+
+    private static ChangeReply Change(CacheCluster cluster, SimulatedNode node, ChangeRequest request)
+    {
+        var change = CacheCluster.CacheOf(node).Replicator.Changes.ChangeAsync(request, CancellationToken.None);
+        cluster.Simulation.RunUntil(() => change.IsCompleted, 3 * Second, "it is answered");
+        return change.Result;
+    }
+}

@@ -1,0 +1,90 @@
+using DistCache.Hybrid;
+using DistCache.Sources;
+using DistCache.Tests.Replication;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace DistCache.Tests.Cancellation;
+
+/// <summary>What an application gets from a node, on top of an <see cref="InMemoryNode"/>: so a test can hold each single message.</summary>
+internal sealed class InMemoryApplication
+{
+    /// <summary>Leases last this long, so that a lock or claim which is free again was released and has not just expired.</summary>
+    public static readonly TimeSpan Lease = TimeSpan.FromMinutes(20);
+
+    private static readonly IServiceScopeFactory Scopes = new ServiceCollection().BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
+    private static readonly SerializerTable Serializers = new(static _ => null, static _ => null, []);
+
+    private readonly HybridStore _store;
+    private readonly TimeProvider _time;
+
+    public InMemoryApplication(InMemoryCluster cluster, InMemoryNode node)
+    {
+        var options = new DistCacheOptions();
+        options.Cluster.Listen = node.Address.ToString();
+        options.Replication.OnReadFailure = cluster.Options.OnReadFailure;
+        options.Replication.MinimumMembers = cluster.Options.MinimumMembers;
+        options.Hybrid.MaximumWait = 2 * Lease;
+        node.Unanswered = reason => DistributedCache.Unanswered(options.Replication, reason);
+        (Node, _time) = (node, cluster.Time);
+
+        var replicator = node.Replicator;
+        var inner = new DistributedCache(
+            replicator.Ownership, node.Memory, replicator.Reads, replicator.Writes, node.Clock, _time, options, NullLogger.Instance);
+        var plain = new InstrumentedCache(inner, new StartGate(options));
+        Plain = plain;
+        Items = new VersionedCache(plain, inner, replicator.Entries, replicator.Changes, replicator.Locks, replicator.Cleaner, _time);
+        _store = new HybridStore(
+            plain, replicator, node.Memory.Cleared.Tags, node.Clock, plain.Gate.WaitToReadAsync, new ObjectMemory(0), _time,
+            hasSystemTime: false, options.Memory.MaximumKeyBytes, options.Memory.MaximumValueBytes, options.Hybrid, NullLogger.Instance);
+        Hybrid = new ClusterHybridCache(_store, Serializers, "hybrid:");
+    }
+
+    public InMemoryNode Node { get; }
+
+    public IDistributedCache Plain { get; }
+
+    public VersionedCache Items { get; }
+
+    public HybridCache Hybrid { get; }
+
+    public static InMemoryApplication[] On(InMemoryCluster cluster) => [.. cluster.Nodes.Select(node => new InMemoryApplication(cluster, node))];
+
+    /// <summary>Adds the source "rows", as <c>AddSourcedCache</c> does.</summary>
+    public SourcedCache<string, string> AddSource(SourceWrite write, RowTable table)
+    {
+        var options = new SourceOptions { Write = write, SaveTimeout = Lease, Expiration = 10 * Lease };
+        var records = Items.RecordsWithPrefix("rows:");
+        return new SourcedCache<string, string>(
+            "rows",
+            new ClusterHybridCache(_store, Serializers, "source/rows:"),
+            Serializers.Get<string>(),
+            new SourceCalls<string, string>(Scopes, (_, _, _) => new(table.Row), (_, _, row, version, _) => table.SaveAsync(row, version), null),
+            options,
+            (save, forget) => new SourceWriter(
+                "rows", records, records.IsAbsentAsync, save, forget, () => _store.Self, options, _time, NullLogger.Instance));
+    }
+}
+
+/// <summary>A table of one row, which is written only over a lower version. A commit that was sent cannot be called back.</summary>
+internal sealed class RowTable
+{
+    private readonly Lock _lock = new();
+    private CacheVersion _version;
+    private volatile string _row = "first";
+
+    public string Row => _row;
+
+    public Func<Task> BeforeCommit { get; set; } = static () => Task.CompletedTask;
+
+    public async ValueTask SaveAsync(string row, CacheVersion version)
+    {
+        await BeforeCommit();
+        lock (_lock)
+        {
+            (_row, _version) = version > _version ? (row, version) : (_row, _version);
+        }
+    }
+}
