@@ -40,6 +40,19 @@ internal sealed class PackageTests
         _library.ReadDependencies(),
         Is.EquivalentTo(new[] { "Grpc.AspNetCore.Server 2.70.0", "Grpc.Net.Client 2.70.0", "MessagePack 2.5.307", "Microsoft.AspNetCore.App" }));
 
+    /// <summary>It uses internal types of the core, which may differ in any other version.</summary>
+    [Test]
+    public async Task RedisPackage_DependsOnExactlyItsOwnVersionOfTheCore()
+    {
+        await _library.PackRedisAsync();
+        Assert.That(_library.ReadDependencies("DistCache.Redis"), Does.Contain($"DistCache [{_library.Version}]"));
+    }
+
+    [TestCase("src/DistCache/DistCache.csproj", ExpectedResult = false)]
+    [TestCase("tests/DistCache.Tests/DistCache.Tests.csproj", ExpectedResult = true)]
+    public async Task<bool> Project_InACloneBelowAFolderSrc_NeedsNoDocumentationOutsideTheLibrary(string project) =>
+        (await _library.ReadPropertyAsync(project, "NoWarn")).Contains("CS1591", StringComparison.Ordinal);
+
     [Test]
     public async Task WebProject_ThatUsesTheLibrary_SharesACacheBetweenThreeProcesses([Values] bool asPackage)
     {

@@ -11,7 +11,12 @@ internal sealed class ClonedLibrary : IDisposable
     /// <summary>One that no package cache has.</summary>
     private readonly string _version = $"0.0.1-test.{Guid.NewGuid():N}";
 
-    private string Project => Path.Combine(_folder.FullName, "DistCache", "src", "DistCache", "DistCache.csproj");
+    public string Version => _version;
+
+    /// <summary>Below a folder "src" and with spaces, because the build must not depend on the folders above the clone.</summary>
+    private string Root => Path.Combine(_folder.FullName, "src", "my projects", "DistCache");
+
+    private string Project => Path.Combine(Root, "src", "DistCache", "DistCache.csproj");
 
     private string Feed => Path.Combine(_folder.FullName, "feed");
 
@@ -19,7 +24,7 @@ internal sealed class ClonedLibrary : IDisposable
     public async Task CreateAsync()
     {
         var source = new Uri(DotNet.FindRepository()).AbsoluteUri;
-        var (exitCode, output) = await DotNet.RunAsync("git", ["clone", "--quiet", "--depth", "1", source, Path.Combine(_folder.FullName, "DistCache")]);
+        var (exitCode, output) = await DotNet.RunAsync("git", ["clone", "--quiet", "--depth", "1", source, Root]);
         if (exitCode != 0)
         {
             Assert.Ignore($"Git cannot clone {source}. It says: {output.Trim()}");
@@ -28,10 +33,16 @@ internal sealed class ClonedLibrary : IDisposable
         await DotNet.PackAsync(Project, Feed, _version);
     }
 
+    public Task PackRedisAsync() => DotNet.PackAsync(Path.Combine(Root, "src", "DistCache.Redis", "DistCache.Redis.csproj"), Feed, _version);
+
+    /// <summary>The value that MSBuild computes for a property of a project in the clone.</summary>
+    public async Task<string> ReadPropertyAsync(string project, string name) =>
+        (await DotNet.RunAsync(DotNet.Program, ["msbuild", Path.Combine(Root, project), $"-getProperty:{name}", "-nodeReuse:false"])).Output.Trim();
+
     /// <summary>What the package brings into an application: names and lowest versions.</summary>
-    public IEnumerable<string> ReadDependencies()
+    public IEnumerable<string> ReadDependencies(string name = "DistCache")
     {
-        using var package = ZipFile.OpenRead(Directory.GetFiles(Feed, "DistCache.*.nupkg").Single());
+        using var package = ZipFile.OpenRead(Path.Combine(Feed, $"{name}.{_version}.nupkg"));
         using var specification = package.Entries.Single(static entry => entry.FullName.EndsWith(".nuspec", StringComparison.Ordinal)).Open();
         return [.. XDocument.Load(specification).Descendants().Where(static element => element.Name.LocalName is "dependency" or "frameworkReference")
             .Select(static element => string.Join(' ', element.Attributes().Where(static attribute => attribute.Name != "exclude").Select(static attribute => attribute.Value)))];
