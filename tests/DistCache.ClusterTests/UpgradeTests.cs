@@ -3,13 +3,15 @@ using System.Diagnostics;
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// Nodes of the released build and of this one in one cluster. The default is a short run; the long one is
+/// Nodes of an earlier release and of this build in one cluster. The default is a short run; the long one is
 /// <code>
 /// DISTCACHE_RUN_SECONDS=300 DISTCACHE_RUN_KEYS=200000 dotnet test -c Release tests/DistCache.ClusterTests --filter RollingUpgrade
 /// </code>
 /// </summary>
 [Platform(Unix)]
-internal sealed class UpgradeTests : ClusterTest
+[TestFixture("0.1")]
+[TestFixture("0.2")]
+internal sealed class UpgradeTests(string release) : ClusterTest
 {
     private const int Nodes = 3;
     private const int ReadsBefore = 2_000;
@@ -21,7 +23,10 @@ internal sealed class UpgradeTests : ClusterTest
 
     private static readonly TimeSpan Sliding = TimeSpan.FromSeconds(3);
 
-    private readonly ReleasedNode _released = new();
+    private readonly ReleasedNode _released = new(release);
+
+    /// <summary>Release 0.1 knows no atomic operations, locks or removals by prefix.</summary>
+    private bool KnowsChanges => release != "0.1";
 
     [OneTimeSetUp]
     public Task BuildReleasedNodeAsync() => _released.BuildAsync();
@@ -80,9 +85,11 @@ internal sealed class UpgradeTests : ClusterTest
 
         Array.ForEach(removed, key => entries.Remove(key));
         await AssertHoldsAsync(cluster, entries);
-        foreach (var refused in (Func<Task>[])[() => cluster[1].IncrementAsync("counter", 1), () => cluster[1].ClearAsync("small")])
+        var prefix = KnowsChanges ? "counter" : "small";
+        foreach (var call in (Func<Task>[])[() => cluster[1].IncrementAsync("counter", 1), () => cluster[1].ClearAsync(prefix)])
         {
-            Assert.That(refused, Throws.Exception.With.Message.Contains(Cluster.NameOf(0)).And.Message.Contains("Finish the upgrade"));
+            var isRefused = Throws.Exception.With.Message.Contains(Cluster.NameOf(0)).And.Message.Contains("Finish the upgrade");
+            Assert.That(call, KnowsChanges ? Throws.Nothing : isRefused);
         }
 
         await AssertHoldsAsync(cluster, entries);
@@ -90,7 +97,7 @@ internal sealed class UpgradeTests : ClusterTest
     }
 
     [Test]
-    public async Task HybridCache_WhileAReleasedNodeIsAMember_RunsAFactoryOnEachNode()
+    public async Task HybridCache_WhileAReleasedNodeIsAMember_RunsAFactoryAtMostOnceOnEachNode()
     {
         var cluster = NewMixedCluster(3);
         await Task.WhenAll(cluster.StartAsync(0, _released.Program), cluster.StartAsync(1), cluster.StartAsync(2));

@@ -6,15 +6,23 @@ namespace DistCache.ClusterTests;
 /// The node program of these tests with the library as it was released. The library's sources come from the repository's own history; the program is
 /// today's <c>Node</c> folder, which therefore uses the released API only.
 /// </summary>
-internal sealed class ReleasedNode : IDisposable
+/// <param name="release">The version of a release, such as "0.1".</param>
+internal sealed class ReleasedNode(string release) : IDisposable
 {
-    private const string Commit = "05dc9016b98a81305819d34c17690cdd1530c147";
     private const string Name = "ReleasedNode";
+
+    private static readonly Dictionary<string, string> Commits = new()
+    {
+        ["0.1"] = "05dc9016b98a81305819d34c17690cdd1530c147",
+        ["0.2"] = "2fe90b5fb84364a6a53da0606544dc0c39531487",
+    };
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("distcache-released-");
 
     /// <summary>The path of the program's .dll.</summary>
     public string Program => Path.Combine(_folder.FullName, "program", $"{Name}.dll");
+
+    private string Commit => Commits[release];
 
     /// <summary>Ends the test as ignored where the history does not have the commit: in a source archive, or a shallow clone.</summary>
     public async Task BuildAsync()
@@ -58,7 +66,7 @@ internal sealed class ReleasedNode : IDisposable
           <ItemGroup>
             <FrameworkReference Include="Microsoft.AspNetCore.App" />
             <ProjectReference Include="../src/DistCache/DistCache.csproj" />
-            <Compile Include="{nodeSources}/*.cs" />
+            <Compile Include="{System.Security.SecurityElement.Escape(nodeSources)}/*.cs" />
           </ItemGroup>
         </Project>
         """;
