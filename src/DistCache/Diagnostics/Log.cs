@@ -35,6 +35,16 @@ internal static partial class Log
     [LoggerMessage(107, LogLevel.Warning, "The dashboard answers 404, because no authorization policy says who may see it. Call RequireAuthorization on what MapDistCacheDashboard returns.")]
     public static partial void DashboardHidden(ILogger logger);
 
+    [LoggerMessage(108, LogLevel.Warning,
+        "Node {Node} could not hand over {Count} entries within {Seconds:F1} s. They are lost unless another node has a copy. "
+        + "Raise HostOptions.ShutdownTimeout, and Cluster.LeaveTimeout if it is set. Check that the other nodes respond and have room.")]
+    public static partial void EntriesNotHandedOver(ILogger logger, NodeIdentity node, long count, double seconds);
+
+    [LoggerMessage(109, LogLevel.Warning,
+        "Node {Node} could not hand over {Count} entries, because the members that were to take them were declared dead. "
+        + "They are lost unless another node has a copy. Stop a node only while DistCacheCluster.IsSafeToStopAsync returns true.")]
+    public static partial void NoMemberTookEntries(ILogger logger, NodeIdentity node, long count);
+
     [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect, because this release does not know them: {Keys}.")]
     public static partial void UnknownKeys(ILogger logger, string keys);
 

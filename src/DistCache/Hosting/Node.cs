@@ -24,9 +24,6 @@ namespace DistCache.Hosting;
 /// </summary>
 internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 {
-    /// <summary>How often a leaving node checks whether other members have all its entries.</summary>
-    private static readonly TimeSpan HandOverPoll = TimeSpan.FromMilliseconds(50);
-
     /// <summary>How often a node whose ports are all in use tries them again.</summary>
     private static readonly TimeSpan PortRetryInterval = TimeSpan.FromSeconds(1);
 
@@ -48,7 +45,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private volatile MembershipView? _followed;
     private volatile bool _hasJoined;
     private bool _hasAnnouncedLeave;
-    private bool _isHandedOver;
+    private volatile HandOver? _handOver;
     private bool _isStopped;
 
     /// <param name="options">The validated options.</param>
@@ -228,7 +225,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public async Task WaitForPortAsync(CancellationToken cancellationToken) =>
         await Task.Delay(PortRetryInterval, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-    /// <summary>Announces that this node leaves, and hands over its entries. Stops waiting after <see cref="ClusterOptions.LeaveTimeout"/> or <paramref name="limit"/>.</summary>
+    /// <summary>Announces that this node leaves, and begins to hand over its entries.</summary>
+    /// <param name="limit">The longest time to wait for the hand-over, which continues in the background after that.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
     public async Task LeaveAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         if (_gossip is not { } gossip || _isStopped)
@@ -236,26 +235,25 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             return;
         }
 
-        var started = _time.GetTimestamp();
-        var timeout = _options.Cluster.LeaveTimeout < limit ? _options.Cluster.LeaveTimeout : limit;
+        var handOver = new HandOver(_replicator, _memory, _options.Cluster, _time, _logger);
         _hasAnnouncedLeave = true;
         _warmStart?.Leave();
-        await gossip.LeaveAsync(cancellationToken).ConfigureAwait(false);
-        var keepsEntries = _warmStart is { KeepsEntries: true };
-        if (!keepsEntries)
+        await gossip.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // Under the slot map from before the announcement this node would seem to have nothing to hand over.
+        await FollowToEndAsync(gossip, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_warmStart is not { KeepsEntries: true })
         {
-            _replicator.HandOver();
+            handOver.Begin();
         }
 
-        var hasPeers = _replicator.Ownership.Current.LiveMembers.Length > 1 && !keepsEntries;
-        while (hasPeers && !_replicator.IsHandedOver && _time.GetElapsedTime(started) < timeout)
-        {
-            await Task.Delay(HandOverPoll, _time, cancellationToken).ConfigureAwait(false);
-        }
-
-        _isHandedOver = hasPeers && _replicator.IsHandedOver;
-        Log.NodeLeaves(_logger, Identity, _replicator.IsHandedOver, _time.GetElapsedTime(started).TotalMilliseconds);
+        _handOver = handOver;
+        await handOver.WaitAsync(limit, cancellationToken).ConfigureAwait(false);
     }
+
+    /// <summary>Continues to wait for the hand-over, until <paramref name="limit"/> after the call of <see cref="LeaveAsync"/>.</summary>
+    public Task FinishHandOverAsync(TimeSpan limit, CancellationToken cancellationToken) =>
+        _handOver is { } handOver && !_isStopped ? handOver.WaitAsync(limit, cancellationToken) : Task.CompletedTask;
 
     /// <summary>
     /// Rejects new operations, waits for the running ones, announces that this node has left, and closes the port. After that reads are not answered and writes are
@@ -266,14 +264,16 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     {
         _messages.Stop();
         Imbalance.Stop();
+        var isHandedOver = false;
         if (_gossip is { } gossip && !Interlocked.Exchange(ref _isStopped, true))
         {
             _replicator.Close();
             _replicator.Writes.HasSaved = _warmStart is not null;
             await DrainAsync(limit).ConfigureAwait(false);
 
-            // Not if callers have written since, while the others stopped as well.
-            _isHandedOver &= _replicator.IsHandedOver;
+            // Only now: callers may have written since the hand-over, while the others stopped as well.
+            isHandedOver = _handOver is { IsComplete: true };
+            _handOver?.Report();
             if (_hasAnnouncedLeave)
             {
                 await gossip.LeftAsync(CancellationToken.None).ConfigureAwait(false);
@@ -284,7 +284,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             gossip.ViewChanged -= Follow;
         }
 
-        await (_warmStart?.CloseAsync(_isHandedOver) ?? Task.CompletedTask).ConfigureAwait(false);
+        await (_warmStart?.CloseAsync(isHandedOver) ?? Task.CompletedTask).ConfigureAwait(false);
         await _transport.DisposeAsync().ConfigureAwait(false);
     }
 

@@ -109,6 +109,10 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         await _node.LeaveAsync(limit, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <inheritdoc cref="Node.FinishHandOverAsync"/>
+    public Task FinishHandOverAsync(TimeSpan limit, CancellationToken cancellationToken) =>
+        _isGivenUp ? Task.CompletedTask : _node.FinishHandOverAsync(limit, cancellationToken);
+
     /// <summary>Waits for running operations, at most for <paramref name="limit"/>, and closes the port.</summary>
     public async Task StopAsync(TimeSpan limit)
     {

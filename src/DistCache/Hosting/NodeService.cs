@@ -13,6 +13,9 @@ namespace DistCache.Hosting;
 /// </summary>
 internal sealed class NodeService(NodeLife node, IServiceProvider services, IOptions<HostOptions> hostOptions) : IHostedLifecycleService
 {
+    /// <summary>The hand-over ends so long before the host's shutdown timeout, so that the node can report its result and close.</summary>
+    private static readonly TimeSpan LongestReserve = TimeSpan.FromSeconds(2);
+
     private bool _hasLifecycle;
 
     public Task StartingAsync(CancellationToken cancellationToken)
@@ -25,7 +28,10 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    /// <summary>Hands over entries for at most half of the host's shutdown timeout, if it has one.</summary>
+    /// <summary>
+    /// Waits for the hand-over for at most half of the host's shutdown timeout. The application's services stop after this step and need
+    /// time too. The hand-over continues while they stop.
+    /// </summary>
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
         await node.LeaveAsync(Allowed / 2, cancellationToken).ConfigureAwait(false);
@@ -49,9 +55,14 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
         }
     }
 
-    /// <summary>Waits for running operations for at most a quarter of the shutdown timeout, because a caller may never take its result.</summary>
+    /// <summary>
+    /// Gives an unfinished hand-over the rest of the shutdown timeout. Then waits for running operations for at most a quarter of the
+    /// shutdown timeout, because a caller may never take its result.
+    /// </summary>
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
+        var reserve = Allowed / 10 < LongestReserve ? Allowed / 10 : LongestReserve;
+        await node.FinishHandOverAsync(Allowed - reserve, cancellationToken).ConfigureAwait(false);
         await node.StopAsync(Allowed / 4).ConfigureAwait(false);
         await Task.Yield();
     }

@@ -5,6 +5,10 @@ public sealed class ClusterOptions
 {
     internal const string DefaultName = "distcache";
 
+    internal static readonly TimeSpan DefaultLeaveTimeout = TimeSpan.FromSeconds(10);
+
+    private bool _wasLeaveTimeoutRead;
+
     /// <summary>
     /// The name of the cluster. Nodes reject peers with a different cluster name. 1 to 64 characters. Default: <c>distcache</c>. Nodes with the default name
     /// also reject those of another application whose <see cref="Seeds"/> have nothing in common with theirs.
@@ -67,10 +71,28 @@ public sealed class ClusterOptions
     public TimeSpan JoinTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The longest time that the stop of the host waits until this node has handed over its entries. 0 to 10 minutes. Default: 10 s. It is limited to half
-    /// of the host's own limit for its stop (<c>HostOptions.ShutdownTimeout</c>), if there is one.
+    /// How long a stopping node waits until it has handed over its entries. 0 to 10 minutes. Default: 10 s. If the application sets it,
+    /// even to 10 s, it limits the whole hand-over. Otherwise it limits the time without progress, and a node that makes progress goes on.
+    /// In both cases the hand-over ends shortly before the host's own limit (<c>HostOptions.ShutdownTimeout</c>).
     /// </summary>
-    public TimeSpan LeaveTimeout { get; set; } = TimeSpan.FromSeconds(10);
+    public TimeSpan LeaveTimeout
+    {
+        get
+        {
+            _wasLeaveTimeoutRead = true;
+            return ExplicitLeaveTimeout ?? DefaultLeaveTimeout;
+        }
+
+        set
+        {
+            // The configuration binder reads each property that has no key, and writes the same value back. That does not set the option.
+            var isWrittenBack = _wasLeaveTimeoutRead && value == DefaultLeaveTimeout && ExplicitLeaveTimeout is null;
+            (ExplicitLeaveTimeout, _wasLeaveTimeoutRead) = (isWrittenBack ? null : value, false);
+        }
+    }
+
+    // The value that the application has given to LeaveTimeout, in code or in its configuration.
+    internal TimeSpan? ExplicitLeaveTimeout { get; private set; }
 }
 
 /// <summary>How quickly a member that does not respond is declared dead. Faster detection costs more messages.</summary>

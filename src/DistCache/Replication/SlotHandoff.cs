@@ -25,6 +25,7 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
     private static readonly TimeSpan LeavingInterval = TimeSpan.FromMilliseconds(50);
 
     private int _isReleasing;
+    private long _released;
 
     /// <summary>
     /// For a temporary replica: the clock up to which the owners have its entries, and the import that was current then. It changes with an
@@ -37,6 +38,9 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
 
     /// <summary>Whether the last round found all entries that this node does not own at each of their present owners.</summary>
     public bool AreOwnersUpToDate => ReferenceEquals(_offered.Under, ownership.Current.Import);
+
+    /// <summary>How many entries this node has dropped since its start, because all their owners have them.</summary>
+    public long Released => Volatile.Read(ref _released);
 
     public void Start() => _ = tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync);
 
@@ -69,7 +73,7 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
     {
         var (limit, areAllHeld) = (stable.Limit, true);
         var offered = routing.IsTemporaryReplica && ReferenceEquals(_offered.Under, routing.Import) ? _offered.UpTo : 0;
-        var released = 0;
+        var releasedBefore = Released;
         var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => ownership.IsCurrent(routing)))
         {
@@ -80,15 +84,18 @@ internal sealed class SlotHandoff(RoutingManager ownership, EntryStore memory, S
                 // In a new slot map this node may own the entry.
                 var isHeld = !lacking.Contains(entry) && ownership.IsCurrent(routing);
                 areAllHeld &= isHeld;
-                released += isHeld && !routing.IsTemporaryReplica && memory.Forget(entry.Key.Span, entry.Version) ? 1 : 0;
+                if (isHeld && !routing.IsTemporaryReplica && memory.Forget(entry.Key.Span, entry.Version))
+                {
+                    Interlocked.Increment(ref _released);
+                }
             }
         }
 
         _offered = areAllHeld ? (routing.Import, limit) : default;
 
-        if (released > 0)
+        if (Released > releasedBefore)
         {
-            Log.EntriesReleased(logger, released);
+            Log.EntriesReleased(logger, (int)(Released - releasedBefore));
         }
     }
 

@@ -18,7 +18,8 @@ namespace DistCache.Replication;
 /// long as it is a member.</item>
 /// <item>A slot is imported when no member has entries of it any more: see <see cref="SlotImportState"/>.</item>
 /// </list>
-/// A new slot map ends this import and starts another one, which includes what was still missing.
+/// A new slot map ends this import and starts another one, which includes what was still missing. An import pauses between its batches so
+/// that reads stay fast. The import from a leaving member does not pause, because that member's entries are lost when its time is up.
 /// </summary>
 internal sealed class SlotRebalancer(
     RoutingManager ownership,
@@ -46,6 +47,9 @@ internal sealed class SlotRebalancer(
     /// <summary>The size of a batch. It is small compared to what the bulk channel transfers in the time of one small read.</summary>
     private const int BatchBytes = 32 << 10;
 
+    /// <summary>The size of a batch from a leaving member. It fits into one chunk of the bulk channel.</summary>
+    private const int LeavingBatchBytes = 96 << 10;
+
     /// <summary>
     /// While callers read, this node pauses after each batch for this many times as long as the batch took. So an import uses at most an
     /// eighth of the capacity, and less of a busy node's. With a factor of 1 it would end four times as soon, but the p99 of reads would be
@@ -62,6 +66,11 @@ internal sealed class SlotRebalancer(
     /// <summary>The timeout of a batch, as a multiple of the timeout of a single entry.</summary>
     private const int TimeoutFactor = 5;
 
+    private long _served;
+
+    /// <summary>How many entries other nodes have imported from this node since its start.</summary>
+    public long Served => Volatile.Read(ref _served);
+
     public void Start() => ownership.ImportBegins += routing => _ = RunAsync(routing);
 
     /// <summary>Returns the next batch of this node's entries. The importing node asks for each, and this one keeps no state.</summary>
@@ -71,9 +80,10 @@ internal sealed class SlotRebalancer(
         var batch = new ScanPage<EntryRecord>(
             static (_, _) => true,
             (key, info, value) => new EntryRecord(key, info.Version, info.ToRemaining(now), info.Flags, value.ToArray()),
-            Math.Min(request.MaximumBytes, BatchBytes));
+            Math.Min(request.MaximumBytes, LeavingBatchBytes));
         var cursor = new ScanCursor(request.Cursor);
         var isEnd = memory.Visit(request.Slots, ref cursor, batch);
+        Interlocked.Add(ref _served, batch.Entries.Count);
         return new TransferReply(batch.Entries, cursor.Position, isEnd, Lookups);
     }
 
@@ -85,7 +95,8 @@ internal sealed class SlotRebalancer(
         }
 
         var started = time.GetTimestamp();
-        var sources = new ConcurrentQueue<Source>(routing.Others.Select(static member => new Source(member)));
+        var leavingFirst = routing.Others.OrderBy(static member => member.State != MemberState.Leaving);
+        var sources = new ConcurrentQueue<Source>(leavingFirst.Select(static member => new Source(member)));
         await Task.WhenAll(Enumerable.Range(0, ConcurrentImports).Select(_ => ReadSourcesAsync(sources, routing))).ConfigureAwait(false);
         if (routing.Import.IsComplete)
         {
@@ -161,8 +172,15 @@ internal sealed class SlotRebalancer(
         var readAt = time.GetTimestamp();
         while (IsWanted(routing, source))
         {
+            if (sync.ImportPause.IsOn(ownership.Current))
+            {
+                await Task.Delay(RetryDelay, time, CancellationToken.None).ConfigureAwait(false);
+                continue;
+            }
+
             var askedAt = time.GetTimestamp();
-            var request = new TransferRequest(slots, cursor, BatchBytes);
+            var isLeaving = ownership.Current.View.Find(source.Name) is { State: MemberState.Leaving };
+            var request = new TransferRequest(slots, cursor, isLeaving ? LeavingBatchBytes : BatchBytes);
             if (await calls.SendAsync(source, request, routing, options.Timeout * TimeoutFactor, tasks.Stopping).ConfigureAwait(false) is not TransferReply batch)
             {
                 return false;
@@ -176,6 +194,11 @@ internal sealed class SlotRebalancer(
             }
 
             cursor = batch.Cursor;
+            if (isLeaving)
+            {
+                continue;
+            }
+
             var lookupsNow = batch.Lookups + Lookups;
             readAt = lookupsNow == lookups ? readAt : askedAt;
             lookups = lookupsNow;

@@ -22,6 +22,9 @@ internal sealed class SlotSync(
 
     private const int ConcurrentSends = 16;
 
+    /// <summary>Says when this node takes no entries of the slots that it imports.</summary>
+    public ImportPause ImportPause { get; } = new(memory, time);
+
     /// <summary>Asks a member of which slots it has entries, and which members it misses; null if it does not answer.</summary>
     public async ValueTask<SlotInventoryReply?> AskAsync(Member member, RoutingSnapshot routing)
     {
@@ -102,7 +105,9 @@ internal sealed class SlotSync(
             return new CompareReply(IsOwner: false, []);
         }
 
-        return new CompareReply(IsOwner: true, [.. Enumerable.Range(0, request.Held.Count).Where(position => IsLacking(request.Held[position]))]);
+        int[] lacking = [.. Enumerable.Range(0, request.Held.Count).Where(position => IsLacking(request.Held[position]))];
+        var mustWait = lacking.Any(position => routing.Import.IsPending(Slot.Of(request.Held[position].Key.Span))) && ImportPause.IsOn(routing);
+        return mustWait ? new CompareReply(IsOwner: false, []) : new CompareReply(IsOwner: true, lacking);
     }
 
     private bool IsLacking(KeyVersion entry) =>

@@ -8,7 +8,9 @@ namespace DistCache.Transport;
 /// sign of it that comes <see cref="TransportLimits.ShortestRest"/> later, which is sooner than any timer rings. Traffic is what comes at least twice
 /// within <see cref="TransportLimits.LongestRest"/>: with less of it rests would last for as long as timers do, and a large message without end.
 /// </summary>
-internal sealed class BulkThrottle(TimeProvider time)
+/// <param name="time">The clock.</param>
+/// <param name="isServing">False for a node that joins or leaves. Such a node sends at full speed, so that it hands over in time.</param>
+internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = null)
 {
     private readonly Lock _lock = new();
     private readonly List<Rest> _resting = [];
@@ -19,7 +21,7 @@ internal sealed class BulkThrottle(TimeProvider time)
     /// <summary>How much of a large message is sent in one go.</summary>
     public int ChunkBytes => IsBusy ? TransportLimits.BusyChunkBytes : PeerLimits.SentChunkBytes;
 
-    private bool IsBusy => time.GetElapsedTime(Volatile.Read(ref _busyAt)) < TransportLimits.BusyWithin;
+    private bool IsBusy => time.GetElapsedTime(Volatile.Read(ref _busyAt)) < TransportLimits.BusyWithin && isServing?.Invoke() != false;
 
     /// <summary>Something came on a data channel.</summary>
     public void NoteSmall(long now)

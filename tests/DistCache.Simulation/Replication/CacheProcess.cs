@@ -21,11 +21,12 @@ internal sealed class CacheProcess : IProcess
     /// <summary>What goes by the bulk channel too, and more than fits into one batch of a transfer.</summary>
     public const int MaximumValueBytes = PeerLimits.InlineBytes + (4 << 10);
 
-    private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(10);
 
     private readonly TimeProvider _time;
     private readonly HybridClock _clock;
     private readonly ReplicationOptions _options;
+    private readonly ILogger _logger;
     private readonly Action<string> _trace;
     private int _reads;
     private readonly byte[] _room = new byte[MaximumValueBytes];
@@ -37,6 +38,7 @@ internal sealed class CacheProcess : IProcess
     {
         _time = seams.Time;
         _options = options;
+        _logger = seams.Logger;
         _trace = line => seams.Logger.Log(LogLevel.Information, default, line, null, (text, _) => text);
         _clock = new HybridClock(seams.Time);
         var transport = new StampingTransport(seams.Transport, _clock);
@@ -118,27 +120,34 @@ internal sealed class CacheProcess : IProcess
     /// <summary>What a hosted service does before the node leaves.</summary>
     public Func<Task> Stopping { get; set; } = static () => Task.CompletedTask;
 
+    /// <summary>The options of its hand-over.</summary>
+    public ClusterOptions LeaveOptions { get; } = new();
+
+    /// <summary>How long its host lets it hand over.</summary>
+    public TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(28);
+
     public async Task StopAsync()
     {
         await Stopping();
-        var started = _time.GetTimestamp();
+        var handOver = new HandOver(Replicator, Memory, LeaveOptions, _time, _logger);
         Replicator.WarmStart?.Leave();
         await Membership.Loop.LeaveAsync(CancellationToken.None);
-        var keepsEntries = Replicator.WarmStart is { KeepsEntries: true };
-        while (!keepsEntries && !Replicator.IsHandedOver && _time.GetElapsedTime(started) < LeaveTimeout)
+        if (Replicator.WarmStart is not { KeepsEntries: true })
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(50), _time);
+            handOver.Begin();
         }
 
-        var isHandedOver = !keepsEntries && Replicator.IsHandedOver;
+        await handOver.WaitAsync(ShutdownTimeout, CancellationToken.None);
         HasStopped = true;
         Messages.Stop();
         Replicator.Close();
-        for (started = _time.GetTimestamp(); !Replicator.IsIdle && _time.GetElapsedTime(started) < LeaveTimeout;)
+        for (var started = _time.GetTimestamp(); !Replicator.IsIdle && _time.GetElapsedTime(started) < DrainTimeout;)
         {
             await Task.Delay(TimeSpan.FromMilliseconds(5), _time);
         }
 
+        var isHandedOver = handOver.IsComplete;
+        handOver.Report();
         await Membership.Loop.LeftAsync(CancellationToken.None);
         Replicator.Stop();
         await Membership.Loop.DisposeAsync();

@@ -1,0 +1,121 @@
+namespace DistCache.Simulation.Replication;
+
+/// <summary>How fast and for how long leaving nodes hand over their entries, and what they report.</summary>
+public sealed class BlueGreenScenarios
+{
+    /// <summary>Over these links the hand-over of nearly full nodes takes longer than 10 s at full speed.</summary>
+    private static readonly Link DistantLink = new(TimeSpan.FromMilliseconds(170), TimeSpan.FromMilliseconds(170));
+
+    /// <summary>Over these links it takes less than 2 s at full speed.</summary>
+    private static readonly Link NearLink = new(TimeSpan.FromMilliseconds(10), TimeSpan.FromMilliseconds(10));
+
+    [Test]
+    public void HandOver_WhileCallersRead_RunsAtFullSpeed()
+    {
+        using var deployment = NearlyFull(NearLink, static node => node.LeaveOptions.LeaveTimeout = TimeSpan.FromSeconds(2));
+        deployment.Cluster.StartLoad();
+        deployment.StopOldNodes();
+        deployment.CheckNothingIsLost();
+    }
+
+    [Test]
+    public void HandOver_ThatMakesProgress_GoesOnAfterTheDefaultLeaveTimeout()
+    {
+        using var deployment = NearlyFull(DistantLink);
+        var start = deployment.Cluster.Simulation.Elapsed;
+        deployment.StopOldNodes();
+        Assert.That(deployment.Cluster.Simulation.Elapsed - start, Is.GreaterThan(TimeSpan.FromSeconds(11)), "the scenario is too short");
+        deployment.CheckNothingIsLost();
+    }
+
+    [Test]
+    public void HandOver_WithALeaveTimeoutThatIsSetToTheDefault_EndsThenAndWarns()
+    {
+        using var deployment = NearlyFull(DistantLink, static node => node.LeaveOptions.LeaveTimeout = TimeSpan.FromSeconds(10));
+        deployment.StopOldNodes();
+        CheckEachOldNodeHasWarned(deployment, BlueGreenDeployment.NotHandedOver);
+    }
+
+    [Test]
+    public void HandOver_WhoseHostHasNoMoreTime_EndsAndWarns()
+    {
+        using var deployment = NearlyFull(DistantLink, static node => node.ShutdownTimeout = TimeSpan.FromSeconds(3));
+        deployment.StopOldNodes();
+        Assert.That(deployment.CountLost(), Is.Positive);
+        CheckEachOldNodeHasWarned(deployment, BlueGreenDeployment.NotHandedOver);
+    }
+
+    [Test]
+    public void HandOver_WhoseNewNodesDie_Warns()
+    {
+        using var deployment = NearlyFull(DistantLink);
+        var cluster = deployment.Cluster;
+        foreach (var node in cluster.Nodes.Except(deployment.OldNodes))
+        {
+            cluster.Simulation.Schedule(TimeSpan.FromSeconds(2), null, () => node.Crash());
+        }
+
+        deployment.StopOldNodes();
+        CheckEachOldNodeHasWarned(deployment, eventId: 109);
+    }
+
+    [Test]
+    public void Stop_OfTheWholeCluster_DoesNotWarn()
+    {
+        using var deployment = new BlueGreenDeployment(oldNodes: 3);
+        deployment.Fill(share: 0.02);
+        deployment.StopOldNodes();
+        Assert.That(deployment.Cluster.Simulation.Trace.Events.Keys.Where(static logged => logged.EventId is 108 or 109), Is.Empty);
+    }
+
+    /// <summary>Until the new node is in the slot map, the two remaining old nodes own more than they have room for.</summary>
+    [Test]
+    public void Leave_BeforeTheNewNodeIsInTheSlotMap_EvictsNothing()
+    {
+        using var deployment = new BlueGreenDeployment(oldNodes: 3);
+        deployment.Fill(share: 0.75);
+        deployment.StartNewNodes(1);
+        LeaveFirstNode(deployment);
+        deployment.CheckNothingIsLost();
+    }
+
+    [Test]
+    public void Leave_WhileAMemberIsInQuarantine_DoesNotWaitForThatMember()
+    {
+        using var deployment = new BlueGreenDeployment(oldNodes: 4);
+        var (cluster, unstable) = (deployment.Cluster, deployment.OldNodes[3]);
+        for (var death = 0; death < 2; death++)
+        {
+            unstable.Crash();
+            cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
+            unstable.Start();
+            cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
+        }
+
+        Assert.That(CacheCluster.CacheOf(unstable).Replicator.Ownership.Current.SelfIndex, Is.Negative, "it is in quarantine");
+        deployment.Fill(share: 0.8);
+        LeaveFirstNode(deployment);
+        Assert.That(cluster.Simulation.Trace.Events.Keys, Does.Not.Contain(("n0", BlueGreenDeployment.NotHandedOver)));
+    }
+
+    private static BlueGreenDeployment NearlyFull(Link link, Action<CacheProcess>? configure = null)
+    {
+        var deployment = new BlueGreenDeployment(oldNodes: 3);
+        deployment.Fill(share: 0.75);
+        deployment.StartNewNodes(3);
+        deployment.Cluster.Members.Network.Default = link;
+        Array.ForEach(deployment.OldNodes, node => configure?.Invoke(CacheCluster.CacheOf(node)));
+        return deployment;
+    }
+
+    private static void LeaveFirstNode(BlueGreenDeployment deployment)
+    {
+        deployment.OldNodes[0].Leave();
+        deployment.Cluster.Simulation.RunUntil(() => !deployment.OldNodes[0].IsRunning, TimeSpan.FromMinutes(1), "it leaves");
+    }
+
+    private static void CheckEachOldNodeHasWarned(BlueGreenDeployment deployment, int eventId) => Assert.That(
+        deployment.OldNodes.Select(node => deployment.Cluster.Simulation.Trace.Events.GetValueOrDefault((node.Name, eventId))),
+        Is.All.EqualTo(1),
+        () => deployment.Cluster.Simulation.Describe());
+}
