@@ -105,6 +105,9 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
             return true;
         });
 
+        /// <summary>No node looks into a sub-folder, so a move is a deletion here. A loss of power may undo it in the same way.</summary>
+        public ValueTask MoveAsync(string name, string subFolder) => DeleteAsync(name);
+
         public void Dispose()
         {
         }

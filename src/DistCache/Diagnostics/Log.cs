@@ -252,10 +252,13 @@ internal static partial class Log
     [LoggerMessage(801, LogLevel.Information, "Read {Count} entries from {Folder} in {Milliseconds:F0} ms.")]
     public static partial void SavedEntriesRead(ILogger logger, long count, string folder, double milliseconds);
 
-    [LoggerMessage(802, LogLevel.Information, "The entries in {Folder} do not count, and are deleted: {Reason}. This node starts empty.")]
-    public static partial void SavedEntriesDiscarded(ILogger logger, string folder, string reason);
+    [LoggerMessage(802, LogLevel.Warning,
+        "This node has not loaded the entries in {Folder}: {Reason}. The files ({Bytes} bytes) were moved to {UnusedFolder}. "
+        + "If the cluster has its entries, delete that folder. To load them, stop all nodes, replace the .log and .snapshot files of "
+        + "each node with its moved ones, and start all nodes within Cluster.JoinTimeout.")]
+    public static partial void SavedEntriesDiscarded(ILogger logger, string folder, string reason, long bytes, string unusedFolder);
 
-    [LoggerMessage(803, LogLevel.Warning, "The files in {Folder} cannot be used, and are deleted: {Reason}. This node starts empty.")]
+    [LoggerMessage(803, LogLevel.Warning, "The files in {Folder} cannot be used: {Reason}. This node starts empty and sets them aside.")]
     public static partial void SavedEntriesDamaged(ILogger logger, string folder, string reason);
 
     [LoggerMessage(804, LogLevel.Error, "Entries are no longer written to {Folder}, until this node starts again: {Reason}")]

@@ -7,6 +7,7 @@ namespace DistCache.Persistence;
 /// <summary>
 /// Keeps a node's entries on disk: a log of the changes, which is synced in each round, and a snapshot from time to time, with which a new log begins. No caller waits for
 /// it. After the first error it writes nothing any more and deletes its files, because they no longer tell what was removed.
+/// Files of an earlier run that it has not loaded are never deleted: see <see cref="UnusedFiles"/>.
 /// </summary>
 /// <param name="folder">The node's folder.</param>
 /// <param name="time">The system's clock.</param>
@@ -65,6 +66,10 @@ internal sealed class DiskLog(
     private bool _isChecked;
     private bool _hasLeftovers;
 
+    /// <summary>Files below this number are from earlier runs and are neither loaded nor set aside; 0 if there are no such files.</summary>
+    private long _unreadBelow = long.MaxValue;
+    private string? _unusedFolder;
+
     /// <summary>The folder, for log messages.</summary>
     public string Folder => _disk.Name;
 
@@ -90,7 +95,7 @@ internal sealed class DiskLog(
         return _round = RunForStartAsync(async () =>
         {
             var names = await _disk.OpenAsync().ConfigureAwait(false);
-            _number = names.Max(SavedFiles.NumberOf) + 1 ?? 1;
+            _unreadBelow = _number = names.Max(SavedFiles.NumberOf) + 1 ?? 1;
             await CheckAsync(names).ConfigureAwait(false);
             _isChecked = true;
 
@@ -101,25 +106,30 @@ internal sealed class DiskLog(
     }
 
     /// <summary>
-    /// What an earlier run has left does not count, and a check that still runs ends. The next round deletes it, before it writes that this node is alive: the start does
-    /// not wait for the disk.
+    /// What an earlier run has left does not count, and a check that still runs ends. The next round sets it aside, before it writes that
+    /// this node is alive: the start does not wait for the disk.
     /// </summary>
-    /// <param name="reason">Is logged if there is anything to delete.</param>
+    /// <param name="reason">Is logged if there is anything to set aside.</param>
     public void Discard(string? reason = null)
     {
-        bool hadFiles;
         lock (_lock)
         {
-            (hadFiles, Saved, _discardReason, _isDiscarding) = (Saved is not null, null, reason, true);
+            (Saved, _discardReason, _isDiscarding) = (null, reason ?? _discardReason, true);
         }
-
-        LogDiscard(hadFiles);
     }
 
     /// <summary>Passes each saved record to <paramref name="visit"/>, the oldest first. Returns false after an error of the disk: see <see cref="Problem"/>.</summary>
     /// <exception cref="InvalidDataException">The files have changed since they were checked.</exception>
-    public async Task<bool> ReadAsync(Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<long> progress) =>
-        Saved is { } saved && await RunForStartAsync(() => saved.ReadAsync(_disk, visit, progress)).ConfigureAwait(false);
+    public async Task<bool> ReadAsync(Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<long> progress)
+    {
+        if (Saved is not { } saved || !await RunForStartAsync(() => saved.ReadAsync(_disk, visit, progress)).ConfigureAwait(false))
+        {
+            return false;
+        }
+
+        _unreadBelow = 0;
+        return true;
+    }
 
     /// <summary>This node has finished its start. From now on its files count for a later one.</summary>
     /// <param name="alive">The name of this node, and the live members with this node.</param>
@@ -247,7 +257,7 @@ internal sealed class DiskLog(
         }
         catch (OperationCanceledException)
         {
-            LogDiscard(hadFiles: true);
+            // The files are set aside in the next round, or stay as they are if the node stops.
         }
 
         void ThrowIfUnwanted()
@@ -259,11 +269,14 @@ internal sealed class DiskLog(
         }
     }
 
-    private void LogDiscard(bool hadFiles)
+    private async Task SetAsideUnreadAsync()
     {
-        if (hadFiles && _discardReason is { } reason)
+        if (_unreadBelow > 0)
         {
-            Log.SavedEntriesDiscarded(logger, _disk.Name, reason);
+            _unusedFolder ??= UnusedFiles.SubFolderFor(time.GetUtcNow(), _number);
+            var reason = _discardReason ?? Problem ?? "they are damaged or incomplete";
+            await UnusedFiles.SetAsideAsync(_disk, _unreadBelow, _unusedFolder, reason, logger).ConfigureAwait(false);
+            _unreadBelow = 0;
         }
     }
 
@@ -284,6 +297,7 @@ internal sealed class DiskLog(
     private async Task ForgetEarlierAsync()
     {
         _earlierLogBytes = 0;
+        await SetAsideUnreadAsync().ConfigureAwait(false);
         await WriteSnapshotAsync(_number, [], isNeeded: true).ConfigureAwait(false);
         _isDiscarding = false;
     }
@@ -444,7 +458,7 @@ internal sealed class DiskLog(
         Log.PersistenceOff(logger, _disk.Name, Problem);
     }
 
-    /// <summary>The files would bring back what is removed from now on. So each round tries to delete them.</summary>
+    /// <summary>The files would bring back what is removed from now on. So each round tries to set them aside or delete them.</summary>
     private async Task DeleteLeftoversAsync()
     {
         try
@@ -457,6 +471,7 @@ internal sealed class DiskLog(
                     _isChecked = true;
                 }
 
+                await SetAsideUnreadAsync().ConfigureAwait(false);
                 await SavedFiles.DeleteBeforeAsync(_disk, long.MaxValue).ConfigureAwait(false);
                 _hasLeftovers = false;
             }

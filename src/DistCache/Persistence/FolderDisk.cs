@@ -43,6 +43,12 @@ internal sealed class FolderDisk(string path) : IDisk
 
     public ValueTask DeleteAsync(string name) => new(Task.Run(() => File.Delete(Path.Combine(path, name))));
 
+    public ValueTask MoveAsync(string name, string subFolder) => new(Task.Run(() =>
+    {
+        var target = Directory.CreateDirectory(Path.Combine(path, subFolder));
+        File.Move(Path.Combine(path, name), Path.Combine(target.FullName, name));
+    }));
+
     public void Dispose() => _lock?.Dispose();
 
     private static ValueTask<T> Run<T>(Func<T> call) => new(Task.Run(call));

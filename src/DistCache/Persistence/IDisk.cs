@@ -18,6 +18,9 @@ internal interface IDisk : IDisposable
 
     /// <summary>Deletes a file, if it exists.</summary>
     ValueTask DeleteAsync(string name);
+
+    /// <summary>Moves a file to a sub-folder, which it creates if necessary. Never replaces a file there.</summary>
+    ValueTask MoveAsync(string name, string subFolder);
 }
 
 /// <summary>An open file.</summary>

@@ -76,11 +76,18 @@ internal sealed record SavedFiles(
         }
     }
 
-    /// <summary>Snapshots go first: a snapshot without its logs would be an older state.</summary>
+    /// <summary>The files with lower numbers, in the order of their removal: a snapshot without its logs would be an older state.</summary>
+    public static async Task<string[]> ListBeforeAsync(IDisk disk, long number) =>
+    [
+        .. (await disk.OpenAsync().ConfigureAwait(false))
+            .Where(name => NumberOf(name) < number)
+            .OrderByDescending(static name => name.EndsWith(SnapshotSuffix, StringComparison.Ordinal))
+            .ThenBy(static name => name),
+    ];
+
     public static async Task DeleteBeforeAsync(IDisk disk, long number)
     {
-        var names = await disk.OpenAsync().ConfigureAwait(false);
-        foreach (var name in names.Where(name => NumberOf(name) < number).OrderByDescending(static name => name.EndsWith(SnapshotSuffix, StringComparison.Ordinal)).ThenBy(static name => name))
+        foreach (var name in await ListBeforeAsync(disk, number).ConfigureAwait(false))
         {
             await disk.DeleteAsync(name).ConfigureAwait(false);
         }

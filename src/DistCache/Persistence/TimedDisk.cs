@@ -29,6 +29,8 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
 
     public ValueTask DeleteAsync(string name) => WaitAsync(disk.DeleteAsync(name));
 
+    public ValueTask MoveAsync(string name, string subFolder) => WaitAsync(disk.MoveAsync(name, subFolder));
+
     public void Dispose() => disk.Dispose();
 
     private async ValueTask WaitAsync(ValueTask operation) => await WaitAsync(DoneAsync(operation)).ConfigureAwait(false);

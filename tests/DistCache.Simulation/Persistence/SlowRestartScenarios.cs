@@ -45,7 +45,7 @@ internal sealed class SlowRestartScenarios : DiskScenarios
         SlowDown(node, seconds: 20);
         node.Start();
         CheckFirstReads(cluster, TimeSpan.FromSeconds(3));
-        cluster.Simulation.RunUntil(() => !node.Disk.Names.Intersect(before).Any(), StartLimit, "its files are deleted");
+        cluster.Simulation.RunUntil(() => !node.Disk.Names.Intersect(before).Any(), StartLimit, "its files are set aside");
         Assert.That(cluster.Simulation.Trace.Events[("n2", 802)], Is.EqualTo(1));
     }
 

@@ -7,6 +7,9 @@ internal sealed class MemoryDisk : IDisk
 {
     public SortedDictionary<string, byte[]> Files { get; init; } = new(StringComparer.Ordinal);
 
+    /// <summary>The files in sub-folders.</summary>
+    public SortedDictionary<string, byte[]> Moved { get; } = new(StringComparer.Ordinal);
+
     /// <summary>Called before each write; may throw.</summary>
     public Action Writing { get; set; } = static () => { };
 
@@ -38,6 +41,14 @@ internal sealed class MemoryDisk : IDisk
     public ValueTask DeleteAsync(string name)
     {
         Writing();
+        Files.Remove(name);
+        return default;
+    }
+
+    public ValueTask MoveAsync(string name, string subFolder)
+    {
+        Writing();
+        Moved.Add(name, Files[name]);
         Files.Remove(name);
         return default;
     }
