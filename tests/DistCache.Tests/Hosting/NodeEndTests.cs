@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -112,6 +113,29 @@ public sealed class NodeEndTests
         await host.StopAsync(token);
 
         Assert.That(host.Services.GetServices<IHostedService>().OfType<ReadsWhenStopped>().Single().Found, Is.EqualTo(new byte[] { 1 }));
+    }
+
+    /// <summary>The other node has no room and must not evict, so the hand-over cannot complete.</summary>
+    [Test]
+    public async Task Stop_WhoseHostHasNoMoreTime_WarnsOfTheEntriesThatAreLeft([Values] bool isCancelled, CancellationToken token)
+    {
+        var log = new LineLogger();
+        using var host = BuildHost(
+            seed: null,
+            log,
+            static options => options.Memory.Eviction = Eviction.None,
+            static services => services.Configure<HostOptions>(static options => options.ShutdownTimeout = TimeSpan.FromSeconds(1)));
+        await host.StartAsync(token);
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(i => host.Services.Cache().SetAsync($"key{i}", new byte[3 << 20], Forever, token)));
+        using var other = BuildHost(
+            host.Services.Address(), configure: static options => (options.Memory.Eviction, options.Memory.SizeLimit) = (Eviction.None, 2 << 20));
+        await other.StartAsync(token);
+        await WaitAsync(() => Owners(host.Services) == 2, token);
+
+        await host.StopAsync(isCancelled ? new CancellationToken(canceled: true) : token);
+
+        Assert.That(log.Lines, Has.Exactly(1).Match("could not hand over 3 entries.*ShutdownTimeout.*LeaveTimeout"));
+        await other.StopAsync(token);
     }
 
     private static void HasNoReplicas(DistCacheOptions options)

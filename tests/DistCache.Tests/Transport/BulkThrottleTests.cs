@@ -20,6 +20,15 @@ internal sealed class BulkThrottleTests
     }
 
     [Test]
+    public void LargeMessage_OfALeavingNodeBesideSmallOnes_DoesNotRest()
+    {
+        _pace = new BulkThrottle(_time, isServing: static () => false);
+        NoteSmall();
+        Assert.That(_pace.ChunkBytes, Is.EqualTo(PeerLimits.SentChunkBytes));
+        Assert.That(_pace.RestAsync().IsCompleted, Is.True);
+    }
+
+    [Test]
     public void LargeMessage_SomeTimeAfterASmallOne_IsAloneAgain()
     {
         NoteSmall();
