@@ -6,16 +6,20 @@ public sealed class BlueGreenScenarios
     /// <summary>Over these links the hand-over of nearly full nodes takes longer than 10 s at full speed.</summary>
     private static readonly Link DistantLink = new(TimeSpan.FromMilliseconds(170), TimeSpan.FromMilliseconds(170));
 
-    /// <summary>Over these links it takes less than 2 s at full speed.</summary>
+    /// <summary>A round trip takes 20 ms.</summary>
     private static readonly Link NearLink = new(TimeSpan.FromMilliseconds(10), TimeSpan.FromMilliseconds(10));
 
+    /// <summary>Nine imports have 25 round trips each. If they paused after each batch they could use at most half of them.</summary>
     [Test]
     public void HandOver_WhileCallersRead_RunsAtFullSpeed()
     {
-        using var deployment = NearlyFull(NearLink, static node => node.LeaveOptions.LeaveTimeout = TimeSpan.FromSeconds(2));
-        deployment.Cluster.StartLoad();
-        deployment.StopOldNodes();
-        deployment.CheckNothingIsLost();
+        using var deployment = NearlyFull(NearLink);
+        var (cluster, batches) = (deployment.Cluster, 0);
+        cluster.StartLoad();
+        cluster.Members.Network.Sent = (_, message) => batches += message is StampedRequest { Request: Protocol.TransferRequest } ? 1 : 0;
+        Array.ForEach(deployment.OldNodes, static node => node.Leave());
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(500));
+        Assert.That(batches, Is.GreaterThan(9 * 25 / 2));
     }
 
     [Test]
