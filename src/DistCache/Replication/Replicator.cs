@@ -116,6 +116,9 @@ internal sealed class Replicator
     /// <summary>This node holds no entries that only other nodes own, so it can leave.</summary>
     public bool IsHandedOver => _handoff.IsDone;
 
+    /// <summary>Grows while other nodes take over entries of this node.</summary>
+    public long HandOverProgress => _handoff.Released + _rebalancer.Served;
+
     /// <summary>Sends the entries that other nodes own to them without delay, because this node is leaving.</summary>
     public void HandOver() => _handoff.Hurry();
 

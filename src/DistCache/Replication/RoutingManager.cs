@@ -114,6 +114,7 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         var asksReturned = view.Members.Any(member => HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old)));
         var table = IsSameTable(old.Table, settled, replicaCount) ? old.Table : BuildTable(settled, replicaCount);
         var isNews = revalidatesAll || asksReturned || table != old.Table || settled.Exists(member => !old.Knows(member.Record.Identity));
+        isNews = isNews || StandsInForMoreSlots(old, view, table);
         var asksNewcomers = old.MissingOwners > 0 && old.SelfIndex >= 0 && view.Members.Any(member => IsNewcomer(member, old));
         var import = isNews || asksNewcomers ? ImportFor(old, view, table, revalidatesAll, onlyNewcomers: !isNews) : old.Import;
         return new RoutingSnapshot(view, table, import, departed.IsDataPossiblyStale);
@@ -154,6 +155,14 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         table.Nodes.Length == settled.Count
         && table.ReplicaCount == ReplicaCountOf(settled, own)
         && settled.All(member => table.IndexOf(member.Name) is >= 0 and var index && table.Nodes[index].Zone == member.Record.Zone);
+
+    /// <summary>
+    /// This node becomes a temporary replica, or takes over the slots of another one, although the slot map stays the same. That happens
+    /// when it is no longer held back, or when the other member goes. Only an import brings it the earlier entries of these slots.
+    /// </summary>
+    private static bool StandsInForMoreSlots(RoutingSnapshot old, MembershipView view, SlotTable table) =>
+        new RoutingSnapshot(view, table, old.Import) is { IsTemporaryReplica: true } next
+        && (!old.IsTemporaryReplica || old.Waiting.Any(before => !next.Waiting.Any(member => member.Name == before.Name)));
 
     /// <summary>
     /// The member is new or has a new incarnation. If the slot map has too few owners, that member may be a temporary replica with copies

@@ -36,7 +36,7 @@ internal sealed class LocalNode(
     public HttpMessageHandler Http { get; } = PeerConnector.CreateHandler(settings.KeepAlive);
 
     /// <summary>Between the chunks of large messages.</summary>
-    public BulkThrottle Throttle { get; } = new(time);
+    public BulkThrottle Throttle { get; } = new(time, settings.IsServing);
 
     /// <summary>The end of all connections.</summary>
     public CancellationTokenSource Closing { get; } = new();
