@@ -10,6 +10,8 @@ namespace DistCache.Near;
 /// <list type="number">
 /// <item>Each member numbers its messages. Every second it is asked for the last number. What has not arrived a moment after the reply counts as lost.</item>
 /// <item>A member that does not answer, or is a member no more, may have sent something before: that counts as a loss too.</item>
+/// <item>A dead member that may only be cut off can send at any time: that counts as a loss every two seconds. See
+/// <see cref="CutOffMembers"/>.</item>
 /// <item>After members were away, or the slot map has changed, owners import entries that they did not have. A read before that may have given an older value, so what was
 /// kept of it must go: that counts as lost changes until the import is over, and a round longer.</item>
 /// <item>Numbers begin with 1, and so a member that has sent something before the first contact counts as a loss by the same rule.</item>
@@ -33,12 +35,17 @@ internal sealed class LossDetector(
     /// <summary>The numbers of a sender that is no member are kept for so long, since it may return, and a message may arrive twice.</summary>
     private const int MaximumRoundsAway = 60;
 
+    /// <summary>Each report makes subscribers drop what they keep, so a cut-off member causes no more than the promise needs.</summary>
+    private const int RoundsPerCutOffReport = 2;
+
     private readonly Lock _lock = new();
+    private readonly CutOffMembers _cutOff = new(ownership, calls, time);
     private readonly Dictionary<NodeIdentity, Sender> _senders = [];
     private BackgroundTasks? _tasks;
     private SlotImportState? _import;
     private int _unsettledRounds;
     private int _subscribers;
+    private uint _rounds;
     private bool _isClosed;
 
     /// <summary>One more subscriber. The first one starts the questions, and so does the first one that watches keys: members do not report changes yet.</summary>
@@ -66,6 +73,7 @@ internal sealed class LossDetector(
 
             if (started is not null)
             {
+                _cutOff.AskWhetherEnded();
                 _ = started.RepeatAsync(nameof(LossDetector), Interval, AskAllAsync);
             }
         }
@@ -89,6 +97,7 @@ internal sealed class LossDetector(
         lock (_lock)
         {
             _isClosed = true;
+            _cutOff.Close();
             StopLocked();
         }
     }
@@ -119,6 +128,13 @@ internal sealed class LossDetector(
     {
         // Does not wait for the replies: a silent member must not delay the next round.
         Follow(asksAll: true);
+        if (Interlocked.Increment(ref _rounds) % RoundsPerCutOffReport == 0 && _cutOff.Any)
+        {
+            messagesLost();
+            changesLost();
+        }
+
+        _cutOff.AskWhetherEnded();
         return Task.CompletedTask;
     }
 

@@ -14,6 +14,9 @@ public sealed class MessageScenarios
 
     private static readonly TimeSpan HeardWithin = TimeSpan.FromSeconds(2);
 
+    /// <summary>For how long after its death a member counts as possibly cut off, as docs/messages.md states.</summary>
+    private static readonly TimeSpan ReportedFor = TimeSpan.FromMinutes(5);
+
     [Test]
     public void Publish_OnAQuietNetwork_ReachesAllOnceAndNothingIsMissed([Range(1, 5)] int seed)
     {
@@ -92,6 +95,123 @@ public sealed class MessageScenarios
 
         Assert.That(missed, Is.InRange(9, 12));
         Assert.That(subscriber.Missed, Is.Empty, "it publishes nothing");
+    }
+
+    /// <summary>The other side of the split goes on to publish and to write, and a subscriber cannot know when.</summary>
+    [Test]
+    public void Missed_WhileADeadMemberMayBeCutOff_IsCalledEveryTwoSecondsForFiveMinutes([Values] bool watches, [Values] bool subscribesLate)
+    {
+        using var cluster = new CacheCluster(3).Form();
+        var (node, away) = (cluster.Nodes[0], cluster.Nodes[2]);
+        var missed = subscribesLate ? null : Listen(cluster, node, watches);
+        cluster.Members.Isolate(away);
+        cluster.Members.RunUntilAll([node], away, MemberState.Dead, TimeSpan.FromMinutes(1));
+        var end = cluster.Simulation.Elapsed + ReportedFor;
+        cluster.Simulation.Run(TimeSpan.FromSeconds(70));
+
+        missed ??= Listen(cluster, node, watches);
+        missed.Clear();
+        var start = cluster.Simulation.Elapsed;
+        cluster.Simulation.Run(ReportedFor);
+
+        TimeSpan[] moments = [start, .. missed];
+        Assert.That(moments.Zip(missed, static (earlier, later) => later - earlier), Is.Not.Empty.And.All.LessThanOrEqualTo(HeardWithin));
+        Assert.That(missed, Has.Count.LessThanOrEqualTo(1 + ((end - start) / HeardWithin)));
+        Assert.That(missed[^1], Is.InRange(end - HeardWithin, end + HeardWithin));
+    }
+
+    [Test]
+    public void Missed_WhenASplitHeals_IsCalledForWhatWasLostAndThenNoMore([Values] bool watches, [Values(20, 330)] int seconds)
+    {
+        using var cluster = new CacheCluster(3).Form();
+        var (node, away) = (cluster.Nodes[0], cluster.Nodes[2]);
+        var missed = Listen(cluster, node, watches);
+        cluster.Members.Isolate(away);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(seconds));
+        missed.Clear();
+        Publish(cluster, away, 1);
+        _ = cluster.WriteAsync(away, "k");
+        cluster.Simulation.Run(TimeSpan.FromSeconds(1));
+
+        cluster.Members.Network.Heal();
+        cluster.Settle();
+        cluster.Simulation.Run(2 * HeardWithin);
+        Assert.That(missed, Is.Not.Empty);
+
+        missed.Clear();
+        cluster.Simulation.Run(5 * HeardWithin);
+        Assert.That(missed, Is.Empty);
+    }
+
+    [Test]
+    public void Missed_AfterAMemberIsKnownToHaveEnded_IsSoonCalledNoMore([Values] Ending ending, [Values] bool watches)
+    {
+        using var cluster = new CacheCluster(3).Form();
+        var (node, ended) = (cluster.Nodes[0], cluster.Nodes[2]);
+        var missed = Listen(cluster, node, watches);
+        End(cluster, ended, ending);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(ending == Ending.IsCutOffWhileItLeaves ? 45 : 10));
+        Assert.That(missed, Is.Not.Empty);
+
+        missed.Clear();
+        cluster.Simulation.Run(5 * HeardWithin);
+        Assert.That(missed, Is.Empty, () => cluster.Simulation.Describe());
+    }
+
+    /// <summary>How a member ends so that the others can know it.</summary>
+    public enum Ending
+    {
+        Leaves,
+        IsCutOffWhileItLeaves,
+        Crashes,
+        CrashesAndLosesPowerLater,
+        CrashesDuringASplit,
+        LosesPowerAndRestarts,
+    }
+
+    private static void End(CacheCluster cluster, SimulatedNode node, Ending ending)
+    {
+        switch (ending)
+        {
+            case Ending.Leaves:
+                node.Leave(ended: () => cluster.Members.Isolate(node));
+                break;
+            case Ending.IsCutOffWhileItLeaves:
+                cluster.Simulation.Schedule(TimeSpan.Zero, node.Life, () => _ = node.Process.Membership.Loop.LeaveAsync(default));
+                cluster.Members.RunUntilAll([cluster.Nodes[0]], node, MemberState.Leaving, TimeSpan.FromSeconds(1));
+                cluster.Members.Isolate(node);
+                break;
+            case Ending.Crashes:
+                node.Crash();
+                break;
+            case Ending.CrashesAndLosesPowerLater:
+                node.Crash();
+                cluster.Simulation.Run(TimeSpan.FromSeconds(5));
+                cluster.Members.Isolate(node);
+                break;
+            case Ending.CrashesDuringASplit:
+                cluster.Members.Isolate(node);
+                cluster.Simulation.Run(TimeSpan.FromSeconds(20));
+                node.Crash();
+                cluster.Members.Network.Heal();
+                break;
+            case Ending.LosesPowerAndRestarts:
+                node.Crash(isMachineOff: true);
+                cluster.Simulation.Run(TimeSpan.FromSeconds(20));
+                node.Start();
+                break;
+        }
+    }
+
+    /// <summary>Subscribes to a channel or watches all keys. The list gets the time of each call of <c>missed</c>.</summary>
+    private static List<TimeSpan> Listen(CacheCluster cluster, SimulatedNode node, bool watches)
+    {
+        List<TimeSpan> missed = [];
+        var messages = CacheCluster.CacheOf(node).Messages;
+        _ = watches ? messages.Watch("", static _ => { }, Note) : messages.Subscribe("c", static _ => { }, Note);
+        return missed;
+
+        void Note() => missed.Add(cluster.Simulation.Elapsed);
     }
 
     private static void PublishUnderFaults(int seed)
@@ -201,8 +321,9 @@ public sealed class MessageScenarios
         }
     }
 
+    /// <summary>Also as a dead member: it may only be cut off.</summary>
     private static bool Knows(SimulatedNode node, SimulatedNode other) =>
-        CacheCluster.CacheOf(node).Replicator.Ownership.Current.LiveMembers.Any(member => member.Record.Identity == other.Identity);
+        CacheCluster.CacheOf(node).Replicator.Ownership.Members.Members.Any(member => member.Record.Identity == other.Identity);
 
     private static void Publish(CacheCluster cluster, SimulatedNode node, int number) =>
         cluster.Simulation.Schedule(TimeSpan.Zero, node.Life, () => _ = CacheCluster.CacheOf(node).Messages.PublishAsync("c", Encoding.UTF8.GetBytes($"{number}"), CancellationToken.None).AsTask());

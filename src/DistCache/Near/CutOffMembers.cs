@@ -1,0 +1,97 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Replication;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// The members that were declared dead but may only be cut off. Such a member can still publish and write, and nothing of that arrives
+/// here. It stops counting when it returns, when it is known to have ended, or after <see cref="LongestAbsence"/>.
+/// </summary>
+/// <remarks>It follows the members also while nothing subscribes, so that a later subscriber gets only the rest of that time.</remarks>
+internal sealed class CutOffMembers
+{
+    /// <summary>
+    /// A machine that is switched off looks like one that is cut off. Without a limit, subscribers would drop what they keep for as long as
+    /// the dead member is remembered, which is an hour.
+    /// </summary>
+    private static readonly TimeSpan LongestAbsence = TimeSpan.FromMinutes(5);
+
+    /// <summary>The same for a member that had announced its leave. A host ends its process after this time by default.</summary>
+    private static readonly TimeSpan LongestAbsenceWhileLeaving = TimeSpan.FromSeconds(30);
+
+    /// <summary>Less than the time between two calls of <see cref="AskWhetherEnded"/>, so that requests do not pile up.</summary>
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
+
+    private readonly Lock _lock = new();
+    private readonly RoutingManager _ownership;
+    private readonly PeerClient _calls;
+    private readonly TimeProvider _time;
+    private Dictionary<NodeIdentity, Absence> _dead = [];
+    private HashSet<NodeIdentity> _leaving = [];
+
+    public CutOffMembers(RoutingManager ownership, PeerClient calls, TimeProvider time)
+    {
+        (_ownership, _calls, _time) = (ownership, calls, time);
+        ownership.RoutingChanged += Follow;
+    }
+
+    /// <summary>Whether any member may be cut off now.</summary>
+    public bool Any => Current().Length > 0;
+
+    /// <summary>Asks at the address of each such member whether its process has ended. Does not wait for the answers.</summary>
+    public void AskWhetherEnded() => Array.ForEach(Current(), absence => _ = AskAsync(absence));
+
+    /// <summary>The node stops.</summary>
+    public void Close() => _ownership.RoutingChanged -= Follow;
+
+    /// <summary>The view has one incarnation of each name, so a member that has restarted is no longer among the dead.</summary>
+    private void Follow()
+    {
+        lock (_lock)
+        {
+            var members = _ownership.Members.Members.Select(static member => member.Record).ToArray();
+            _dead = members.Where(static member => member.State == MemberState.Dead).ToDictionary(
+                static member => member.Identity, member => _dead.GetValueOrDefault(member.Identity) ?? BeginAbsenceLocked(member));
+            _leaving = [.. members.Where(static member => member.State == MemberState.Leaving).Select(static member => member.Identity)];
+        }
+    }
+
+    private Absence BeginAbsenceLocked(MemberRecord member) =>
+        new(member, _time.GetTimestamp(), _leaving.Contains(member.Identity) ? LongestAbsenceWhileLeaving : LongestAbsence);
+
+    private Absence[] Current()
+    {
+        lock (_lock)
+        {
+            return [.. _dead.Values.Where(absence => !absence.HasEnded && _time.GetElapsedTime(absence.Since) < absence.Limit)];
+        }
+    }
+
+    /// <summary>
+    /// An empty exchange changes nothing at its receiver, and goes over the connection on which the membership looks for dead members
+    /// anyway. The process has ended if nothing listens at its address, or if another node or a later incarnation answers there.
+    /// </summary>
+    private async Task AskAsync(Absence absence)
+    {
+        var member = absence.Member;
+        var reply = await _calls.SendAsync(member.Address, new ExchangeRequest([]), AnswerTimeout, CancellationToken.None)
+            .ConfigureAwait(false);
+        if (Prober.IsRefusal(member.Identity, reply)
+            || (reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity != member.Identity))
+        {
+            lock (_lock)
+            {
+                absence.HasEnded = true;
+            }
+        }
+    }
+
+    /// <param name="Member">The dead member.</param>
+    /// <param name="Since">The timestamp at which this node learned of the death.</param>
+    /// <param name="Limit">For how long the member counts as cut off.</param>
+    private sealed record Absence(MemberRecord Member, long Since, TimeSpan Limit)
+    {
+        public bool HasEnded { get; set; }
+    }
+}
