@@ -12,7 +12,7 @@ namespace DistCache.Hybrid;
 /// <param name="everything">The tag that each object of the cache has.</param>
 internal sealed class ObjectTable(HybridStore store, ulong everything)
 {
-    /// <summary>Then the entry is read again, which tells its owners that it is used: otherwise they would evict it.</summary>
+    /// <summary>Then the entry is read again, so that an object does not outlive an evicted entry for long.</summary>
     private static readonly TimeSpan LongestLife = TimeSpan.FromSeconds(10);
 
     /// <summary>What an object takes besides its content and its key, roughly.</summary>
@@ -55,7 +55,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     /// <param name="isOwn">No other node has it.</param>
     public void Keep<T>(string key, T value, in HybridEntry entry, double milliseconds, bool isOwn = false)
     {
-        var bytes = ObjectBytes + (sizeof(char) * key.Length) + entry.Tags.Length + entry.Payload.Length;
+        var bytes = ObjectBytes + (sizeof(char) * key.Length) + entry.Ticket.Key.Length + entry.Tags.Length + entry.Payload.Length;
         var life = TimeSpan.FromMilliseconds(isOwn ? Math.Min(milliseconds, TimeSpan.MaxValue.TotalMilliseconds / 2) : Math.Min(milliseconds, LongestLife.TotalMilliseconds));
         if (life <= TimeSpan.Zero || (!isOwn && entry.Ticket == default) || !store.Objects.MayKeep(bytes))
         {

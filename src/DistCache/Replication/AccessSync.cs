@@ -7,28 +7,18 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Tells the other owners and the temporary replicas, in batches, which entries are read here.
+/// Tells the other owners and the temporary replicas, in batches, which entries are used here.
 /// <list type="bullet">
-/// <item>Of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire up to a tenth of its
-/// window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
-/// <item>Of all others a sample, so that the hot set survives a fail-over: a replica without reads would evict just the hottest entries. It
-/// is sent once, since an entry that is read often is in one of the next samples.</item>
+/// <item>For expiration: of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire up to a
+/// tenth of its window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
+/// <item>For eviction: of every entry, one use in each of the <see cref="UseRounds"/>. An owner that gets no reads would otherwise evict just
+/// the hottest entries. These uses are sent once, since an entry that stays in use is in the next round too.</item>
 /// </list>
 /// </summary>
-/// <remarks>
-/// The sample has the first reads of each batch. Taking every n-th read instead would need a counter that all readers write to, and the
-/// messages would grow with the load.
-/// </remarks>
-internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, PeerClient calls, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
+internal sealed class AccessSync
 {
     /// <summary>How long uses are collected before they are sent. This is short against a tenth of any window that waits for it.</summary>
     public static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(200);
-
-    /// <summary>The number of reads in a sample; further ones only check a flag.</summary>
-    public const int MaximumSample = 256;
-
-    /// <summary>The total length of the keys in a sample, so that the message does not count as a large one.</summary>
-    private const int MaximumSampleBytes = 32 << 10;
 
     private const int PartsOfWindow = 10;
 
@@ -49,12 +39,26 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
     /// <summary>Since when each member may have missed uses. That is enough, since the entries know when they were last used.</summary>
     private readonly ConcurrentDictionary<NodeIdentity, long> _missedSince = new();
     private readonly Lock _lock = new();
-    private List<Use> _gathered = [];
-    private int _sampled;
-    private int _sampledBytes;
-    private volatile bool _isSampleFull;
+    private readonly RoutingManager _ownership;
+    private readonly EntryStore _memory;
+    private readonly PeerClient _calls;
+    private readonly BackgroundTasks _tasks;
+    private readonly TimeProvider _time;
+    private readonly TimeSpan _timeout;
+    private readonly UseRounds _rounds;
+    private List<EntryUse> _gathered = [];
 
-    public void Start() => _ = tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync);
+    public AccessSync(
+        RoutingManager ownership, EntryStore memory, PeerClient calls, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
+    {
+        (_ownership, _memory, _calls, _tasks, _time, _timeout) = (ownership, memory, calls, tasks, time, options.Timeout);
+        _rounds = new UseRounds(time, SendOnce);
+
+        // Owners get about equally many writes, so this node's turnover tells how soon the other owners would evict.
+        memory.Turnover.Advanced += _rounds.Hurry;
+    }
+
+    public void Start() => _ = _tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync);
 
     /// <summary>A dead member misses all uses from now on, and has missed those just before.</summary>
     public void Follow(MembershipView view)
@@ -65,51 +69,99 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         }
     }
 
-    /// <summary>Records a use of an entry; <paramref name="before"/> is its state before that use.</summary>
+    /// <summary>Records a read of this node's own entry; <paramref name="before"/> is its state before that use.</summary>
     public void Used(ReadOnlySpan<byte> key, in EntryInfo before)
     {
+        var now = before.Expiration.Window == 0 ? 0 : Now;
+        if (MovesExpiration(before, now))
+        {
+            _memory.Journal?.Used(key, before.Version, now);
+            if (HasOtherHolders(key))
+            {
+                Gather(key, before, now);
+            }
+        }
+        else if (HasOtherHolders(key) && _rounds.TryEnter(key))
+        {
+            _rounds.Enqueue(key, before.Version, now);
+        }
+    }
+
+    /// <summary>
+    /// Records a use of a near copy, or of an object that was made from an entry. This node may be an owner too, and its store has not seen
+    /// that use. <paramref name="before"/> is the state of the copy before the use.
+    /// </summary>
+    public void UsedCopy(ReadOnlySpan<byte> key, in EntryInfo before)
+    {
+        var now = before.Expiration.Window == 0 ? 0 : Now;
+        if (MovesExpiration(before, now))
+        {
+            Renew(key, before.Version, now);
+            Gather(key, before, now);
+        }
+        else if (_rounds.TryEnter(key))
+        {
+            Renew(key, before.Version, now);
+            if (HasOtherHolders(key))
+            {
+                _rounds.Enqueue(key, before.Version, now);
+            }
+        }
+    }
+
+    /// <summary>Applies the uses that another node has seen.</summary>
+    public Ack Handle(TouchRequest request)
+    {
+        var now = Now;
+        foreach (var renewal in request.Renewals)
+        {
+            Renew(renewal.Key.Span, renewal.Version, now - Math.Max(0, renewal.Idle));
+        }
+
+        return Ack.Instance;
+    }
+
+    private long Now => _time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>
+    /// Whether the entry has a sliding expiration, and this is its first use in this part of the window. An earlier use in this very
+    /// millisecond was most likely by the same read, which has found that its value needs a larger buffer.
+    /// </summary>
+    private static bool MovesExpiration(in EntryInfo before, long at)
+    {
         var window = before.Expiration.Window;
-        var isSample = window == 0;
-        if (isSample && _isSampleFull)
-        {
-            return;
-        }
+        return window != 0
+            && before.LastAccess != at
+            && (window < ShortWindow || before.LastAccess / (window / PartsOfWindow) != at / (window / PartsOfWindow));
+    }
 
-        var routing = ownership.Current;
-        var now = isSample ? 0 : Now;
-        if (isSample ? routing.IsAlone : IsTold(before, now))
-        {
-            return;
-        }
+    /// <summary>The use of a near copy is told also where there are no replicas.</summary>
+    private bool HasOtherHolders(ReadOnlySpan<byte> key) => _ownership.Current is { IsAlone: false } routing
+        && (routing.Table.OwnerCount > 1 || routing.HasTemporaryReplicas || routing.Table.Owners(Slot.Of(key))[0] != routing.SelfIndex);
 
-        if (!isSample)
+    /// <summary>Applies a use to this node's own entry, if it has one. The log on disk gets only the uses that matter for expiration.</summary>
+    private void Renew(ReadOnlySpan<byte> key, EntryVersion version, long at)
+    {
+        if (_memory.Renew(key, version, at, out var before) && MovesExpiration(before, at))
         {
-            memory.Journal?.Used(key, before.Version, now);
+            _memory.Journal?.Used(key, version, at);
         }
+    }
 
-        if (routing.Table.OwnerCount < 2 && !routing.HasTemporaryReplicas && (routing.IsAlone || routing.Table.Owners(Slot.Of(key))[0] == routing.SelfIndex))
-        {
-            // This node is the only owner. The use of a near copy is told also where there are no replicas.
-            return;
-        }
-
-        bool isFirst;
-        bool isFull;
+    private void Gather(ReadOnlySpan<byte> key, in EntryInfo before, long now)
+    {
+        int count;
         lock (_lock)
         {
-            _gathered.Add(new Use(key.ToArray(), before.Version, now, isSample));
-            isFirst = _gathered.Count == 1;
-            _sampled += isSample ? 1 : 0;
-            _sampledBytes += isSample ? key.Length : 0;
-            _isSampleFull = _sampled >= MaximumSample || _sampledBytes >= MaximumSampleBytes;
-            isFull = _gathered.Count - _sampled >= MaximumBatch;
+            _gathered.Add(new EntryUse(key.ToArray(), before.Version, now));
+            count = _gathered.Count;
         }
 
-        if (isFull || (!isSample && window < ShortWindow))
+        if (count >= MaximumBatch || before.Expiration.Window < ShortWindow)
         {
             Send();
         }
-        else if (isFirst)
+        else if (count == 1)
         {
             // The message does not belong to the caller that happened to be the first: do not pass on its execution context.
             using (ExecutionContext.SuppressFlow())
@@ -119,57 +171,36 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         }
     }
 
-    /// <summary>Applies the uses that another node has seen.</summary>
-    public Ack Handle(TouchRequest request)
-    {
-        foreach (var renewal in request.Renewals)
-        {
-            memory.Renew(renewal.Key.Span, renewal.Version, Now - Math.Max(0, renewal.Idle));
-        }
-
-        return Ack.Instance;
-    }
-
-    private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
-
-    /// <summary>
-    /// An earlier use in this part of the window was sent. If it was in this very millisecond, it was most likely by the same read, which has
-    /// found that its value needs a larger buffer.
-    /// </summary>
-    private static bool IsTold(in EntryInfo before, long now)
-    {
-        var window = before.Expiration.Window;
-        return before.LastAccess == now || (window >= ShortWindow && before.LastAccess / (window / PartsOfWindow) == now / (window / PartsOfWindow));
-    }
-
     private async Task SendLaterAsync()
     {
-        await Task.Delay(BatchDelay, time).ConfigureAwait(false);
+        await Task.Delay(BatchDelay, _time).ConfigureAwait(false);
         Send();
     }
 
     private void Send()
     {
-        List<Use> batch;
+        List<EntryUse> batch;
         lock (_lock)
         {
-            batch = _gathered;
-            (_gathered, _sampled, _sampledBytes, _isSampleFull) = ([], 0, 0, false);
+            (batch, _gathered) = (_gathered, []);
         }
 
-        var routing = ownership.Current;
-        foreach (var (holder, uses) in routing.ByHolder(batch, static use => Slot.Of(use.Key)))
+        var routing = _ownership.Current;
+        foreach (var (holder, uses) in routing.ByHolder(batch, static use => Slot.Of(use.Key.Span)))
         {
             // The store has recorded each use a little earlier than this class, but within the time of the read.
-            if (uses.Where(static use => !use.IsSample).ToList() is [var first, ..] sliding)
-            {
-                _ = TryTellAsync(holder, sliding, since: first.At - (long)options.Timeout.TotalMilliseconds, routing);
-            }
+            _ = TryTellAsync(holder, uses, since: uses[0].At - (long)_timeout.TotalMilliseconds, routing);
+        }
+    }
 
+    private void SendOnce(List<EntryUse> batch)
+    {
+        foreach (var (holder, uses) in _ownership.Current.ByHolder(batch, static use => Slot.Of(use.Key.Span)))
+        {
             // Sent without the circuit breaker: no caller waits for the reply, so a missing one must not mark the owner as failed.
-            if (uses.Where(static use => use.IsSample).ToList() is { Count: > 0 } sample && calls.IsUsable(holder))
+            if (_calls.IsUsable(holder))
             {
-                _ = calls.SendAsync(holder.Address, RequestFor(sample), options.Timeout, CancellationToken.None).AsTask();
+                _ = _calls.SendAsync(holder.Address, RequestFor(uses), _timeout, CancellationToken.None).AsTask();
             }
         }
     }
@@ -183,16 +214,16 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         // In a fixed order, so that a simulation can be replayed.
         foreach (var identity in _missedSince.Keys.OrderBy(static identity => identity.Name))
         {
-            var routing = ownership.Current;
+            var routing = _ownership.Current;
             if (routing.View.Find(identity.Name) is not { } owner || owner.Record.Identity != identity)
             {
                 // The member is forgotten, or has a new incarnation, which imports everything.
                 _missedSince.TryRemove(identity, out _);
             }
-            else if (routing.Knows(identity) && calls.IsUsable(owner) && _missedSince.TryRemove(identity, out var since))
+            else if (routing.Knows(identity) && _calls.IsUsable(owner) && _missedSince.TryRemove(identity, out var since))
             {
-                var pages = ScanPage<Use>.Scan(
-                    memory,
+                var pages = ScanPage<EntryUse>.Scan(
+                    _memory,
                     RoutingSnapshot.SlotsOf(owner, routing.Table, routing.OwnSlots()),
                     (_, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since,
                     static (key, info) => new(key, info.Version, info.LastAccess));
@@ -203,17 +234,17 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
                         break;
                     }
 
-                    await Task.Delay(PauseAfterPage, time).ConfigureAwait(false);
-                    tasks.Stopping.ThrowIfCancellationRequested();
+                    await Task.Delay(PauseAfterPage, _time).ConfigureAwait(false);
+                    _tasks.Stopping.ThrowIfCancellationRequested();
                 }
             }
         }
     }
 
     /// <summary>If the member does not confirm the uses, it later gets all from <paramref name="since"/> on.</summary>
-    private async Task<bool> TryTellAsync(Member holder, List<Use> uses, long since, RoutingSnapshot routing)
+    private async Task<bool> TryTellAsync(Member holder, List<EntryUse> uses, long since, RoutingSnapshot routing)
     {
-        if (calls.IsUsable(holder) && await calls.SendAsync(holder, RequestFor(uses), routing, options.Timeout, CancellationToken.None).ConfigureAwait(false) is Ack)
+        if (_calls.IsUsable(holder) && await _calls.SendAsync(holder, RequestFor(uses), routing, _timeout, CancellationToken.None).ConfigureAwait(false) is Ack)
         {
             return true;
         }
@@ -222,7 +253,9 @@ internal sealed class AccessSync(RoutingManager ownership, EntryStore memory, Pe
         return false;
     }
 
-    private TouchRequest RequestFor(List<Use> uses) => new(uses.ConvertAll(use => new Renewal(use.Key, use.Version, use.IsSample ? 0 : Math.Max(0, Now - use.At))));
-
-    private readonly record struct Use(byte[] Key, EntryVersion Version, long At, bool IsSample = false);
+    private TouchRequest RequestFor(List<EntryUse> uses)
+    {
+        var now = Now;
+        return new(uses.ConvertAll(use => new Renewal(use.Key, use.Version, use.At == 0 ? 0 : Math.Max(0, now - use.At))));
+    }
 }

@@ -5,7 +5,7 @@ namespace DistCache.Replication;
 
 /// <summary>
 /// Reads entries for callers that need more than the value. Who keeps something that was made from the value, such as an object, asks <see cref="IsCurrent"/> before each
-/// use. That calls no other node and allocates nothing, and its answer is as good as that of a new read.
+/// use. That waits for no other node, and is as good as a new read: its answer is as certain, and the owners keep the entry as one that is in use.
 /// </summary>
 internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator reads, AccessSync accesses, PauseDetector pauseDetector, LedWrites ownWrites, TimeProvider time)
 {
@@ -23,21 +23,23 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
     }
 
     /// <summary>Reads an entry from this node's memory, from a near copy or from its owners. Null if there is none.</summary>
+    /// <remarks>The ticket refers to <paramref name="key"/>, which must not change while the ticket is in use.</remarks>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async ValueTask<ReadEntry?> ReadAsync(ReadOnlyMemory<byte> key, CancellationToken cancellationToken)
     {
         var isOwn = reads.CanReadLocally(key.Span, out var slot);
-        if (ReadHere(key.Span, slot, isOwn) is var here && (isOwn || here is not null))
+        if (ReadHere(key, slot, isOwn) is var here && (isOwn || here is not null))
         {
             return here;
         }
 
         var reply = await reads.ReadAsync(key.Span, slot, renew: true, withValue: true, cancellationToken).ConfigureAwait(false);
-        return ReadCoordinator.ToArray(reply) is { } value ? new ReadEntry(value, reply!.Version, reply.Remaining, TicketOf(key.Span, slot, reply.Version)) : null;
+        return ReadCoordinator.ToArray(reply) is { } value ? new ReadEntry(value, reply!.Version, reply.Remaining, TicketOf(key, slot, reply.Version)) : null;
     }
 
     /// <summary>
     /// Whether the entry that was read under this ticket is still the current one. False if that is not certain: then read it again. Expiration is the caller's part.
+    /// True counts as a use of the entry.
     /// </summary>
     /// <param name="ticket">The entry's ticket.</param>
     /// <param name="now">The present timestamp of the node's clock.</param>
@@ -54,23 +56,30 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
             pauseDetector.CheckForPause(now);
         }
 
-        return near.IsCurrent(ticket, now);
+        if (!near.IsCurrent(ticket, now))
+        {
+            return false;
+        }
+
+        accesses.UsedCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
+        return true;
     }
 
-    /// <summary>Tells the owners, with others and by samples, that what was made from the entry is used: otherwise they would evict it first.</summary>
-    public void Used(ReadOnlySpan<byte> key, EntryVersion version) => accesses.Used(key, new EntryInfo(version, Expiration.None, 0, EntryFlags.None));
-
     /// <summary>Reads this node's own entry, or its near copy of another node's.</summary>
-    private ReadEntry? ReadHere(ReadOnlySpan<byte> key, Slot slot, bool isOwn)
+    private ReadEntry? ReadHere(ReadOnlyMemory<byte> key, Slot slot, bool isOwn)
     {
-        var ticket = isOwn && reads.Near is { } near ? near.BeginLocal(key) : default;
+        var ticket = isOwn && reads.Near is { } near ? near.BeginLocal(key.Span) : default;
         byte[] value = [];
         while (true)
         {
-            var outcome = isOwn ? reads.ReadLocal(key, value, renew: true, out var info, out var length) : reads.ReadNear(key, slot, value, out info, out length, out ticket);
+            var outcome = isOwn
+                ? reads.ReadLocal(key.Span, value, renew: true, out var info, out var length)
+                : reads.ReadNear(key.Span, slot, value, out info, out length, out ticket);
             if (outcome != LookupOutcome.TooSmall)
             {
-                return outcome == LookupOutcome.Hit ? new ReadEntry(value.AsMemory(0, length), info.Version, RemainingOf(info), ticket) : null;
+                return outcome == LookupOutcome.Hit
+                    ? new ReadEntry(value.AsMemory(0, length), info.Version, RemainingOf(info), Complete(ticket, key, info.Version))
+                    : null;
             }
 
             value = GC.AllocateUninitializedArray<byte>(length);
@@ -78,8 +87,14 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
     }
 
     /// <summary>The answer is certain to be current only while this node has a copy of it.</summary>
-    private EntryTicket TicketOf(ReadOnlySpan<byte> key, Slot slot, EntryVersion version) =>
-        reads.Near is { } near && near.Read(key, slot, [], out var info, out _, out var ticket) is not LookupOutcome.Miss && info.Version == version ? ticket : default;
+    private EntryTicket TicketOf(ReadOnlyMemory<byte> key, Slot slot, EntryVersion version) =>
+        reads.Near is { } near
+        && near.Read(key.Span, slot, [], out var info, out _, out var ticket) is not LookupOutcome.Miss
+        && info.Version == version ? Complete(ticket, key, version) : default;
+
+    /// <summary>A ticket that is never current stays the default value.</summary>
+    private static EntryTicket Complete(in EntryTicket ticket, ReadOnlyMemory<byte> key, EntryVersion version) =>
+        ticket.Generation == 0 ? default : ticket with { Key = key, Version = version };
 
     private RemainingTime RemainingOf(in EntryInfo info) => info.ToRemaining(time.GetUtcNow().ToUnixTimeMilliseconds());
 }

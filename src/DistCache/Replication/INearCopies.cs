@@ -55,4 +55,10 @@ internal readonly record struct NearTicket(uint Holder, uint Generation, uint Ep
 internal readonly record struct EntryTicket(ushort Primary, ushort Bucket, uint Generation, uint Epoch, uint Clears)
 {
     public const ushort Here = ushort.MaxValue;
+
+    /// <summary>The entry's key, so that its owners can be told of later uses. <see cref="EntryReader"/> sets it.</summary>
+    public ReadOnlyMemory<byte> Key { get; init; }
+
+    /// <summary>The version that was read, for the same purpose.</summary>
+    public EntryVersion Version { get; init; }
 }

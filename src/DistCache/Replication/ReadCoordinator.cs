@@ -79,8 +79,8 @@ internal sealed class ReadCoordinator(
     }
 
     /// <summary>
-    /// Reads this node's memory, and tells the other owners about the use: each use of an entry with sliding expiration, and a sample of
-    /// the others. A use also counts if <paramref name="destination"/> is too small for the value, or the caller wants none.
+    /// Reads this node's memory, and tells the other owners about the use. A use also counts if <paramref name="destination"/> is too small
+    /// for the value, or the caller wants none.
     /// </summary>
     public LookupOutcome ReadLocal(ReadOnlySpan<byte> key, Span<byte> destination, bool renew, out EntryInfo info, out int valueLength)
     {
@@ -105,7 +105,7 @@ internal sealed class ReadCoordinator(
         var outcome = near.Read(key, slot, destination, out info, out valueLength, out ticket);
         if (outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
         {
-            accesses.Used(key, info);
+            accesses.UsedCopy(key, info);
         }
 
         return outcome;

@@ -58,6 +58,7 @@ internal sealed class EntryStore : IDisposable
 
         SizeLimit = sizeLimit;
         Eviction = eviction;
+        Turnover = new MemoryTurnover(sizeLimit);
         _time = time;
         _logger = logger ?? NullLogger.Instance;
         _tuning = tuning;
@@ -68,6 +69,9 @@ internal sealed class EntryStore : IDisposable
     public long SizeLimit { get; }
 
     public Eviction Eviction { get; }
+
+    /// <summary>Tells how fast new entries push out the old ones.</summary>
+    public MemoryTurnover Turnover { get; }
 
     /// <summary>Learns of each change; null if changes are not recorded.</summary>
     public IEntryJournal? Journal { get; set; }
@@ -179,25 +183,24 @@ internal sealed class EntryStore : IDisposable
         var write = new EntryWrite(memory.Hash.Compute(key), key, info, value, condition);
         var outcome = _writer!.Apply(ref write, admission);
         held = write.Held;
+        Turnover.Add(write.AddedBytes);
         return outcome;
     }
 
-    /// <summary>Applies a use that another node reported; false if this exact version is not stored.</summary>
-    public bool Renew(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess)
+    /// <summary>
+    /// Applies a use that happened elsewhere; false if this exact version is not stored. As with a read, <paramref name="before"/> is the
+    /// entry's state before the use, and the caller decides whether the journal needs the use.
+    /// </summary>
+    public bool Renew(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, out EntryInfo before)
     {
         if (!TryGetMemory(out var memory))
         {
+            before = default;
             return false;
         }
 
         var keyHash = memory.Hash.Compute(key);
-        if (!memory.ShardOf(keyHash).Renew(keyHash, key, version, lastAccess, Now))
-        {
-            return false;
-        }
-
-        Journal?.Used(key, version, lastAccess);
-        return true;
+        return memory.ShardOf(keyHash).Renew(keyHash, key, version, lastAccess, Now, out before);
     }
 
     /// <summary>

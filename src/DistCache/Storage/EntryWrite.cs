@@ -20,6 +20,9 @@ internal ref struct EntryWrite(ulong keyHash, ReadOnlySpan<byte> key, scoped in 
     /// <summary>The version that is stored; default if there is none.</summary>
     public EntryVersion Held;
 
+    /// <summary>How much longer the stored entry is than the one that it replaced, if any.</summary>
+    public long AddedBytes;
+
     public readonly ApplyOutcome Outcome => Held == Info.Version ? ApplyOutcome.Applied : ApplyOutcome.Older;
 
     /// <summary>Whether the entry may take the place of an older version.</summary>

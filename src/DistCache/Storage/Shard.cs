@@ -62,13 +62,14 @@ internal sealed class Shard
                 return true;
             }
 
+            var replacedBytes = handle == 0 ? 0 : _memory.Header(handle).Shape.TotalBytes;
             if (!Store.TryPut(write, handle))
             {
                 return false;
             }
 
             // The pages of a large entry belong to the shard from here on.
-            (write.Held, write.Head) = (write.Info.Version, 0);
+            (write.Held, write.Head, write.AddedBytes) = (write.Info.Version, 0, write.TotalBytes - replacedBytes);
             Store.Departures.LeaveTombstones(now);
             return true;
         }
@@ -99,8 +100,9 @@ internal sealed class Shard
         }
     }
 
-    public bool Renew(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, long now)
+    public bool Renew(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, long now, out EntryInfo before)
     {
+        before = default;
         using (Lock.Change())
         {
             var handle = FindLiveLocked(keyHash, key, now);
@@ -109,6 +111,7 @@ internal sealed class Shard
                 return false;
             }
 
+            before = Store.InfoOf(handle);
             Store.Use(handle, lastAccess);
             return true;
         }

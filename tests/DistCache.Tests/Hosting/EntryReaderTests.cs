@@ -60,6 +60,9 @@ internal sealed class EntryReaderTests
         await Cache.SetAsync("key", new byte[] { 1 }, cancellationToken: token);
         var (entries, ticket) = (Entries, (await Entries.ReadAsync("key"u8.ToArray(), token))!.Value.Ticket);
         var hits = 0;
+
+        // The first use of any entry creates the table of used keys and its timer.
+        entries.IsCurrent(ticket, TimeProvider.System.GetTimestamp());
         var before = GC.GetAllocatedBytesForCurrentThread();
         for (var i = 0; i < 1_000; i++)
         {

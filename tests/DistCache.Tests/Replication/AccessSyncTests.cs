@@ -1,8 +1,10 @@
+using System.Buffers;
 using System.Text;
 using DistCache.Entries;
 using DistCache.Storage;
 using DistCache.Protocol;
 using DistCache.Replication;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Replication;
 
@@ -10,6 +12,8 @@ namespace DistCache.Tests.Replication;
 public sealed class AccessSyncTests
 {
     private const int ValueBytes = 30_000;
+
+    private static readonly RemainingTime Session = new(Expiration.Never, Window: 20 * 60_000, Idle: 0);
 
     /// <summary>The other owner is read by nobody, and twice as much as it can hold is written.</summary>
     [Test]
@@ -68,27 +72,110 @@ public sealed class AccessSyncTests
         int Told() => cluster.Delivered.Select(static delivery => delivery.Request).OfType<TouchRequest>().Sum(static touch => touch.Renewals.Count);
     }
 
-    /// <summary>However much is read.</summary>
     [Test]
-    public async Task Uses_AreToldInOneMessageABatch_AndOnlyASampleOfThem()
+    public async Task Uses_OfOneKey_AreToldOnceInEachRound([Values] bool isSliding)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var reader = cluster.Nodes[0];
+        var key = InMemoryCluster.KeyLedBy(reader, reader);
+        await reader.SetAsync(key, [1], isSliding ? Session : null);
+        cluster.Delivered.Clear();
+        for (var tick = 0; tick < 6; tick++)
+        {
+            for (var i = 0; i < 1_000; i++)
+            {
+                await reader.GetAsync(key);
+            }
+
+            cluster.Time.Advance(UseRounds.TickInterval);
+        }
+
+        Assert.That(Touches(cluster).Select(static touch => touch.Renewals.Count), Is.EqualTo(new[] { 1, 1, 1 }));
+    }
+
+    [Test]
+    public void Uses_OfMoreKeysThanARoundHolds_AreToldAtABoundedRate([Values(10, 1_000)] int keyBytes)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var reader = cluster.Nodes[0];
+        var info = new EntryInfo(new EntryVersion(1, 1), Expiration.None, 0, EntryFlags.None);
+        var accesses = new AccessSync(
+            reader.Replicator.Ownership, reader.Memory, reader.Replicator.Calls, new(cluster.Time, NullLogger.Instance), cluster.Time, cluster.Options);
+        var key = new byte[keyBytes];
+        for (var i = 0; i < 2 * UseRounds.MaximumRoundUses; i++)
+        {
+            BitConverter.TryWriteBytes(key, i);
+            accesses.Used(key, info);
+        }
+
+        cluster.Delivered.Clear();
+        cluster.Time.Advance(UseRounds.TickInterval);
+        Assert.That(Touches(cluster), Has.Length.EqualTo(UseRounds.BatchesPerTick));
+
+        cluster.Time.Advance(TimeSpan.FromSeconds(10));
+        var sizes = Touches(cluster).Select(static touch => touch.Renewals.Count).ToArray();
+        Assert.That(sizes.Max() * keyBytes, Is.LessThanOrEqualTo(32 << 10));
+        Assert.That(sizes.Sum(), Is.EqualTo(Math.Min(UseRounds.MaximumRoundUses, (4 << 20) / keyBytes)).Within(1));
+    }
+
+    /// <summary>The use waits for its batch, and that time must not prolong the entry's life at the other owner.</summary>
+    [Test]
+    public async Task Use_OfASlidingEntry_KeepsItsTimeAtTheOtherOwner()
     {
         using var cluster = new InMemoryCluster("a", "b");
         var (reader, other) = (cluster.Nodes[0], cluster.Nodes[1]);
         var key = InMemoryCluster.KeyLedBy(reader, reader);
-        await reader.SetAsync(key, [1]);
-        cluster.Delivered.Clear();
-        for (var i = 0; i < 3 * AccessSync.MaximumSample; i++)
+        await reader.SetAsync(key, [1], Session);
+        cluster.Time.Advance(TimeSpan.FromSeconds(1));
+        var usedAt = cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        await reader.GetAsync(key);
+        cluster.Time.Advance(TimeSpan.FromSeconds(1));
+
+        other.Memory.Read(key, [], renew: false, out var info, out _);
+        Assert.That(info.LastAccess, Is.EqualTo(usedAt));
+    }
+
+    [Test]
+    public async Task Uses_AtTheOtherOwner_AreJournaledOnlyForExpiration([Values] bool isSliding)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var (reader, other) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var key = InMemoryCluster.KeyLedBy(reader, reader);
+        await reader.SetAsync(key, [1], isSliding ? new RemainingTime(Expiration.Never, Window: 20_000, Idle: 0) : null);
+        var journal = new CountedUses();
+        other.Memory.Journal = journal;
+        for (var i = 0; i < 25; i++)
         {
             await reader.GetAsync(key);
+            cluster.Time.Advance(UseRounds.TickInterval);
         }
 
-        Assert.That(cluster.Delivered, Is.Empty);
-        cluster.Time.Advance(AccessSync.BatchDelay);
-        var touch = (TouchRequest)cluster.Delivered.Single(delivery => delivery.To == other.Identity.Name && delivery.Request is TouchRequest).Request;
-        Assert.That(touch.Renewals, Has.Count.EqualTo(AccessSync.MaximumSample));
+        Assert.That(journal.Count, Is.EqualTo(isSliding ? 2 : 0), "five seconds reach into two further tenths of the window");
+    }
 
-        await reader.GetAsync(key);
-        cluster.Time.Advance(AccessSync.BatchDelay);
-        Assert.That(cluster.Delivered.Count(static delivery => delivery.Request is TouchRequest), Is.EqualTo(2));
+    private static TouchRequest[] Touches(InMemoryCluster cluster) =>
+        [.. cluster.Delivered.Select(static delivery => delivery.Request).OfType<TouchRequest>()];
+
+    private sealed class CountedUses : IEntryJournal
+    {
+        public int Count { get; private set; }
+
+        public void Used(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess) => Count++;
+
+        public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
+        {
+        }
+
+        public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version)
+        {
+        }
+
+        public void Cleared(in PrefixClear clear)
+        {
+        }
+
+        public void ClearedAll()
+        {
+        }
     }
 }

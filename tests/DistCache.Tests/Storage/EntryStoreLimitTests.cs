@@ -96,7 +96,7 @@ internal sealed class EntryStoreLimitTests
         using var tier = new EntryStore(1L << 30, Eviction.Lru, _time);
         tier.Get("a");
         Assert.That(tier.Forget(TierFace.Key("a"), default), Is.False);
-        Assert.That(tier.Renew(TierFace.Key("a"), default, 0), Is.False);
+        Assert.That(tier.Renew(TierFace.Key("a"), default, 0, out _), Is.False);
         Assert.That(tier.HeldSlots().IsEmpty);
         tier.Clear();
         Assert.That((tier.Memory, tier.Statistics.Bytes, tier.Statistics.Misses), Is.EqualTo(((StoreState?)null, 0L, 1L)));

@@ -227,7 +227,7 @@ internal sealed class EntryStoreModelTests
 
         private void Renew(string key)
         {
-            if (_model.TryGetValue(key, out var entry) && _tier.Renew(Utf8(key), entry.Info.Version, Now + 5) && entry.Info.Expiration.Window > 0)
+            if (_model.TryGetValue(key, out var entry) && _tier.Renew(Utf8(key), entry.Info.Version, Now + 5, out _) && entry.Info.Expiration.Window > 0)
             {
                 _model[key] = entry with { Info = entry.Info with { LastAccess = Math.Max(entry.Info.LastAccess, Now + 5) } };
             }

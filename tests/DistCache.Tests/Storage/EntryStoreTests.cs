@@ -175,12 +175,12 @@ internal sealed class EntryStoreTests
     {
         var start = _time.Milliseconds();
         _tier.Put("a", TierFace.Info(1, new Expiration(Expiration.Never, 1_000), start), [1]);
-        Assert.That(_tier.Renew(TierFace.Key("a"), TierFace.Version(2), start + 500), Is.False);
-        Assert.That(_tier.Renew(TierFace.Key("a"), TierFace.Version(1), start + 500), Is.True);
-        Assert.That(_tier.Renew(TierFace.Key("a"), TierFace.Version(1), start + 200), Is.True);
+        Assert.That(_tier.Renew(TierFace.Key("a"), TierFace.Version(2), start + 500, out _), Is.False);
+        Assert.That(_tier.Renew(TierFace.Key("a"), TierFace.Version(1), start + 500, out _), Is.True);
+        Assert.That(_tier.Renew(TierFace.Key("a"), TierFace.Version(1), start + 200, out _), Is.True);
         _tier.Look("a", out var info);
         Assert.That(info.LastAccess, Is.EqualTo(start + 500));
-        Assert.That(_tier.Renew(TierFace.Key("b"), TierFace.Version(1), start), Is.False);
+        Assert.That(_tier.Renew(TierFace.Key("b"), TierFace.Version(1), start, out _), Is.False);
     }
 
     [Test]
