@@ -27,6 +27,12 @@ internal class EvictionPolicy(RecencyLists lists)
     public virtual bool IsWorthLess(uint giver, uint taker) => true;
 
     /// <summary>
+    /// After how many uses of the shard without a use of its own an entry of another size is worth less than new entries of this class,
+    /// however often it was used before. Only a policy that counts uses needs such a limit.
+    /// </summary>
+    public virtual long StaleAfter(int sizeClass) => long.MaxValue;
+
+    /// <summary>
     /// Adapts the policy's tables to the number of entries; 0 frees them. False if this needs a page and the pool has none.
     /// </summary>
     public virtual bool TryResize(int entries) => true;

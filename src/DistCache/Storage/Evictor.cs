@@ -65,8 +65,14 @@ internal sealed class Evictor(
 
             // Another shard may have taken the page, or a reader may still hold it. Then evict from this class, instead of holding the lock
             // to free a second page, unless this class's entries are much younger.
-            var giver = wasGiven ? NoClass : OlderClass(sizeClass);
-            if (giver >= 0)
+            var isStale = false;
+            var giver = wasGiven ? NoClass : OlderClass(sizeClass, out isStale);
+            if (isStale)
+            {
+                GiveStalePageOf(giver);
+                wasGiven = true;
+            }
+            else if (giver >= 0)
             {
                 var leastAge = policy.Eldest(giver) is var eldest and not 0 ? store.AgeOf(eldest) / YoungerByFactor : 0;
                 wasGiven = GivePageOf(giver) && policy.Eldest(sizeClass) is var own and not 0 && store.AgeOf(own) >= leastAge;
@@ -128,10 +134,12 @@ internal sealed class Evictor(
 
     /// <summary>
     /// The class that should give up a page for this one: a class with enough free chunks, else the one with the oldest entries that are
-    /// clearly older and worth less. If there is none, the next search waits for up to a page's worth of evictions.
+    /// clearly older and worth less, else one with stale entries. If there is none, the next search waits for up to a page's worth of
+    /// evictions.
     /// </summary>
-    private int OlderClass(int sizeClass)
+    private int OlderClass(int sizeClass, out bool isStale)
     {
+        isStale = false;
         ref var until = ref _untilAsked[sizeClass];
         var taker = policy.Pushed(sizeClass);
         if (until.Evictions > 0 && store.AgeOf(taker) >= until.Age)
@@ -141,6 +149,12 @@ internal sealed class Evictor(
         }
 
         var giver = FindGiver(sizeClass, taker);
+        if (giver == NoClass)
+        {
+            giver = FindStaleClass(sizeClass);
+            isStale = giver != NoClass;
+        }
+
         until = (giver == NoClass ? _classes.ChunksPerPage(sizeClass) - 1 : 0, store.AgeOf(taker) / YoungerByFactor);
         return giver;
     }
@@ -164,6 +178,45 @@ internal sealed class Evictor(
         }
 
         return giver;
+    }
+
+    /// <summary>
+    /// The class with the least recently used value, if that is stale for the taker and twice as old as the taker's next victim. Counts of
+    /// use fade too slowly to show that the load has moved to another size.
+    /// </summary>
+    private int FindStaleClass(int taker)
+    {
+        var ownAge = (long)store.AgeOf(policy.Eldest(taker));
+        var (giver, age) = (NoClass, Math.Max(ShardEntries.AgeAfter(policy.StaleAfter(taker)), YoungerByFactor * ownAge));
+        for (var other = 0; other <= _classes.LargeClass && age < uint.MaxValue; other++)
+        {
+            if (other != taker && lists.LeastRecent(other) is var oldest and not 0 && store.AgeOf(oldest) > age)
+            {
+                (giver, age) = (other, store.AgeOf(oldest));
+            }
+        }
+
+        return giver;
+    }
+
+    /// <summary>Evicts the least recently used values of the class, whatever their counts, until it can give up a page.</summary>
+    private void GiveStalePageOf(int sizeClass)
+    {
+        var (pages, leastAge) = (slabs.PageCount, store.AgeOf(lists.LeastRecent(sizeClass)) / YoungerByFactor);
+        while (lists.LeastRecent(sizeClass) is var oldest and not 0 && store.AgeOf(oldest) >= leastAge)
+        {
+            store.Departures.Evict(oldest);
+            if (sizeClass == _classes.LargeClass || slabs.PageCount < pages)
+            {
+                return;
+            }
+
+            if (slabs.HasPageToSpare(sizeClass))
+            {
+                EmptyPage(sizeClass, slabs.SparsestPage(sizeClass));
+                return;
+            }
+        }
     }
 
     /// <summary>False if it has evicted only the oldest entries of the class, which frees no page.</summary>

@@ -12,6 +12,22 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
 
     public uint Oldest(int sizeClass, Segment segment) => List(sizeClass, segment).Oldest;
 
+    /// <summary>The size classes, including that of large entries.</summary>
+    public int ClassCount => classes.LargeClass + 1;
+
+    /// <summary>The least recently used of the oldest values in the segments; 0 if the class has no value.</summary>
+    public uint LeastRecent(int sizeClass)
+    {
+        var least = 0u;
+        for (var segment = Segment.Window; segment <= Segment.Protected; segment++)
+        {
+            var oldest = Oldest(sizeClass, segment);
+            least = oldest != 0 && (least == 0 || (int)(memory.Header(oldest).UsedAt - memory.Header(least).UsedAt) < 0) ? oldest : least;
+        }
+
+        return least;
+    }
+
     public int Count(int sizeClass, Segment segment) => List(sizeClass, segment).Count;
 
     public int ValueCount(int sizeClass) =>

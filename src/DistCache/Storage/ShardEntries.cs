@@ -347,5 +347,8 @@ internal sealed class ShardEntries
         }
     }
 
+    /// <summary>The age of an entry that was not used during so many uses of the shard, rounded up.</summary>
+    public static long AgeAfter(long uses) => (uses >> UsesPerTickShift) + 1;
+
     public uint AgeOf(uint handle) => (uint)(_uses >> UsesPerTickShift) - _memory.Header(handle).UsedAt;
 }

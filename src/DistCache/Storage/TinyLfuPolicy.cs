@@ -15,6 +15,8 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
     /// <summary>Hits and misses are reported in batches, because all shards share the climber.</summary>
     private const int ReportInterval = 64;
 
+    private readonly ReuseMeter[] _reuse = new ReuseMeter[lists.ClassCount];
+    private long _uses;
     private int _hits;
     private int _misses;
 
@@ -23,6 +25,7 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
     public override void Added(uint handle, int sizeClass, ulong keyHash)
     {
         sketch.Increment(keyHash);
+        _reuse[sizeClass].Wait(Lists.Count(sizeClass, Segment.Probation), ++_uses);
         Lists.AddNewest(handle, sizeClass, Segment.Window);
         if (Lists.Count(sizeClass, Segment.Window) > WindowTarget(sizeClass))
         {
@@ -38,6 +41,12 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
         sketch.Increment(index.HashOf(handle));
         _hits++;
         Report();
+        _reuse[sizeClass].Wait(Lists.Count(sizeClass, Segment.Probation), ++_uses);
+        if (Lists.SegmentOf(handle) == Segment.Probation)
+        {
+            _reuse[sizeClass].Hit();
+        }
+
         if (Lists.SegmentOf(handle) == Segment.Window)
         {
             Lists.MoveToNewest(handle, sizeClass, Segment.Window);
@@ -89,6 +98,8 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
 
     public override bool IsWorthLess(uint giver, uint taker) =>
         sketch.Estimate(index.HashOf(giver)) <= sketch.Estimate(index.HashOf(taker));
+
+    public override long StaleAfter(int sizeClass) => _reuse[sizeClass].Interval;
 
     public override bool TryResize(int entries) => sketch.TryResize(entries);
 

@@ -1,0 +1,32 @@
+namespace DistCache.Storage;
+
+/// <summary>
+/// Measures how long an entry on probation in one size class waits for its next hit, on average: the time that all such entries have waited,
+/// divided by their hits. These are the least valuable entries of the class, so this tells what more memory would gain there. A scan has no
+/// such hits. Time is counted in uses of the shard, whose lock guards this.
+/// </summary>
+internal struct ReuseMeter
+{
+    /// <summary>The estimate covers the last 8 to 16 hits, so that it follows a change of the load quickly.</summary>
+    private const int HitsPerSample = 8;
+
+    private long _updatedAt;
+    private long _waited;
+    private long _waitedBefore;
+    private int _hits;
+    private int _hitsBefore;
+
+    /// <summary>The mean time until a hit; <see cref="long.MaxValue"/> if there was none.</summary>
+    public readonly long Interval => _hits + _hitsBefore == 0 ? long.MaxValue : (_waited + _waitedBefore) / (_hits + _hitsBefore);
+
+    /// <summary>Records that this many entries have waited since the last call.</summary>
+    public void Wait(int entries, long now) => (_waited, _updatedAt) = (_waited + (entries * (now - _updatedAt)), now);
+
+    public void Hit()
+    {
+        if (++_hits == HitsPerSample)
+        {
+            (_waitedBefore, _hitsBefore, _waited, _hits) = (_waited, _hits, 0, 0);
+        }
+    }
+}
