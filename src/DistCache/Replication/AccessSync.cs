@@ -9,10 +9,10 @@ namespace DistCache.Replication;
 /// <summary>
 /// Tells the other owners and the temporary replicas, in batches, which entries are used here.
 /// <list type="bullet">
-/// <item>For expiration: of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire up to a
-/// tenth of its window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
-/// <item>For eviction: of every entry, one use in each of the <see cref="UseRounds"/>. An owner that gets no reads would otherwise evict just
-/// the hottest entries. These uses are sent once, since an entry that stays in use is in the next round too.</item>
+/// <item>For expiration: of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire
+/// up to a tenth of its window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
+/// <item>For eviction: of every entry, one use in each of the <see cref="UseRounds"/>. An owner that gets no reads would otherwise
+/// evict just the hottest entries. These uses are sent once, since an entry that stays in use is in the next round too.</item>
 /// </list>
 /// </summary>
 internal sealed class AccessSync
@@ -139,7 +139,7 @@ internal sealed class AccessSync
     private bool HasOtherHolders(ReadOnlySpan<byte> key) => _ownership.Current is { IsAlone: false } routing
         && (routing.Table.OwnerCount > 1 || routing.HasTemporaryReplicas || routing.Table.Owners(Slot.Of(key))[0] != routing.SelfIndex);
 
-    /// <summary>Applies a use to this node's own entry, if it has one. The log on disk gets only the uses that matter for expiration.</summary>
+    /// <summary>Applies a use to this node's own entry, if it has one. The journal gets only uses that matter for expiration.</summary>
     private void Renew(ReadOnlySpan<byte> key, EntryVersion version, long at)
     {
         if (_memory.Renew(key, version, at, out var before) && MovesExpiration(before, at))

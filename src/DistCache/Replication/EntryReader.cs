@@ -5,7 +5,8 @@ namespace DistCache.Replication;
 
 /// <summary>
 /// Reads entries for callers that need more than the value. Who keeps something that was made from the value, such as an object, asks <see cref="IsCurrent"/> before each
-/// use. That waits for no other node, and is as good as a new read: its answer is as certain, and the owners keep the entry as one that is in use.
+/// use. That waits for no other node, and is as good as a new read: its answer is as certain,
+/// and the owners keep the entry as one that is in use.
 /// </summary>
 internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator reads, AccessSync accesses, PauseDetector pauseDetector, LedWrites ownWrites, TimeProvider time)
 {

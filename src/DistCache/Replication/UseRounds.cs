@@ -196,5 +196,5 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
 /// <summary>A use of an entry, for its other owners.</summary>
 /// <param name="Key">The entry's key.</param>
 /// <param name="Version">The version that was used.</param>
-/// <param name="At">When it was used, in milliseconds since 1970; 0 for an entry without sliding expiration, where the time does not matter.</param>
+/// <param name="At">When it was used, in milliseconds since 1970; 0 for an entry without sliding expiration.</param>
 internal readonly record struct EntryUse(ReadOnlyMemory<byte> Key, EntryVersion Version, long At);

@@ -102,7 +102,7 @@ public sealed class FullCacheSwarm
     /// <param name="Stops">The node stops gracefully; otherwise it crashes.</param>
     private sealed record Shape(int Nodes, int HotKeys, Use Use, TimeSpan Pause, bool Stops);
 
-    /// <summary>The callers, which all run on the first node. That node is primary of some keys, replica of others, and no owner of the rest.</summary>
+    /// <summary>The callers. They run on the first node, which is primary of some keys, replica of others, and no owner of the rest.</summary>
     private sealed class Load(CacheCluster cluster, Shape shape)
     {
         private readonly CacheProcess _cache = CacheCluster.CacheOf(cluster.Nodes[0]);

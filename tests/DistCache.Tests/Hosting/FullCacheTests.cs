@@ -40,7 +40,8 @@ internal sealed class FullCacheTests(Eviction eviction)
         var sliding = new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) };
         await ForHotKeysAsync(number => cache.SetAsync($"session{number}", new byte[1_000], sliding, token));
 
-        await FillAsync(number => number % 2 == 0 ? cache.GetAsync($"session{number}", token) : cache.RefreshAsync($"session{number}", token), token);
+        await FillAsync(
+            number => number % 2 == 0 ? cache.GetAsync($"session{number}", token) : cache.RefreshAsync($"session{number}", token), token);
         await _hosts[1].StopAsync(token);
 
         var found = await Task.WhenAll(Enumerable.Range(0, HotKeys).Select(number => cache.GetAsync($"session{number}", token)));
@@ -55,9 +56,11 @@ internal sealed class FullCacheTests(Eviction eviction)
         var cache = _hosts[0].Services.GetRequiredService<HybridCache>();
         var text = new string('x', 1_000);
 
-        await FillAsync(number => cache.GetOrCreateAsync($"{number}", _ => new ValueTask<string>(text), cancellationToken: token).AsTask(), token);
+        await FillAsync(
+            number => cache.GetOrCreateAsync($"{number}", _ => new ValueTask<string>(text), cancellationToken: token).AsTask(), token);
 
-        Assert.That(_hosts.Select(static host => Enumerable.Range(0, HotKeys).Count(number => !Holds(host, $"hybrid:{number}"))), Is.All.Zero);
+        var evicted = _hosts.Select(static host => Enumerable.Range(0, HotKeys).Count(number => !Holds(host, $"hybrid:{number}")));
+        Assert.That(evicted, Is.All.Zero);
     }
 
     private static bool Holds(IHost host, string key) =>
@@ -95,6 +98,7 @@ internal sealed class FullCacheTests(Eviction eviction)
 
         await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(host => HasSettled(host.Services.GetRequiredService<Node>())), token);
 
-        bool HasSettled(Node node) => node.Replicator.Ownership.Current is { Import.IsComplete: true } routing && routing.Owners.Length == nodes;
+        bool HasSettled(Node node) =>
+            node.Replicator.Ownership.Current is { Import.IsComplete: true } routing && routing.Owners.Length == nodes;
     }
 }

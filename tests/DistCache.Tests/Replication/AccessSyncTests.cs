@@ -99,8 +99,8 @@ public sealed class AccessSyncTests
         using var cluster = new InMemoryCluster("a", "b");
         var reader = cluster.Nodes[0];
         var info = new EntryInfo(new EntryVersion(1, 1), Expiration.None, 0, EntryFlags.None);
-        var accesses = new AccessSync(
-            reader.Replicator.Ownership, reader.Memory, reader.Replicator.Calls, new(cluster.Time, NullLogger.Instance), cluster.Time, cluster.Options);
+        var (replicator, tasks) = (reader.Replicator, new BackgroundTasks(cluster.Time, NullLogger.Instance));
+        var accesses = new AccessSync(replicator.Ownership, reader.Memory, replicator.Calls, tasks, cluster.Time, cluster.Options);
         var key = new byte[keyBytes];
         for (var i = 0; i < 2 * UseRounds.MaximumRoundUses; i++)
         {

@@ -529,7 +529,7 @@ public sealed class ReadCoordinatorTests
     }
 
     [Test]
-    public async Task SlidingEntry_UsedAllTheTime_IsToldOfTenTimesAWindow()
+    public async Task SlidingEntry_UsedEverySecond_IsToldOfEachTime()
     {
         using var cluster = new InMemoryCluster("a", "b");
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
@@ -540,7 +540,7 @@ public sealed class ReadCoordinatorTests
             Assert.That(await cluster.Nodes[0].GetAsync(key), Is.Not.Null);
         }
 
-        Assert.That(cluster.Delivered.Sum(delivery => delivery.Request is TouchRequest touch ? touch.Renewals.Count : 0), Is.InRange(19, 21));
+        Assert.That(cluster.Delivered.Sum(delivery => delivery.Request is TouchRequest touch ? touch.Renewals.Count : 0), Is.InRange(119, 120));
     }
 
     private static (InMemoryCluster Cluster, InMemoryNode Asker, byte[] Key) OfTwoTables(out InMemoryNode holder)
