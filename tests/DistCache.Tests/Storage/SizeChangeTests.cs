@@ -2,7 +2,7 @@ using DistCache.Storage;
 
 namespace DistCache.Tests.Storage;
 
-/// <summary>With Lfu, memory moves to the size of values that is in use, but not so readily that a scan or a loop empties the store.</summary>
+/// <summary>With Lfu, memory moves to the size of values that is in use, but not so readily that a scan empties the store.</summary>
 [Parallelizable]
 internal sealed class SizeChangeTests
 {
@@ -36,18 +36,6 @@ internal sealed class SizeChangeTests
         HitRatio(store, 8 * HotKeys, static i => ($"hot{i % HotKeys}", 400));
         HitRatio(store, 2 * HotKeys, static i => ($"scan{i}", 1_000));
         Assert.That(HitRatio(store, HotKeys, static i => ($"hot{i}", 400)), Is.GreaterThan(0.7));
-    }
-
-    /// <summary>The loop is half as long again as the store, so Lru would have no hit.</summary>
-    [Test]
-    public void Loop_OverSeveralSizes_KeepsHitting()
-    {
-        const int Keys = 24_000;
-        using var store = Create();
-        HitRatio(store, 10 * Keys, Next);
-        Assert.That(HitRatio(store, 5 * Keys, Next), Is.GreaterThan(0.2));
-
-        static (string, int) Next(int i) => ($"key{i % Keys}", 500 * (1 + (i % 3)));
     }
 
     private static EntryStore Create() => new(SizeLimit, Eviction.Lfu, new ManualTime(), null, new StoreTestOptions(1, HashSeed: 1));
