@@ -95,6 +95,7 @@ public sealed class DistCacheCluster
     /// <remarks>
     /// Both are called on the thread pool, one call at a time. A subscriber that falls more than 64 MiB behind misses what waits for it. A member that has published
     /// before its first contact with this node counts as a loss, so <paramref name="missed"/> is often called once after the start.
+    /// While a dead member may only be cut off, <paramref name="missed"/> is called every two seconds, for five minutes at most.
     /// </remarks>
     /// <param name="channel">The channel's name, at most 4,096 bytes of UTF-8.</param>
     /// <param name="received">Gets each message. The first exception is logged, and changes nothing else.</param>
