@@ -154,6 +154,22 @@ internal sealed class CollectionTests
         Assert.That((await _cache.RedisList("shared").GetRangeAsync()).Select(static item => item.ToString()), Is.EquivalentTo([.. Enumerable.Range(0, 200).Select(static i => $"{i}"), "from another node"]));
     }
 
+    /// <summary>A command that went on would find that the entry has changed, and be made again on top of the caller's next one.</summary>
+    [Test]
+    public async Task Command_CancelledBetweenItsReadAndItsWrite_DoesNotReplaceTheNextOne()
+    {
+        using var cancellation = new CancellationTokenSource();
+        await _cache.RedisHash("newest").SetAsync("field", "newest");
+        var cache = InterruptedCache.Of(_cache, async () =>
+        {
+            await cancellation.CancelAsync();
+            await _cache.SetAsync("cancelled", (await _cache.GetAsync("newest"))!.Value);
+        });
+
+        Assert.CatchAsync<OperationCanceledException>(async () => await cache.RedisHash("cancelled").SetAsync("field", "older", cancellation.Token));
+        Assert.That(await _cache.RedisHash("cancelled").GetAsync("field"), Is.EqualTo((RedisItem)"newest"));
+    }
+
     [Test]
     public async Task Collections_WithoutARedisPort_Work()
     {

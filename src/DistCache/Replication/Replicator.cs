@@ -69,7 +69,7 @@ internal sealed class Replicator
         _leader = new ChangeLeader(batch => new ChangeRound(batch, Ownership, memory, Owned, Calls, _pauseDetector, Copies, Running, clock, time, options), Ownership, Running);
         Changes = new ChangeCoordinator(Ownership, _leader, Writes, Running, Calls, clock, time, options);
         Locks = new LockCoordinator(Ownership, Changes, Running, _tasks, clock);
-        _silentOwnerProbe = new SilentOwnerProbe(Ownership.Silent, Calls, _tasks, options, logger);
+        _silentOwnerProbe = new SilentOwnerProbe(Ownership, _sync, Calls, _tasks, options, logger);
         _rebalancer = new SlotRebalancer(Ownership, memory, Owned, Calls, _sync, _departed, clock, _tasks, time, options, logger);
         _handoff = new SlotHandoff(Ownership, memory, _sync, stable, _tasks, logger);
         _antiEntropy = new AntiEntropy(Ownership, memory, Calls, _sync, _hints, _departed, stable, _tasks, time, random, logger);

@@ -5,23 +5,59 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Dials the members in <see cref="SilentOwners"/>. One whose address refuses the connection has lost its memory, and is not waited for.
-/// One that does not answer at all is named in a warning.
+/// Asks what <see cref="SilentOwners"/> needs to know.
+/// <list type="bullet">
+/// <item>It dials the members that are waited for. One whose address refuses the connection has lost its memory. One that does not answer at
+/// all is named in a warning.</item>
+/// <item>When an import begins, it asks all members at once which ones they wait for. The import itself asks only a few at a time.</item>
+/// </list>
 /// </summary>
-internal sealed class SilentOwnerProbe(SilentOwners silent, PeerClient calls, BackgroundTasks tasks, ReplicationOptions options, ILogger logger)
+internal sealed class SilentOwnerProbe(
+    RoutingManager ownership, SlotSync sync, PeerClient calls, BackgroundTasks tasks, ReplicationOptions options, ILogger logger)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    public void Start() => _ = tasks.RepeatAsync(nameof(SilentOwnerProbe), Interval, () => Task.WhenAll(silent.Tell().Select(ProbeAsync)));
+    private readonly SilentOwners _silent = ownership.Silent;
+
+    public void Start()
+    {
+        _ = tasks.RepeatAsync(nameof(SilentOwnerProbe), Interval, () => Task.WhenAll(_silent.Tell().Select(ProbeAsync)));
+        if (options.MinimumMembers > 1)
+        {
+            ownership.ImportBegins += AskAll;
+        }
+    }
+
+    private void AskAll(RoutingSnapshot routing)
+    {
+        var unheard = routing.Others.ToArray();
+        tasks.Retry(nameof(SilentOwnerProbe), SilentOwners.Limit, async () =>
+        {
+            if (routing.Import.IsComplete || ownership.Current.Import != routing.Import)
+            {
+                return true;
+            }
+
+            var replies = await Task.WhenAll(unheard.Select(member => sync.AskAsync(member, routing).AsTask())).ConfigureAwait(false);
+            unheard = [.. unheard.Where((member, i) =>
+                replies[i]?.SlotMapHash != routing.Table.Hash && DepartedMembers.IsPresent(member.Record.Identity, ownership.Current.View))];
+            if (unheard.Length == 0 && ownership.Current.Import == routing.Import)
+            {
+                _silent.HasHeardAll(routing);
+            }
+
+            return unheard.Length == 0;
+        });
+    }
 
     private async Task ProbeAsync(SilentOwner owner)
     {
         var reply = await calls.SendAsync(owner.Address, new TouchRequest([]) { IsGreeting = true }, Interval / 2, tasks.Stopping).ConfigureAwait(false);
         if (reply is PeerFault { Kind: FaultKind.NotListening or FaultKind.Self })
         {
-            silent.HasEnded(owner.Identity);
+            _silent.HasEnded(owner.Identity);
         }
-        else if (reply is PeerFault && silent.IsSilent(owner.Identity))
+        else if (reply is PeerFault && _silent.IsSilent(owner.Identity))
         {
             if (options.MinimumMembers > 1)
             {

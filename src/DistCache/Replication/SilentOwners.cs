@@ -26,12 +26,15 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     private const int RememberedSlotMaps = 32;
 
     private readonly Lock _lock = new();
-    private readonly Queue<(RoutingSnapshot Routing, long ReplacedAt)> _earlier = new();
+    private readonly List<(RoutingSnapshot Routing, long ReplacedAt)> _earlier = [];
     private readonly List<Absence> _absences = [];
 
     /// <summary>The slots that this node has imported completely and owned ever since. Replaced and never changed.</summary>
     private volatile SlotSet _imported = [];
     private volatile bool _hasAbsences;
+
+    /// <summary>The import for which all other members have told this node what they know.</summary>
+    private volatile SlotImportState? _informed;
 
     /// <summary>The members that are waited for.</summary>
     public IReadOnlyList<SilentOwner> Tell()
@@ -45,7 +48,10 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     /// <summary>Why this node cannot be sure that it has all entries of a slot; null if it can.</summary>
     public SlotDoubt? DoubtOf(Slot slot, RoutingSnapshot routing)
     {
-        if (!(_hasAbsences || routing.HasDeadOwners) || _imported.Contains(slot))
+        // An import may have ended only because its source has died. And one that has just begun has not heard the other members yet.
+        var isUninformed = routing.HasDeadOwners
+            || (routing.Import.IsPending(slot) && routing.Import != _informed && routing.View.Members.Any(IsDead));
+        if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
         {
             return null;
         }
@@ -60,8 +66,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             }
         }
 
-        // The import may have ended only because its source has died. The members tell this node more under the next slot map.
-        return routing.HasDeadOwners ? new SlotDoubt([], Since: 0, IsConfirmed: false) : null;
+        return isUninformed ? new SlotDoubt([], Since: 0, IsConfirmed: false) : null;
     }
 
     /// <summary>Must be called before <paramref name="next"/> is in use.</summary>
@@ -81,6 +86,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             }
 
             EndAbsencesLocked(next);
+            ForgetImportedLocked(next);
         }
     }
 
@@ -97,6 +103,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             EndAbsencesLocked(routing);
         }
     }
+
+    /// <summary>All other members have answered under the slot map of this routing.</summary>
+    public void HasHeardAll(RoutingSnapshot routing) => _informed = routing.Import;
 
     /// <summary>The member's address refuses connections, so its process has ended and its entries are gone.</summary>
     public void HasEnded(NodeIdentity identity)
@@ -143,12 +152,22 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     {
         if (old.Table != next.Table || old.Owners.Any(owner => !next.Knows(owner.Record.Identity)))
         {
-            _earlier.Enqueue((old, time.GetTimestamp()));
+            _earlier.Add((old, time.GetTimestamp()));
         }
 
-        while (_earlier.TryPeek(out var oldest) && (_earlier.Count > RememberedSlotMaps || time.GetElapsedTime(oldest.ReplacedAt) > Limit))
+        _earlier.RemoveAll(earlier => time.GetElapsedTime(earlier.ReplacedAt) > Limit);
+        _earlier.RemoveRange(0, Math.Max(0, _earlier.Count - RememberedSlotMaps));
+    }
+
+    /// <summary>
+    /// Forgets other slot maps than the present one when this node has imported its slots from all members. A member whose import lags behind
+    /// still remembers them, and tells.
+    /// </summary>
+    private void ForgetImportedLocked(RoutingSnapshot routing)
+    {
+        if (routing.Import.IsComplete && !routing.HasDeadOwners && routing.SelfIndex >= 0)
         {
-            _earlier.Dequeue();
+            _earlier.RemoveAll(earlier => earlier.Routing.Table != routing.Table);
         }
     }
 
@@ -231,6 +250,8 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     /// <summary>The state of exactly this incarnation; null if it has restarted or is forgotten.</summary>
     private static MemberState? StateOf(NodeIdentity identity, MembershipView view) =>
         view.Find(identity.Name) is { } member && member.Record.Identity == identity ? member.State : null;
+
+    private static bool IsDead(Member member) => member.State == MemberState.Dead;
 
     private static bool IsGone(MemberState? state) => state is null or MemberState.Dead;
 

@@ -82,6 +82,24 @@ public sealed class SilentOwnerScenarios
         Assert.That(Increment(cluster, cluster.Nodes.Except(owners).First()).Number, Is.EqualTo(1_001), cluster.Simulation.Describe);
     }
 
+    /// <summary>The first node once owned all slots alone. The others have imported them since.</summary>
+    [Test]
+    public void NewKeys_WithOnlyOneNodeSilent_AreNotRefused([Range(1, 3)] int seed)
+    {
+        using var cluster = new CacheCluster(5, seed, options: new ReplicationOptions { MinimumMembers = 3 });
+        cluster.Nodes[0].Start();
+        cluster.Simulation.Run(10 * Second);
+        cluster.Nodes.Skip(1).ToList().ForEach(static node => node.Start());
+        cluster.Simulation.Run(10 * Second);
+        cluster.Nodes[0].Crash(isMachineOff: true);
+        cluster.Simulation.Run(15 * Second);
+
+        var replies = Enumerable.Range(0, 300)
+            .Select(i => Change(cluster, cluster.Nodes[1], new IncrementRequest(Encoding.UTF8.GetBytes($"k{i}"), 1, RemainingTime.Unlimited, 0)));
+        Assert.That(replies.Select(static reply => reply.Outcome).ToArray(), Is.All.EqualTo(ChangeOutcome.Changed), cluster.Simulation.Describe);
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[1]).Replicator.Ownership.Silent.Tell(), Is.Empty, "no warning names the node");
+    }
+
     [Test]
     public void Counter_WhoseOwnersHaveCrashed_BeginsAgain()
     {
