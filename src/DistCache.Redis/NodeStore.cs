@@ -55,7 +55,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     public override ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) => ReadAsync(key, isUse, withValue, isForChange: false);
 
     /// <summary>The version that a transaction depends on; default if there is no entry.</summary>
-    public async ValueTask<EntryVersion> ReadVersionAsync(ReadOnlyMemory<byte> key) => (await ReadAsync(key, isUse: false, withValue: false, isForChange: true).ConfigureAwait(false)).Version;
+    public async ValueTask<EntryVersion> ReadVersionAsync(ReadOnlyMemory<byte> key) => (await ReadCertainlyAsync(key, isUse: false, withValue: false).ConfigureAwait(false)).Version;
 
     /// <inheritdoc/>
     public override async ValueTask<bool> TryWriteAsync(ReadOnlyMemory<byte> key, ChangeCondition condition, EntryVersion expected, RedisValue? value, RemainingTime? remaining)
@@ -118,7 +118,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
 
     protected override async ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue)
     {
-        var held = await ReadAsync(key, isUse: true, withValue, isForChange: true).ConfigureAwait(false);
+        var held = await ReadCertainlyAsync(key, isUse: true, withValue).ConfigureAwait(false);
         return TryGetWatched(key, out var version) && held.Version != version ? throw new WatchException() : held;
     }
 
@@ -139,6 +139,29 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
         if (EntryKey.IsPinned(key))
         {
             throw new RedisException("ERR a key cannot begin with the byte FF, which locks have");
+        }
+    }
+
+    /// <summary>
+    /// While the former owners of a key are silent, only its leader can say that there is no entry. A command that changes nothing after a miss
+    /// would never ask it.
+    /// </summary>
+    private async ValueTask<RedisEntry> ReadCertainlyAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue)
+    {
+        for (var isRepeated = false; ; isRepeated = true)
+        {
+            var held = await ReadAsync(key, isUse, withValue, isForChange: true).ConfigureAwait(false);
+            if (held.Exists || !node.Replicator.Changes.HasSilentOwners(key.Span)
+                || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed)
+            {
+                return held;
+            }
+
+            // Another client may just have made the entry.
+            if (isRepeated)
+            {
+                throw Unanswered;
+            }
         }
     }
 

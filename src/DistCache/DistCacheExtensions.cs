@@ -63,8 +63,7 @@ public static class DistCacheExtensions
         throw new DistCacheUnavailableException($"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile.");
     }
 
-    /// <summary>Reads an entry on which a change depends: null only if there certainly is none.</summary>
-    /// <exception cref="DistCacheUnavailableException">No owner answered, also with <see cref="OnReadFailure.Miss"/>.</exception>
+    // Reads an entry on which a change depends: null only if there certainly is none. If no owner answers it throws, also with OnReadFailure.Miss.
     internal static ValueTask<CacheItem?> GetForChangeAsync(this IDistCache cache, string key, CancellationToken cancellationToken = default) =>
         CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
 

@@ -50,7 +50,12 @@ internal sealed class VersionedCache(
         var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
         if (item is null && CertainRead.IsRunning && changes.HasSilentOwners(bytes) && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
         {
-            throw new DistCacheUnavailableException("The read was not answered: the key exists, but its owners have not imported it yet.");
+            // Another caller may just have made the entry.
+            item = ItemOf(await entries.ReadAsync(bytes, cancellationToken).ConfigureAwait(false));
+            if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+            {
+                throw new DistCacheUnavailableException("The read was not answered: the key exists, but its owners have not imported it yet.");
+            }
         }
 
         operation?.Found(item is not null);
@@ -213,7 +218,7 @@ internal sealed class VersionedCache(
 
     private async ValueTask<bool> IsAbsentAsync(string key, CancellationToken cancellationToken)
     {
-        var request = new CompareAndSetRequest(Encode(key), ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
+        var request = CompareAndSetRequest.IsAbsent(Encode(key));
         return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
     }
 

@@ -30,6 +30,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>How often a stopping node checks whether all operations have ended.</summary>
     private static readonly TimeSpan DrainPoll = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>How long a stopping node waits for changes that were cancelled. An answer takes a millisecond, unless its leader is silent.</summary>
+    private static readonly TimeSpan LongestWaitForReleases = TimeSpan.FromSeconds(1);
+
     private readonly DistCacheOptions _options;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
@@ -47,6 +50,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private bool _hasAnnouncedLeave;
     private volatile HandOver? _handOver;
     private bool _isStopped;
+    private long? _stopBeganAt;
+    private TimeSpan _timeBeforeLeave;
 
     /// <param name="options">The validated options.</param>
     /// <param name="applicationTime">The clock for the expiration of entries. An application's tests may stop or move it.</param>
@@ -225,6 +230,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public async Task WaitForPortAsync(CancellationToken cancellationToken) =>
         await Task.Delay(PortRetryInterval, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
+    /// <summary>The host has begun to stop. What it does before <see cref="LeaveAsync"/> counts against its shutdown timeout too.</summary>
+    public void NoteStop() => _stopBeganAt ??= _time.GetTimestamp();
+
     /// <summary>Announces that this node leaves, and begins to hand over its entries.</summary>
     /// <param name="limit">The longest time to wait for the hand-over, which continues in the background after that.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
@@ -235,6 +243,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             return;
         }
 
+        _timeBeforeLeave = _stopBeganAt is { } beganAt ? _time.GetElapsedTime(beganAt) : TimeSpan.Zero;
         var handOver = new HandOver(_replicator, _memory, _options.Cluster, _time, _logger);
         _hasAnnouncedLeave = true;
         _warmStart?.Leave();
@@ -251,9 +260,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         await handOver.WaitAsync(limit, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Continues to wait for the hand-over, until <paramref name="limit"/> after the call of <see cref="LeaveAsync"/>.</summary>
+    /// <summary>Continues to wait for the hand-over, until <paramref name="limit"/> after the stop began.</summary>
     public Task FinishHandOverAsync(TimeSpan limit, CancellationToken cancellationToken) =>
-        _handOver is { } handOver && !_isStopped ? handOver.WaitAsync(limit, cancellationToken) : Task.CompletedTask;
+        _handOver is { } handOver && !_isStopped ? handOver.WaitAsync(limit - _timeBeforeLeave, cancellationToken) : Task.CompletedTask;
 
     /// <summary>
     /// Rejects new operations, waits for the running ones, announces that this node has left, and closes the port. After that reads are not answered and writes are
@@ -267,6 +276,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var isHandedOver = false;
         if (_gossip is { } gossip && !Interlocked.Exchange(ref _isStopped, true))
         {
+            // The stop may have cancelled a call that was taking a lock. Its release waits behind it, and must begin before the node refuses.
+            await _replicator.Writes.Order.WaitForAllAsync().WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, _time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _replicator.Close();
             _replicator.Writes.HasSaved = _warmStart is not null;
             await DrainAsync(limit).ConfigureAwait(false);

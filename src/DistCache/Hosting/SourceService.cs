@@ -18,13 +18,14 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     private readonly ILogger _logger;
     private readonly bool _isNeeded;
     private readonly SourceRecovery _recovery;
+    private readonly Node _node;
     private readonly CancellationTokenSource _stopping = new();
     private Task _loop = Task.CompletedTask;
     private bool _hasLifecycle;
 
     public SourceService(IEnumerable<ISource> sources, Node node, IOptions<HostOptions> host)
     {
-        (_abandoned, _host) = (node.AbandonedWrites, host.Value);
+        (_node, _abandoned, _host) = (node, node.AbandonedWrites, host.Value);
         _sources = [.. sources];
         (_logger, _isNeeded) = (node.Logger, node.HasPort || _sources.Length > 0);
         _recovery = new SourceRecovery(_sources, _abandoned, TimeProvider.System, _logger);
@@ -46,6 +47,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
+        _node.NoteStop();
         await _stopping.CancelAsync().ConfigureAwait(false);
         if (_sources.Length == 0)
         {

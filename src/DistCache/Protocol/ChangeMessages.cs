@@ -62,6 +62,10 @@ internal sealed record CompareAndSetRequest(
 
     /// <summary>The value travels twice: to the leader, and from there to the other owners.</summary>
     public override TimeSpan ExtraTime => 2 * PeerLimits.TimeFor(Value.Length);
+
+    /// <summary>Asks the leader whether a key has no entry, and stores nothing. The outcome <see cref="ChangeOutcome.Changed"/> says yes.</summary>
+    public static CompareAndSetRequest IsAbsent(ReadOnlyMemory<byte> key) =>
+        new(key, ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
 }
 
 internal enum ChangeCondition : byte

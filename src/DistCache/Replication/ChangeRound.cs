@@ -152,7 +152,7 @@ internal sealed class ChangeRound(
     private async ValueTask<bool> TryReadAsync(RoutingSnapshot routing, SlotRole role)
     {
         Take(ReadLocal());
-        _doubt = options.MinimumMembers > 1 ? ownership.Silent.DoubtOf(_slot, routing) : null;
+        _doubt = options.MinimumMembers > 1 || batch.Any(static change => IsRelease(change.Request)) ? ownership.Silent.DoubtOf(_slot, routing) : null;
         if (role == SlotRole.Primary && !_isBehind && (_doubt is null || !routing.Others.Any(IsFormerOwner)))
         {
             return _ahead.Count == 0 || (await AskAsync(routing, _ahead).ConfigureAwait(false)).Count == _ahead.Count;
@@ -224,7 +224,7 @@ internal sealed class ChangeRound(
         foreach (var change in batch)
         {
             var version = TakesLock(change.Request, next) ? new(clock.Next(routing.TokenLane), routing.ChangeOrigin) : NewVersion(routing);
-            var isInDoubt = _doubt is not null && next.Version.Clock <= _doubt.Since && change.Request.NeedsPresentEntry;
+            var isInDoubt = IsInDoubt(change.Request, next);
             if (_isGivenUp || isInDoubt || !IsInTime(change, version))
             {
                 change.Reply = new ChangeReply(_undone.Count == 0 ? ChangeOutcome.Refused : ChangeOutcome.Unknown, routing.Table.Hash)
@@ -244,6 +244,15 @@ internal sealed class ChangeRound(
     }
 
     private EntryVersion NewVersion(RoutingSnapshot routing) => new(clock.Next(), routing.ChangeOrigin);
+
+    /// <summary>
+    /// Whether the change must wait for silent owners. A release that finds no lock always does: it would leave its own lock with them, or its
+    /// tombstone would erase another holder's when they return.
+    /// </summary>
+    private bool IsInDoubt(ChangeRequest request, in ChangeState held) => _doubt is not null && held.Version.Clock <= _doubt.Since
+        && (IsRelease(request) ? !held.Exists : options.MinimumMembers > 1 && request.NeedsPresentEntry);
+
+    private static bool IsRelease(ChangeRequest request) => request is CompareAndSetRequest { LockId.IsEmpty: false };
 
     /// <summary>The clock in the version of a lock is its fencing token.</summary>
     private static bool TakesLock(ChangeRequest request, in ChangeState held) =>

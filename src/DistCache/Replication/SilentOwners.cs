@@ -74,6 +74,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     {
         lock (_lock)
         {
+            ForgetImportedLocked(old);
             var hasNewDeath = next.View.Members.Any(member => member.State == MemberState.Dead && old.View.Find(member.Name)?.State != MemberState.Dead);
             if (hasNewDeath || old.Import != next.Import)
             {
@@ -86,7 +87,6 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             }
 
             EndAbsencesLocked(next);
-            ForgetImportedLocked(next);
         }
     }
 

@@ -65,7 +65,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
         {
             object? end = call.CancellationToken.IsCancellationRequested ? new OperationCanceledException(call.CancellationToken)
                 : node.Closing.IsCancellationRequested ? Closing
-                : IsIdle && !skipsBackOff && node.Time.GetTimestamp() < _retryAt ? _fault! with { IsUnsent = true }
+                : IsIdle && !skipsBackOff && node.Time.GetTimestamp() < _retryAt ? _fault
                 : null;
             if (end is not null)
             {
@@ -159,6 +159,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
     private void End(PeerFault fault, TimeSpan? stood)
     {
         List<PeerCall> calls;
+        var unsent = fault with { IsUnsent = true };
         lock (_lock)
         {
             if (stood is null && _wakeAgain)
@@ -177,7 +178,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
             }
             else if (!wasSound)
             {
-                BackOffLocked(fault);
+                BackOffLocked(unsent);
             }
         }
 
@@ -187,7 +188,7 @@ internal sealed class PeerConnection(LocalNode node, PeerAddress address, PeerCh
         }
         finally
         {
-            calls.ForEach(call => node.Completions.Fail(call, call.Weight is null ? fault with { IsUnsent = true } : fault));
+            calls.ForEach(call => node.Completions.Fail(call, call.Weight is null ? unsent : fault));
         }
     }
 

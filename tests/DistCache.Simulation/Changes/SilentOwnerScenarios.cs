@@ -101,6 +101,57 @@ public sealed class SilentOwnerScenarios
     }
 
     [Test]
+    public void Counter_WhoseSecondOwnerCrashesAfterTheCopiesWereRestored_GoesOnWhenThatOwnerLeadsAgain([Range(1, 3)] int seed)
+    {
+        using var cluster = Form(seed, out var owners);
+        owners[0].Crash(isMachineOff: true);
+        cluster.Simulation.Run(15 * Second);
+        owners[1].Crash();
+        cluster.Simulation.Run(15 * Second);
+        owners[1].Start();
+        cluster.Simulation.Run(15 * Second);
+
+        Assert.That(Increment(cluster, owners[1]).Number, Is.EqualTo(1_001), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Lock_ReleasedWhileItsOwnersAreSilent_IsFreeWhenTheyAreBack([Values(1, 3)] int minimumMembers)
+    {
+        using var cluster = Form(1, out var owners, minimumMembers);
+        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Replicator.Locks;
+        byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
+        var acquire = locks.NewAcquire(name, TimeSpan.FromHours(1));
+        var version = Change(cluster, cluster.Nodes[0], acquire).Version;
+        Array.ForEach(owners, static owner => owner.Pause());
+        cluster.Simulation.Run(20 * Second);
+
+        _ = locks.ReleaseAsync(acquire, version);
+        cluster.Simulation.Run(5 * Second);
+        Array.ForEach(owners, static owner => owner.Resume());
+        cluster.Simulation.Run(20 * Second);
+
+        Assert.That(Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, Second)).Outcome, Is.EqualTo(ChangeOutcome.Changed), cluster.Simulation.Describe);
+    }
+
+    [Test]
+    public void Lock_WhoseOwnersAreSilent_OutlivesTheCleanUpOfAnotherCall()
+    {
+        using var cluster = Form(1, out var owners, minimumMembers: 1);
+        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Replicator.Locks;
+        byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
+        Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, TimeSpan.FromHours(1)));
+        Array.ForEach(owners, static owner => owner.Pause());
+
+        var timedOut = locks.AcquireAsync(locks.NewAcquire(name, TimeSpan.FromHours(1)), CancellationToken.None);
+        cluster.Simulation.Run(20 * Second);
+        Array.ForEach(owners, static owner => owner.Resume());
+        cluster.Simulation.Run(20 * Second);
+
+        Assert.That(timedOut.Result.Outcome, Is.EqualTo(ChangeOutcome.Unknown));
+        Assert.That(Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, Second)).Outcome, Is.EqualTo(ChangeOutcome.NotExpected), cluster.Simulation.Describe);
+    }
+
+    [Test]
     public void Counter_WhoseOwnersHaveCrashed_BeginsAgain()
     {
         using var cluster = Form(1, out var owners);

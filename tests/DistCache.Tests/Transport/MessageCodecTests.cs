@@ -61,10 +61,11 @@ internal sealed class MessageCodecTests
     [TestCaseSource(nameof(SmallMessages))]
     public void Message_WithFieldsOfANewerVersion_IsReadWithoutThem(byte[] message)
     {
-        Assert.That(message[0], Is.InRange(0x93, 0x9D), "an array of more than 13 elements begins otherwise");
+        Assert.That(message[0], Is.InRange(0x93, 0x9F), "an array of more than 15 elements begins otherwise");
 
-        // [1, {"a": 2.5}] and an extension
-        byte[] newer = [(byte)(message[0] + 2), .. message[1..], 0x92, 0x01, 0x81, 0xA1, 0x61, 0xCB, 0x40, 0x04, 0, 0, 0, 0, 0, 0, 0xD4, 0x05, 0x07];
+        // An extension and [1, {"a": 2.5}], in an array with a length of 16 bits.
+        byte[] newer =
+            [0xDC, 0, (byte)(message[0] - 0x90 + 2), .. message[1..], 0xD4, 0x05, 0x07, 0x92, 0x01, 0x81, 0xA1, 0x61, 0xCB, 0x40, 0x04, 0, 0, 0, 0, 0, 0];
 
         Assert.That(Describe(Decode(newer)), Is.EqualTo(Describe(Decode(message))));
     }
