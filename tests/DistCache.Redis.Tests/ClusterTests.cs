@@ -1,5 +1,8 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text;
 using DistCache.Entries;
+using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -37,6 +40,22 @@ internal sealed class ClusterTests
         {
             Assert.That(await client.AskAsync(command.Split(' ')), Does.StartWith("-ERR nothing was changed"), command);
         }
+    }
+
+    [Test]
+    public async Task Removals_OfAKeyThatOnlyASilentMemberMayHave_AreRefused()
+    {
+        await using var nodes = await RedisNodes.StartAsync(2, register: static (_, services) =>
+            services.Configure<DistCacheOptions>(static options => (options.Replication.MinimumMembers, options.Replication.ReplicaCount) = (2, 0)));
+        using var client = await nodes.ConnectAsync(1);
+        using var silent = new TcpListener(IPAddress.Loopback, 0);
+        silent.Start();
+        var address = new PeerAddress("127.0.0.1", ((IPEndPoint)silent.LocalEndpoint).Port);
+        var ownership = nodes.NodeOf(1).Replicator.Ownership;
+        ownership.Silent.Hear([new SilentOwner(new NodeIdentity(NodeName.Parse("silent"), 1), address, SlotSet.All(), 0, 300_000)], ownership.Current);
+
+        var key = Keys.First(key => nodes.NodeOf(1).Replicator.Reads.CanReadLocally(Slot.Of(Encoding.UTF8.GetBytes(key))));
+        Assert.That(await client.AskAsync("SREM", key, "member"), Does.StartWith("-ERR nothing was changed"));
     }
 
     [Test]

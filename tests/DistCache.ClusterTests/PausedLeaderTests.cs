@@ -1,0 +1,66 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>Changes whose leader is a process that stands still, with the requests in its socket.</summary>
+[Platform(Unix)]
+internal sealed class PausedLeaderTests : ClusterTest
+{
+    private static readonly string[] Keys = [.. Enumerable.Range(0, 60).Select(static i => $"counter:{i}")];
+
+    [Test]
+    public async Task Increments_ThatTimedOut_ReplaceNoLaterSet()
+    {
+        var cluster = NewCluster(3);
+        await StartWithCountersAsync(cluster);
+
+        cluster[2].Pause();
+        var sums = await Task.WhenAll(Keys.Select(key => TryIncrementAsync(cluster[0], key)));
+        await Task.WhenAll(Keys.Select(key => cluster[0].PrepareAsync(key, "5")));
+        cluster[2].Continue();
+        await cluster.WaitUntilAgreedAsync();
+        await cluster.WaitUntilSafeAsync();
+
+        Assert.That(sums, Has.Some.Null, "the paused node leads some keys");
+        await AssertHoldsAsync(cluster, Keys.ToDictionary(static key => key, static _ => "5"));
+    }
+
+    [Test]
+    public async Task Counters_WhoseOnlyOwnerIsSilent_AreRefusedAndNotReset()
+    {
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Replication:ReplicaCount=0", "--DistCache:Replication:MinimumMembers=2");
+        await StartWithCountersAsync(cluster);
+
+        cluster[2].Pause();
+        await cluster.WaitUntilAsync(
+            "the others have taken its slots",
+            async () => await HasGivenUpAsync(cluster[0]) && await HasGivenUpAsync(cluster[1]),
+            Cluster.AgreeTimeout);
+        var sums = await Task.WhenAll(Keys.Select(key => TryIncrementAsync(cluster[0], key)));
+        cluster[2].Continue();
+        await cluster.WaitUntilAgreedAsync();
+
+        Assert.That(sums.Distinct(), Is.EquivalentTo(new long?[] { null, 1_001 }), "refused, or counted on");
+        var after = await Task.WhenAll(Keys.Select(key => Cluster.UntilAnsweredAsync(() => cluster[0].IncrementAsync(key, 0))));
+        Assert.That(after, Is.All.InRange(1_000, 1_001));
+    }
+
+    private static async Task StartWithCountersAsync(Cluster cluster)
+    {
+        await cluster.StartAllAsync();
+        await Task.WhenAll(Keys.Select(key => cluster[0].PrepareAsync(key, "1000")));
+    }
+
+    private static async Task<bool> HasGivenUpAsync(NodeProcess node) =>
+        await node.ViewAsync() is { IsImporting: false } view && view.Find(Cluster.NameOf(2)) is { State: MemberState.Dead, Share: 0 };
+
+    private static async Task<long?> TryIncrementAsync(NodeProcess node, string key)
+    {
+        try
+        {
+            return await node.IncrementAsync(key, 1);
+        }
+        catch (NodeErrorException error) when (error.Message.StartsWith(nameof(DistCacheUnavailableException), StringComparison.Ordinal))
+        {
+            return null;
+        }
+    }
+}
