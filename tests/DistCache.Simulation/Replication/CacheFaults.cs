@@ -41,6 +41,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
             case 3 when node.IsRunning && !node.IsPaused && IsAllowedToLose():
                 node.Crash();
                 node.Start();
+                NoteStartBehindACut(node);
                 Unsettle(node);
                 break;
             case 0 or 1 or 2 or 3 when !node.IsRunning:
@@ -145,13 +146,17 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         }
 
         node.Start();
+        NoteStartBehindACut(node);
+        _calmSince = cluster.Simulation.Elapsed;
+    }
+
+    private void NoteStartBehindACut(SimulatedNode node)
+    {
         if (cluster.Simulation.RunningNodes.Except(Reached(node)).Any())
         {
             Note($"nobody beyond the cut knows of {node.Name}");
             cluster.History.Estrange(cluster.Simulation.Elapsed);
         }
-
-        _calmSince = cluster.Simulation.Elapsed;
     }
 
     /// <summary>Everybody who can hear of this node, over others or directly.</summary>
