@@ -95,6 +95,12 @@ internal sealed class ReplicaWriter(
             }
         }
 
+        // Anti-entropy compares owners only, so a temporary replica that is passed over would keep its older copy.
+        foreach (var skipped in routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Where(member => !calls.IsReachable(member, routing)))
+        {
+            AddHint(skipped);
+        }
+
         for (var missing = routing.MissingOwners; missing > 0; missing--)
         {
             SendToTemporaryReplica();

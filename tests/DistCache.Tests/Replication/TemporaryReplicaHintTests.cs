@@ -15,11 +15,16 @@ public sealed class TemporaryReplicaHintTests
         var key = "key"u8.ToArray();
         cluster.Fault = (_, to, _) => to == temporary ? new PeerFault(FaultKind.Unreachable, "The cable is out.") : null;
         Assert.That((await writer.SetAsync(key, [1])).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
-        Assert.That(temporary.Held(key), Is.Null);
+
+        // The circuit breaker is open now, so this copy is not even sent.
+        var skipped = InMemoryCluster.KeyLedBy(writer, cluster.OwnersOf(key).First());
+        Assert.That((await writer.SetAsync(skipped, [2])).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
+        Assert.That(new[] { temporary.Held(key), temporary.Held(skipped) }, Is.All.Null);
 
         cluster.Fault = static (_, _, _) => null;
         cluster.Time.Advance(TimeSpan.FromSeconds(1));
 
         Assert.That(temporary.Held(key), Is.EqualTo(new byte[] { 1 }));
+        Assert.That(temporary.Held(skipped), Is.EqualTo(new byte[] { 2 }));
     }
 }
