@@ -157,7 +157,7 @@ internal sealed class CacheCluster : IDisposable
     private bool HasOneTable => Simulation.RunningNodes.Select(node => CacheOf(node).Replicator.Ownership.Current.Table.Hash).Distinct().Count() == 1;
 
     /// <summary>Nobody is passed over because its answers take longer than a writer waits for a replica.</summary>
-    private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4;
+    private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4 && Members.Network.Default.Lateness == 0;
 
     /// <summary>Callers on every node, or on those, read, set and remove at random, each so many times a second, until <see cref="StopLoad"/>.</summary>
     public void StartLoad(double operationsPerSecond = 50, IEnumerable<SimulatedNode>? on = null)
