@@ -1,4 +1,5 @@
 using DistCache.Partitioning;
+using DistCache.Protocol;
 using DistCache.Storage;
 
 namespace DistCache.Replication;
@@ -11,6 +12,7 @@ namespace DistCache.Replication;
 /// <item>An old node leaves. Until the settle window ends, the remaining old nodes own its slots.</item>
 /// <item>The remaining old nodes import these slots, and evict other entries to make room.</item>
 /// </list>
+/// The same happens when the new node has just entered: the remaining old nodes still hold the entries that they must give to it.
 /// During the pause the leaving node keeps its entries, and reads of the pending slots ask that node.
 /// </summary>
 internal sealed class ImportPause(EntryStore memory, TimeProvider time)
@@ -24,15 +26,21 @@ internal sealed class ImportPause(EntryStore memory, TimeProvider time)
     /// <summary>Below this share of its budget a node imports at once. The rest is room for the batches that are under way.</summary>
     private const double NearlyFull = 0.75;
 
+    /// <summary>
+    /// A node waits for the room that it frees if it no longer owns this share of the slots that it holds. A member that leaves moves fewer
+    /// slots than that between the others, which would otherwise wait for each other.
+    /// </summary>
+    private const double ManyForeignSlots = 0.2;
+
     private volatile Start? _start;
 
     /// <summary>Whether this node must not take entries of the slots that it imports now.</summary>
     public bool IsOn(RoutingSnapshot routing)
     {
         if (routing.SelfIndex < 0
-            || routing.Waiting.IsEmpty
             || !routing.Others.Any(static member => member.State == MemberState.Leaving)
-            || memory.Statistics.Bytes < NearlyFull * memory.SizeLimit)
+            || memory.Statistics.Bytes < NearlyFull * memory.SizeLimit
+            || (routing.Waiting.IsEmpty && !HoldsManyForeignSlots(routing)))
         {
             return false;
         }
@@ -43,6 +51,12 @@ internal sealed class ImportPause(EntryStore memory, TimeProvider time)
         }
 
         return time.GetElapsedTime(start.At) < Longest;
+    }
+
+    private bool HoldsManyForeignSlots(RoutingSnapshot routing)
+    {
+        var held = memory.HeldSlots();
+        return held.Count(slot => routing.RoleOf(slot) == SlotRole.NonOwner) >= ManyForeignSlots * held.Count;
     }
 
     private sealed record Start(SlotTable Table, long At);

@@ -18,6 +18,10 @@ public sealed class BlueGreenSwarm
     public void Stop_OfAllOldNodes_LosesNothing([Range(0, Batches - 1)] int batch) =>
         Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 16);
 
+    /// <summary>With this seed the last old node gets slots of the leaving ones while it is still full of entries for the new nodes.</summary>
+    [Test]
+    public void Stop_WhileTheLastOldNodeStillHoldsWhatItGivesUp_LosesNothing() => Run(seed: 87);
+
     private static void Run(int seed)
     {
         var shape = new Random(seed);
