@@ -23,6 +23,9 @@ internal sealed class CutOffMembers
     /// <summary>Less than the time between two calls of <see cref="AskWhetherEnded"/>, so that requests do not pile up.</summary>
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
 
+    /// <summary>Longer than the time between two reports. An older end concerns no present subscriber.</summary>
+    private static readonly TimeSpan LongestUnreportedEnd = TimeSpan.FromSeconds(3);
+
     private readonly Lock _lock = new();
     private readonly RoutingManager _ownership;
     private readonly PeerClient _calls;
@@ -30,14 +33,25 @@ internal sealed class CutOffMembers
     private Dictionary<NodeIdentity, Absence> _dead = [];
     private HashSet<NodeIdentity> _leaving = [];
 
+    /// <summary>When a member that was cut off was last found to have ended; null if that is reported.</summary>
+    private long? _endedAt;
+
     public CutOffMembers(RoutingManager ownership, PeerClient calls, TimeProvider time)
     {
         (_ownership, _calls, _time) = (ownership, calls, time);
         ownership.RoutingChanged += Follow;
     }
 
-    /// <summary>Whether any member may be cut off now.</summary>
-    public bool Any => Current().Length > 0;
+    /// <summary>Whether any member may have been cut off since the last call. One that has ended meanwhile may have published before.</summary>
+    public bool TakeReport()
+    {
+        lock (_lock)
+        {
+            var hasEnded = _endedAt is { } endedAt && _time.GetElapsedTime(endedAt) < LongestUnreportedEnd;
+            _endedAt = null;
+            return hasEnded || _dead.Values.Any(IsCutOff);
+        }
+    }
 
     /// <summary>Asks at the address of each such member whether its process has ended. Does not wait for the answers.</summary>
     public void AskWhetherEnded() => Array.ForEach(Current(), absence => _ = AskAsync(absence));
@@ -51,6 +65,11 @@ internal sealed class CutOffMembers
         lock (_lock)
         {
             var members = _ownership.Members.Members.Select(static member => member.Record).ToArray();
+            if (_dead.Values.Any(absence => IsCutOff(absence) && !members.Any(member => member.Identity == absence.Member.Identity)))
+            {
+                _endedAt = _time.GetTimestamp();
+            }
+
             _dead = members.Where(static member => member.State == MemberState.Dead).ToDictionary(
                 static member => member.Identity, member => _dead.GetValueOrDefault(member.Identity) ?? BeginAbsenceLocked(member));
             _leaving = [.. members.Where(static member => member.State == MemberState.Leaving).Select(static member => member.Identity)];
@@ -64,9 +83,11 @@ internal sealed class CutOffMembers
     {
         lock (_lock)
         {
-            return [.. _dead.Values.Where(absence => !absence.HasEnded && _time.GetElapsedTime(absence.Since) < absence.Limit)];
+            return [.. _dead.Values.Where(IsCutOff)];
         }
     }
+
+    private bool IsCutOff(Absence absence) => !absence.HasEnded && _time.GetElapsedTime(absence.Since) < absence.Limit;
 
     /// <summary>
     /// An empty exchange changes nothing at its receiver, and goes over the connection on which the membership looks for dead members
@@ -82,7 +103,7 @@ internal sealed class CutOffMembers
         {
             lock (_lock)
             {
-                absence.HasEnded = true;
+                (absence.HasEnded, _endedAt) = (true, _time.GetTimestamp());
             }
         }
     }

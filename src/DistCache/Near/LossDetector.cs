@@ -128,7 +128,7 @@ internal sealed class LossDetector(
     {
         // Does not wait for the replies: a silent member must not delay the next round.
         Follow(asksAll: true);
-        if (Interlocked.Increment(ref _rounds) % RoundsPerCutOffReport == 0 && _cutOff.Any)
+        if (Interlocked.Increment(ref _rounds) % RoundsPerCutOffReport == 0 && _cutOff.TakeReport())
         {
             messagesLost();
             changesLost();

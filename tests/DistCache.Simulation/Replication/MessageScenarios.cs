@@ -158,6 +158,29 @@ public sealed class MessageScenarios
         Assert.That(missed, Is.Empty, () => cluster.Simulation.Describe());
     }
 
+    /// <summary>What the member has published since the last call is lost too.</summary>
+    [Test]
+    public void Missed_AfterACutOffMemberHasEndedBetweenTwoCalls_IsCalledOnceMore([Values] bool restarts)
+    {
+        using var cluster = new CacheCluster(2).Form();
+        var missed = Listen(cluster, cluster.Nodes[0], watches: false);
+        cluster.Members.Isolate(cluster.Nodes[1]);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(20));
+        missed.Clear();
+        cluster.Simulation.RunUntil(() => missed.Count > 0, HeardWithin, "missed is called");
+
+        missed.Clear();
+        cluster.Nodes[1].Crash();
+        cluster.Members.Network.Heal();
+        if (restarts)
+        {
+            cluster.Nodes[1].Start();
+        }
+
+        cluster.Simulation.Run(HeardWithin);
+        Assert.That(missed, Is.Not.Empty, cluster.Simulation.Describe);
+    }
+
     /// <summary>How a member ends so that the others can know it.</summary>
     public enum Ending
     {
