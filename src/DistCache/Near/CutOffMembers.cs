@@ -33,7 +33,7 @@ internal sealed class CutOffMembers
     private Dictionary<NodeIdentity, Absence> _dead = [];
     private HashSet<NodeIdentity> _leaving = [];
 
-    /// <summary>When a member that was cut off was last found to have ended; null if that is reported.</summary>
+    /// <summary>When the last absence ended, because the member returned or its process has ended; null if that is reported.</summary>
     private long? _endedAt;
 
     public CutOffMembers(RoutingManager ownership, PeerClient calls, TimeProvider time)
@@ -42,7 +42,7 @@ internal sealed class CutOffMembers
         ownership.RoutingChanged += Follow;
     }
 
-    /// <summary>Whether any member may have been cut off since the last call. One that has ended meanwhile may have published before.</summary>
+    /// <summary>Whether any member may have been cut off since the last call. One that has returned or ended meanwhile counts too.</summary>
     public bool TakeReport()
     {
         lock (_lock)
@@ -65,13 +65,14 @@ internal sealed class CutOffMembers
         lock (_lock)
         {
             var members = _ownership.Members.Members.Select(static member => member.Record).ToArray();
-            if (_dead.Values.Any(absence => IsCutOff(absence) && !members.Any(member => member.Identity == absence.Member.Identity)))
+            var before = _dead;
+            _dead = members.Where(static member => member.State == MemberState.Dead).ToDictionary(
+                static member => member.Identity, member => _dead.GetValueOrDefault(member.Identity) ?? BeginAbsenceLocked(member));
+            if (before.Any(absence => IsCutOff(absence.Value) && !_dead.ContainsKey(absence.Key)))
             {
                 _endedAt = _time.GetTimestamp();
             }
 
-            _dead = members.Where(static member => member.State == MemberState.Dead).ToDictionary(
-                static member => member.Identity, member => _dead.GetValueOrDefault(member.Identity) ?? BeginAbsenceLocked(member));
             _leaving = [.. members.Where(static member => member.State == MemberState.Leaving).Select(static member => member.Identity)];
         }
     }
