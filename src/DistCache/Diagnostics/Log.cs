@@ -233,6 +233,9 @@ internal static partial class Log
     [LoggerMessage(624, LogLevel.Warning, "An object of HybridCache was not stored, because it takes {Bytes} bytes; at most {Maximum} are allowed (Memory.MaximumValueBytes): its factory runs at each call. Reported at most once a minute.")]
     public static partial void ObjectTooLarge(ILogger logger, int bytes, int maximum);
 
+    [LoggerMessage(625, LogLevel.Warning, "Objects of type {Type} lose data in the cache: {Member} {Reason}. {Remedy} Reported once for each type.")]
+    public static partial void TypeLosesData(ILogger logger, Type type, string member, string reason, string remedy, Exception? exception);
+
     // Databases
 
     [LoggerMessage(700, LogLevel.Warning, "Writing to the database of {Source} fails and is repeated. {Count} keys wait on this node. Reported at most once a minute.")]
@@ -243,6 +246,12 @@ internal static partial class Log
 
     [LoggerMessage(702, LogLevel.Warning, "Values wait for the database of {Source}, which this application does not have. Call AddSourcedCache with this name in every process of the cluster.")]
     public static partial void SourceMissing(ILogger logger, string source);
+
+    [LoggerMessage(703, LogLevel.Warning, "A value of {Source} is not cached, and each read loads it from the database, because {Member} {Reason}. {Remedy} If readers do not need a member, add it to SourceOptions.MayBeLost. Reported once for each source.")]
+    public static partial void SourceLosesData(ILogger logger, string source, string member, string reason, string remedy, Exception? exception);
+
+    [LoggerMessage(704, LogLevel.Warning, "SourceOptions.MayBeLost of {Source} has \"{Member}\", but neither {Type} nor the declared types of its members have such a member. Write it as Member or Type.Member, or remove it.")]
+    public static partial void LostMemberUnknown(ILogger logger, string source, string member, Type type);
 
     // Persistence
 

@@ -1,8 +1,6 @@
 using DistCache;
 using DistCache.Hosting;
-using DistCache.Hybrid;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.OutputCaching;
+using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Configuration;
@@ -32,7 +30,9 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton<NodeLife>();
         services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Cluster);
-        services.TryAddSingleton<IDistCache>(static provider => provider.GetRequiredService<NodeLife>().Use().Items);
+        services.TryAddSingleton<IDistCache>(static provider => ItemsRegistration.Create(provider, keyPrefix: ""));
+        services.TryAddSingleton(HybridRegistration.CreateSerializers);
+        services.TryAddSingleton(static provider => new LossWarning(provider.GetRequiredService<Node>().Logger));
 
         // The last writes to databases need the node. The generic host stops its services in the reverse order, WebHost in this one.
         services.TryAddSingleton<SourceService>();
@@ -101,7 +101,7 @@ public static class DistCacheServiceCollectionExtensions
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
         services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().Use().ApplicationCache.WithPrefix(keyPrefix));
-        services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().Use().Items.WithPrefix(keyPrefix));
+        services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => ItemsRegistration.Create(provider, keyPrefix));
 
         // A cache that the application has registered without a service key stays the one that it uses.
         return services.Any(static service => service.ImplementationFactory == CacheFactory) ? new DistCacheBuilder(services) : services.AddDistCache();
@@ -116,7 +116,7 @@ public static class DistCacheServiceCollectionExtensions
     public static IServiceCollection AddDistCacheHybridCache(this IServiceCollection services, Action<HybridOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddNodeIfNone(configure).AddSingleton<HybridCache>(static provider => HybridRegistration.Create(provider, serviceKey: null));
+        services.AddNodeWithObjects(configure).AddSingleton<HybridCache>(static provider => HybridRegistration.Create(provider, serviceKey: null));
         return services;
     }
 
@@ -133,7 +133,7 @@ public static class DistCacheServiceCollectionExtensions
             throw new ArgumentException($"The service key \"{serviceKey}\" contains a colon, so its objects could be those of another cache.", nameof(serviceKey));
         }
 
-        services.AddNodeIfNone(configure: null).AddKeyedSingleton<HybridCache>(serviceKey, (provider, _) => HybridRegistration.Create(provider, serviceKey));
+        services.AddNodeWithObjects(configure: null).AddKeyedSingleton<HybridCache>(serviceKey, (provider, _) => HybridRegistration.Create(provider, serviceKey));
         return services;
     }
 
@@ -164,7 +164,7 @@ public static class DistCacheServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(load);
         var options = new SourceOptions();
         configure?.Invoke(options);
-        SourceRegistration.Add(services.AddNodeIfNone(configure: null), name, load, save, delete, options);
+        SourceRegistration.Add(services.AddNodeWithObjects(configure: null), name, load, save, delete, options);
         return services;
     }
 
@@ -176,25 +176,23 @@ public static class DistCacheServiceCollectionExtensions
     public static IServiceCollection AddDistCacheOutputCache(this IServiceCollection services)
     {
         ArgumentNullException.ThrowIfNull(services);
-
-        // AddOutputCache adds a store only if there is none.
-        return services.AddNodeIfNone(configure: null).AddHttpContextAccessor().RemoveAll<IOutputCacheStore>().AddSingleton<IOutputCacheStore>(static provider =>
-        {
-            var node = provider.GetRequiredService<NodeLife>().Use();
-            return new OutputCacheStore(node.ApplicationCache, node.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
-        });
+        return OutputCacheRegistration.Add(services.AddNodeIfNone());
     }
 
-    // A cache that the application has registered stays the one that it uses.
-    private static IServiceCollection AddNodeIfNone(this IServiceCollection services, Action<HybridOptions>? configure)
+    // Sets a part of the memory budget aside for objects in the heap.
+    private static IServiceCollection AddNodeWithObjects(this IServiceCollection services, Action<HybridOptions>? configure)
     {
         services.Configure<DistCacheOptions>(options =>
         {
             options.HasHybridCache = true;
             configure?.Invoke(options.Hybrid);
         });
-        return services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
+        return services.AddNodeIfNone();
     }
+
+    // A cache that the application has registered stays the one that it uses.
+    private static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
+        services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
 
     private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().ApplicationCache;
 }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DistCache.Hybrid;
+using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -18,12 +19,20 @@ internal static class HybridRegistration
     private const string SourcePrefix = "source";
 
     public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey) => new(
-        provider.GetRequiredService<NodeLife>().Use().Hybrid, SerializersOf(provider), serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}");
+        provider.GetRequiredService<NodeLife>().Use().Hybrid,
+        SerializersOf(provider),
+        serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}",
+        provider.GetRequiredService<LossWarning>());
 
     /// <summary>The cache of a source. Its writes fail where they are not acknowledged, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
-    public static ClusterHybridCache CreateForSource(IServiceProvider provider, string name) =>
-        new(provider.GetRequiredService<NodeLife>().Use().SourceStore, SerializersOf(provider), $"{SourcePrefix}/{name}{End}");
+    public static ClusterHybridCache CreateForSource(IServiceProvider provider, string name, IReadOnlySet<string> mayBeLost)
+    {
+        var node = provider.GetRequiredService<NodeLife>().Use();
+        return new(node.SourceStore, SerializersOf(provider), $"{SourcePrefix}/{name}{End}", new LossRefusal(name, mayBeLost, node.Logger));
+    }
 
-    public static SerializerTable SerializersOf(IServiceProvider provider) => new(
+    public static SerializerTable SerializersOf(IServiceProvider provider) => provider.GetRequiredService<SerializerTable>();
+
+    public static SerializerTable CreateSerializers(IServiceProvider provider) => new(
         provider.GetService, type => provider.GetKeyedService<JsonSerializerOptions>(type), provider.GetServices<IHybridCacheSerializerFactory>());
 }

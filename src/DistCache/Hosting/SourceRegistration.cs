@@ -47,7 +47,7 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         var records = node.Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
         var cache = new SourcedCache<TKey, TValue>(
             name,
-            HybridRegistration.CreateForSource(provider, name),
+            HybridRegistration.CreateForSource(provider, name, new HashSet<string>()),
             HybridRegistration.SerializersOf(provider).Get<TValue>(),
             calls,
             options,

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -13,7 +14,8 @@ namespace DistCache.Hybrid;
 /// <param name="store">What this cache shares with others of the node.</param>
 /// <param name="serializers">The serializers of the application.</param>
 /// <param name="prefix">What stands before each key.</param>
-internal sealed class ClusterHybridCache(HybridStore store, SerializerTable serializers, string prefix) : HybridCache
+/// <param name="losses">What is done about objects that do not survive their serializer.</param>
+internal sealed class ClusterHybridCache(HybridStore store, SerializerTable serializers, string prefix, ILossPolicy losses) : HybridCache
 {
     /// <summary>So many keys of one call are removed at the same time.</summary>
     private const int ManyAtOnce = 128;
@@ -24,6 +26,8 @@ internal sealed class ClusterHybridCache(HybridStore store, SerializerTable seri
     private readonly ConcurrentDictionary<string, Flight> _flights = new();
     private readonly ulong _everything = HybridStore.TagOf(prefix, HybridStore.Everything);
     private readonly ObjectTable _objects = new(store, HybridStore.TagOf(prefix, HybridStore.Everything));
+
+    public ILossPolicy Losses => losses;
 
     public override ValueTask<T> GetOrCreateAsync<TState, T>(
         string key,

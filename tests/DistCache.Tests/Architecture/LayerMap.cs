@@ -12,7 +12,7 @@ internal static class LayerMap
     private static readonly string[] BelowSiblings = ["Diagnostics", "Protocol", "Entries"];
     private static readonly string[] BelowReplication = ["Partitioning", "Membership", "Storage", "Persistence", .. BelowSiblings];
     private static readonly string[] BelowNear = ["Replication", .. BelowReplication];
-    private static readonly string[] BelowHybrid = ["Near", .. BelowNear];
+    private static readonly string[] BelowHybrid = ["Serialization", "Near", .. BelowNear];
     private static readonly string[] BelowRoot = ["Hybrid", .. BelowHybrid];
 
     private static readonly Dictionary<string, string[]> MayUse = new()
@@ -29,6 +29,7 @@ internal static class LayerMap
         ["Storage"] = BelowSiblings,
         ["Persistence"] = BelowSiblings,
         ["Transport"] = BelowSiblings,
+        ["Serialization"] = BelowSiblings,
         ["Diagnostics"] = ["Protocol", "Entries"],
         ["Protocol"] = ["Entries"],
         ["Entries"] = [],

@@ -1,4 +1,5 @@
 using DistCache.Hybrid;
+using DistCache.Serialization;
 using DistCache.Sources;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.Caching.Distributed;
@@ -15,7 +16,7 @@ internal sealed class InMemoryApplication
     public static readonly TimeSpan Lease = TimeSpan.FromMinutes(20);
 
     private static readonly IServiceScopeFactory Scopes = new ServiceCollection().BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
-    private static readonly SerializerTable Serializers = new(static _ => null, static _ => null, []);
+    private static readonly SerializerTable Serializers = SerializerTable.Default;
 
     private readonly HybridStore _store;
     private readonly TimeProvider _time;
@@ -39,7 +40,7 @@ internal sealed class InMemoryApplication
         _store = new HybridStore(
             plain, replicator, node.Memory.Cleared.Tags, node.Clock, plain.Gate.WaitToReadAsync, new ObjectMemory(0), _time,
             hasSystemTime: false, options.Memory.MaximumKeyBytes, options.Memory.MaximumValueBytes, options.Hybrid, NullLogger.Instance);
-        Hybrid = new ClusterHybridCache(_store, Serializers, "hybrid:");
+        Hybrid = new ClusterHybridCache(_store, Serializers, "hybrid:", new LossWarning(NullLogger.Instance));
     }
 
     public InMemoryNode Node { get; }
@@ -59,7 +60,7 @@ internal sealed class InMemoryApplication
         var records = Items.RecordsWithPrefix("rows:");
         return new SourcedCache<string, string>(
             "rows",
-            new ClusterHybridCache(_store, Serializers, "source/rows:"),
+            new ClusterHybridCache(_store, Serializers, "source/rows:", new LossRefusal("rows", new HashSet<string>(), NullLogger.Instance)),
             Serializers.Get<string>(),
             new SourceCalls<string, string>(Scopes, (_, _, _) => new(table.Row), (_, _, row, version, _) => table.SaveAsync(row, version), null),
             options,

@@ -1,0 +1,78 @@
+using System.Buffers;
+using System.Diagnostics.CodeAnalysis;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Serialization;
+
+/// <summary>
+/// JSON with one set of options. It writes what System.Text.Json writes, so nodes of all releases read it. It reads more than
+/// System.Text.Json does: see <see cref="EntityContract"/>.
+/// </summary>
+internal sealed class JsonFormat
+{
+    private readonly JsonSerializerOptions _plain;
+
+    /// <summary>Null if reflection is off.</summary>
+    private readonly JsonSerializerOptions? _forEntities;
+
+    /// <param name="own">The application's options, which stay unchanged; null for the default ones.</param>
+    /// <exception cref="InvalidOperationException">Reflection is off, and the options have no metadata.</exception>
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Only where reflection is on, which it is not in a trimmed application.")]
+    [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The same.")]
+    public JsonFormat(JsonSerializerOptions? own)
+    {
+        // The default includes fields, because a tuple has nothing else.
+        _plain = own is null ? new JsonSerializerOptions { IncludeFields = true } : new JsonSerializerOptions(own);
+        if (JsonSerializer.IsReflectionEnabledByDefault)
+        {
+            _plain.TypeInfoResolver ??= new DefaultJsonTypeInfoResolver();
+            _forEntities = new JsonSerializerOptions(_plain) { TypeInfoResolver = _plain.TypeInfoResolver.WithAddedModifier(EntityContract.Extend) };
+            _forEntities.MakeReadOnly();
+        }
+        else if (_plain.TypeInfoResolver is null)
+        {
+            throw new InvalidOperationException(
+                "Reflection is off, so JSON needs metadata: register a JsonSerializerOptions with a TypeInfoResolver as a keyed service, "
+                + "whose key is typeof(IHybridCacheSerializer<>).");
+        }
+
+        _plain.MakeReadOnly();
+    }
+
+    public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities);
+
+    private sealed class Serializer<T>(JsonSerializerOptions plain, JsonSerializerOptions? forEntities) : IHybridCacheSerializer<T>
+    {
+        public T Deserialize(ReadOnlySequence<byte> source)
+        {
+            if (forEntities is not null)
+            {
+                try
+                {
+                    return Read(source, forEntities);
+                }
+                catch (Exception)
+                {
+                    // A member without a public setter may have a type that JSON can only write. The plain options skip that member,
+                    // and the check of the round trip reports the loss. If the bytes are at fault, the plain options throw too.
+                }
+            }
+
+            return Read(source, plain);
+        }
+
+        public void Serialize(T value, IBufferWriter<byte> target)
+        {
+            using var writer = new Utf8JsonWriter(target);
+            JsonSerializer.Serialize(writer, value, (JsonTypeInfo<T>)plain.GetTypeInfo(typeof(T)));
+        }
+
+        private static T Read(ReadOnlySequence<byte> source, JsonSerializerOptions options)
+        {
+            var reader = new Utf8JsonReader(source, new JsonReaderOptions { MaxDepth = options.MaxDepth });
+            return JsonSerializer.Deserialize(ref reader, (JsonTypeInfo<T>)options.GetTypeInfo(typeof(T)))!;
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using System.Collections.Concurrent;
+using System.Collections.Frozen;
+using DistCache.Diagnostics;
+using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Serialization;
+
+/// <summary>What a cache does about a value that does not survive its serializer. It is asked when a value is stored, never at a hit.</summary>
+internal interface ILossPolicy
+{
+    /// <summary>Whether callers may get copies that are read from the payload.</summary>
+    bool Admits<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer);
+
+    /// <summary>The serializer has thrown an exception. True if the policy has reported it, and each caller must make its own value.</summary>
+    bool Refuses(Type type, Exception exception);
+}
+
+/// <summary>Stores every value, and warns once of each type that loses data.</summary>
+/// <param name="logger">The node's log.</param>
+internal sealed class LossWarning(ILogger logger) : ILossPolicy
+{
+    /// <summary>A check costs more than the serialization, so after this many whole values of a type only samples are checked.</summary>
+    private const int FirstValues = 100;
+
+    private const int SampleInterval = 32;
+
+    private readonly ConcurrentDictionary<Type, Checks> _checks = new();
+
+    public bool Admits<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer)
+    {
+        if (value is null or string or byte[] || typeof(T).IsPrimitive)
+        {
+            return true;
+        }
+
+        var checks = _checks.GetOrAdd(typeof(T), static _ => new Checks());
+        if (checks.IsDue() && RoundTrip.FindLoss(value, payload, serializer, FrozenSet<string>.Empty) is { } loss && checks.TryWarn())
+        {
+            Log.TypeLosesData(logger, typeof(T), loss.Member, loss.Reason, loss.Remedy, loss.Exception);
+        }
+
+        return true;
+    }
+
+    public bool Refuses(Type type, Exception exception) => false;
+
+    private sealed class Checks
+    {
+        private long _values;
+        private bool _hasWarned;
+
+        public bool IsDue() => !Volatile.Read(ref _hasWarned) && Interlocked.Increment(ref _values) is var count && (count <= FirstValues || count % SampleInterval == 0);
+
+        public bool TryWarn() => !Interlocked.Exchange(ref _hasWarned, true);
+    }
+}
+
+/// <summary>Checks every value of a source. One that loses data is not cached, so each read loads its row. Warns once.</summary>
+/// <param name="source">The name of the source.</param>
+/// <param name="mayBeLost">The members that do not count.</param>
+/// <param name="logger">The node's log.</param>
+internal sealed class LossRefusal(string source, IReadOnlySet<string> mayBeLost, ILogger logger) : ILossPolicy
+{
+    private bool _hasWarned;
+
+    public bool Admits<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer)
+    {
+        var loss = value is null ? null : RoundTrip.FindLoss(value, payload, serializer, mayBeLost);
+        if (loss is not null)
+        {
+            WarnOnce(loss);
+        }
+
+        return loss is null;
+    }
+
+    public bool Refuses(Type type, Exception exception)
+    {
+        WarnOnce(DataLoss.OfWriting(type, exception));
+        return true;
+    }
+
+    private void WarnOnce(DataLoss loss)
+    {
+        if (!Interlocked.Exchange(ref _hasWarned, true))
+        {
+            Log.SourceLosesData(logger, source, loss.Member, loss.Reason, loss.Remedy, loss.Exception);
+        }
+    }
+}
