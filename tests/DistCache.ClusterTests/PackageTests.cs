@@ -38,7 +38,7 @@ internal sealed class PackageTests
     [Test]
     public void Package_DependsOnTheseOnly() => Assert.That(
         _library.ReadDependencies(),
-        Is.EquivalentTo(new[] { "Grpc.AspNetCore.Server 2.70.0", "Grpc.Net.Client 2.70.0", "MessagePack 2.5.307", "Microsoft.AspNetCore.App" }));
+        Is.EquivalentTo(new[] { "Grpc.AspNetCore.Server 2.70.0", "Grpc.Net.Client 2.70.0", "MessagePack 2.5.307", "Microsoft.Extensions.Caching.Hybrid 9.10.0", "Microsoft.AspNetCore.App" }));
 
     /// <summary>It uses internal types of the core, which may differ in any other version.</summary>
     [Test]

@@ -1,0 +1,214 @@
+using System.Collections.Immutable;
+using System.Collections.ObjectModel;
+using System.ComponentModel;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
+
+namespace DistCache.Tests.Serialization;
+
+/// <summary>Types as applications have them. Each prints all that it holds, so that tests need not trust the comparison under test.</summary>
+internal static class Entities
+{
+    public abstract class Entity
+    {
+        public int Id { get; private set; }
+
+        public void Identify(int id) => Id = id;
+
+        public override bool Equals(object? obj) => obj is Entity other && other.Id == Id;
+
+        public override int GetHashCode() => 0;
+    }
+
+    public sealed class Account : Entity
+    {
+        public decimal Balance { get; private set; }
+
+        public List<string> Roles { get; } = [];
+
+        public List<string> Flags { get; } = ["default"];
+
+        public Dictionary<string, int> Limits { get; } = new(StringComparer.OrdinalIgnoreCase);
+
+        [JsonIgnore]
+        public string? PasswordHash { get; set; }
+
+        public bool IsRich => Balance > 50;
+
+        public static Account Usual()
+        {
+            var account = new Account { Balance = 70, Roles = { "admin" }, Flags = { "new" }, Limits = { ["Day"] = 5 } };
+            account.Identify(7);
+            return account;
+        }
+
+        public override string ToString() =>
+            $"{Id} {Balance} {string.Join(',', Roles)} {string.Join(',', Flags)} {Limits.GetValueOrDefault("DAY")} {PasswordHash}";
+    }
+
+    public sealed class Order
+    {
+        private readonly List<Line> _lines = [];
+        private readonly HashSet<string> _labels = [];
+        private readonly List<int> _history = [];
+        private readonly Lock _lock = new();
+        private string _state = "open";
+
+        public Order(string firstProduct, int count)
+        {
+            lock (_lock)
+            {
+                _lines.Add(Line.Of(firstProduct, count));
+                _labels.Add("gift");
+                _history.Add(3);
+                (_state, Number, Notes, Codes) = ("paid", Guid.AllBitsSet, new(["ring"]), new HashSet<int> { 4 });
+            }
+        }
+
+        private Order()
+        {
+        }
+
+        public event PropertyChangedEventHandler? PropertyChanged;
+
+        public Guid Number { get; }
+
+        public string State => _state;
+
+        public IReadOnlyCollection<Line> Lines => _lines.AsReadOnly();
+
+        public IReadOnlySet<string> Labels => _labels;
+
+        public ReadOnlyCollection<int> History => _history.AsReadOnly();
+
+        public ReadOnlyCollection<string>? Notes { get; }
+
+        public IReadOnlySet<int>? Codes { get; private set; }
+
+        public void Touch() => PropertyChanged?.Invoke(this, new(nameof(State)));
+
+        public override string ToString() =>
+            $"{Number} {State} {string.Join(',', Lines)} {string.Join(',', Labels)} {string.Join(',', History)} {Notes?[0]} {Codes?.Single()}";
+    }
+
+    public sealed class Line
+    {
+        private Line(string product, int count) => (Product, Count) = (product, count);
+
+        public string Product { get; }
+
+        public int Count { get; }
+
+        public static Line Of(string product, int count) => new(product, count);
+
+        public override string ToString() => $"{Count} {Product}";
+    }
+
+    public readonly struct Money(decimal amount, string currency)
+    {
+        public decimal Amount { get; } = amount;
+
+        public string Currency => currency;
+
+        public override string ToString() => $"{Amount} {Currency}";
+    }
+
+    public sealed record Basket(string Owner)
+    {
+        public List<Money> Prices { get; } = [];
+
+        public int Revision { get; internal set; }
+
+        public override string ToString() => $"{Owner} {string.Join(',', Prices)} {Revision}";
+    }
+
+    public sealed class Mixed
+    {
+        public DateTime At { get; set; } = new(2020, 1, 2, 3, 4, 5, DateTimeKind.Utc);
+
+        public DateTimeOffset Local { get; set; } = new(2020, 1, 2, 3, 4, 5, TimeSpan.FromHours(2));
+
+        public Uri Address { get; set; } = new("https://shop.example/a?b");
+
+        public ReadOnlyMemory<byte> Stamp { get; set; } = new byte[] { 1, 2 };
+
+        public IEnumerable<int> Numbers { get; set; } = Enumerable.Range(1, 3).Select(static number => number * 2);
+
+        public ImmutableHashSet<Line> Set { get; set; } = [.. Enumerable.Range(0, 20).Select(static count => Line.Of("pen", count))];
+
+        public ImmutableDictionary<string, int> Map { get; set; } = Enumerable.Range(0, 20).ToImmutableDictionary(static number => $"{number}");
+
+        public JsonElement Element { get; set; } = JsonElement.Parse("""{ "a": [1, 2.50] }""");
+
+        public JsonNode? Node { get; set; } = new JsonObject { ["a"] = 1 };
+
+        public (int Count, string Name)? Pair { get; set; } = (1, "a");
+
+        public DayOfWeek Day { get; set; } = DayOfWeek.Friday;
+
+        public override string ToString() => $"{At:O} {Local:O} {Address} {Stamp.Length} {Numbers.Sum()} {Set.Sum(static line => line.Count)} {Map["7"]} {Pair}";
+    }
+
+    public class Animal
+    {
+        public string Name { get; set; } = "";
+    }
+
+    public sealed class Dog : Animal;
+
+    public sealed class Holder<T>
+    {
+        public T? Content { get; set; }
+    }
+
+    public sealed class Hidden(int secret)
+    {
+        public Hidden()
+            : this(0)
+        {
+        }
+
+        public int Reveal() => secret;
+    }
+
+    public sealed class Page : List<int>
+    {
+        public int Total { get; set; }
+    }
+
+    /// <summary>JSON can write the shape, and cannot read it.</summary>
+    public sealed class Drawing(IComparable? shape)
+    {
+        public Drawing()
+            : this(null)
+        {
+        }
+
+        public IComparable? Shape { get; } = shape;
+
+        public int Width { get; private set; } = shape is null ? 0 : 9;
+    }
+
+    /// <summary>JSON can write a time zone, and cannot read it.</summary>
+    public sealed class Office
+    {
+        public string City { get; set; } = "";
+
+        public TimeZoneInfo Zone { get; } = TimeZoneInfo.Utc;
+    }
+
+    public sealed class Team
+    {
+        public Team? Parent { get; private set; }
+
+        public List<Team> Members { get; } = [];
+
+        public static Team WithOneMember()
+        {
+            var team = new Team();
+            team.Members.Add(new Team { Parent = team });
+            return team;
+        }
+    }
+}

@@ -1,0 +1,121 @@
+using System.Buffers;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using DistCache.Serialization;
+using Microsoft.Extensions.Caching.Hybrid;
+using static DistCache.Tests.Serialization.Entities;
+
+namespace DistCache.Tests.Serialization;
+
+internal sealed class RoundTripTests
+{
+    [Test]
+    public void Json_PrivateSettersAndGetOnlyCollections_Survive() => AssertSurvives(Account.Usual(), "7 70 admin default,new 5 ");
+
+    [Test]
+    public void Json_BackingFieldsAndPrivateConstructors_Survive()
+    {
+        var order = new Order("pen", 2);
+        order.PropertyChanged += static (_, _) => { };
+        AssertSurvives(order, $"{Guid.AllBitsSet} paid 2 pen gift 3 ring 4");
+    }
+
+    [Test]
+    public void Json_StructsAndRecordsWithoutSetters_Survive() =>
+        AssertSurvives(new Basket("ann") { Prices = { new Money(42, "EUR") }, Revision = 3 }, "ann 42 EUR 3");
+
+    [Test]
+    public void Json_TypesOfTheFramework_Survive() => AssertSurvives(new Mixed(), $"{new Mixed()}");
+
+    [Test]
+    public void Json_OfEntities_IsWhatEarlierReleasesWrite()
+    {
+        var order = new Order("pen", 2);
+        var written = Write(order, SerializerTable.Default.Get<Order>());
+        Assert.That(Encoding.UTF8.GetString(written.Span), Is.EqualTo(JsonSerializer.Serialize(order)));
+    }
+
+    [Test]
+    public void Json_WithAMemberThatItCanOnlyWrite_StillReadsTheOthers()
+    {
+        Assert.That(Copy(new Drawing(5), SerializerTable.Default.Get<Drawing>()).Width, Is.EqualTo(9));
+        Assert.That(Copy(new Office { City = "Oslo" }, SerializerTable.Default.Get<Office>()).City, Is.EqualTo("Oslo"));
+    }
+
+    [Test]
+    public void Json_WithPlainOptionsOfTheApplication_UsesThemAndLeavesThemAlone()
+    {
+        var options = new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve };
+        var serializer = new SerializerTable(static _ => null, type => type == typeof(IHybridCacheSerializer<>) ? options : null, []).Get<Team>();
+        var team = Team.WithOneMember();
+        var copy = Copy(team, serializer);
+
+        Assert.That(copy.Members.Single().Parent, Is.SameAs(copy));
+        Assert.That(RoundTrip.FindLoss(team, Write(team, serializer), serializer, new HashSet<string>()), Is.Null);
+        Assert.That((options.IsReadOnly, options.TypeInfoResolver is null), Is.EqualTo((false, true)));
+    }
+
+    [Test]
+    public void FindLoss_EachKindOfLoss_NamesTheMember()
+    {
+        using (Assert.EnterMultipleScope())
+        {
+            Assert.That(LossOf(new Account { PasswordHash = "secret" })?.Member, Is.EqualTo("Account.PasswordHash"));
+            Assert.That(LossOf(new List<Account> { new(), new() { PasswordHash = "" } })?.Member, Is.EqualTo("Account.PasswordHash"));
+            Assert.That(LossOf((1, new Account { PasswordHash = "" }))?.Member, Is.EqualTo("Account.PasswordHash"));
+            Assert.That(LossOf(new Dictionary<int, Hidden> { [1] = new(5) })?.Member, Is.EqualTo("Hidden.secret"));
+            Assert.That(LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(), Does.StartWith("Holder.Content is a Dog and would be read as a Animal"));
+            Assert.That(LossOf<Animal>(new Dog())?.Member, Is.EqualTo("Animal"));
+            Assert.That(LossOf(new Holder<object> { Content = 5 })?.Member, Is.EqualTo("Holder.Content"));
+            Assert.That(LossOf(new Holder<Stack<int>> { Content = new([1, 2]) })?.Member, Is.EqualTo("Holder.Content"));
+            Assert.That(LossOf(new Holder<string> { Content = "\ud800" })?.Member, Is.EqualTo("Holder.Content"));
+            Assert.That(LossOf(new Page { Total = 80 })?.Member, Is.EqualTo("Page.Total"));
+            Assert.That(LossOf(new Drawing(5))?.Member, Is.EqualTo("Drawing.Shape"));
+            Assert.That(LossOf(new Holder<IComparable> { Content = 5 })?.Exception, Is.InstanceOf<NotSupportedException>());
+        }
+    }
+
+    [Test]
+    public void FindLoss_OfASecret_DoesNotShowIt() =>
+        Assert.That(LossOf(new Account { PasswordHash = "s3cr3t" })?.ToString(), Does.Contain("[JsonIgnore]").And.Not.Contain("s3cr3t"));
+
+    [TestCase("PasswordHash", true)]
+    [TestCase("Account.PasswordHash", true)]
+    [TestCase("Order.PasswordHash", false)]
+    [TestCase("Password", false)]
+    public void FindLoss_MemberThatMayBeLost_DoesNotCount(string name, bool isKnown)
+    {
+        Assert.That(LossOf(new List<Account> { new() { PasswordHash = "secret" } }, name) is null, Is.EqualTo(isKnown));
+        Assert.That(RoundTrip.HasMember(typeof(Holder<List<Account>>), name), Is.EqualTo(isKnown));
+    }
+
+    [Test]
+    public void FindLoss_AtTheEndOfALongChain_NeedsNoDeepStack()
+    {
+        static Holder<object> Chain(int last) => Enumerable.Range(0, 200_000).Aggregate(new Holder<object> { Content = last }, static (next, _) => new() { Content = next });
+
+        Assert.That(new CopyComparison(new HashSet<string>()).FindLoss(Chain(1), Chain(2), "Holder")?.Member, Is.EqualTo("Holder.Content"));
+    }
+
+    private static void AssertSurvives<T>(T value, string printed)
+    {
+        Assert.That(Copy(value, SerializerTable.Default.Get<T>())!.ToString(), Is.EqualTo(printed));
+        Assert.That(LossOf(value), Is.Null);
+    }
+
+    private static DataLoss? LossOf<T>(T value, params string[] mayBeLost)
+    {
+        var serializer = SerializerTable.Default.Get<T>();
+        return RoundTrip.FindLoss(value, Write(value, serializer), serializer, mayBeLost.ToHashSet());
+    }
+
+    private static T Copy<T>(T value, IHybridCacheSerializer<T> serializer) => serializer.Deserialize(new ReadOnlySequence<byte>(Write(value, serializer)));
+
+    private static ReadOnlyMemory<byte> Write<T>(T value, IHybridCacheSerializer<T> serializer)
+    {
+        var writer = new ArrayBufferWriter<byte>();
+        serializer.Serialize(value, writer);
+        return writer.WrittenMemory;
+    }
+}
