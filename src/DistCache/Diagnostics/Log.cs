@@ -227,7 +227,7 @@ internal static partial class Log
     [LoggerMessage(622, LogLevel.Warning, "A stored object could not be read as type {Type}, perhaps because the type has changed. It is made again. Reported at most once a minute.")]
     public static partial void DeserializerFailed(ILogger logger, Type type, Exception exception);
 
-    [LoggerMessage(623, LogLevel.Warning, "HybridCache stores no object whose key is empty, too long (Memory.MaximumKeyBytes) or not well-formed: its factory runs at each call. This key has {Length} characters. Reported at most once a minute.")]
+    [LoggerMessage(623, LogLevel.Warning, "HybridCache stores no object whose key is empty, too long (Memory.MaximumKeyBytes, HybridCacheOptions.MaximumKeyLength) or not well-formed: its factory runs at each call. This key has {Length} characters. Reported at most once a minute.")]
     public static partial void KeyNotStored(ILogger logger, int length);
 
     [LoggerMessage(624, LogLevel.Warning, "An object of HybridCache was not stored, because it takes {Bytes} bytes; at most {Maximum} are allowed (Memory.MaximumValueBytes): its factory runs at each call. Reported at most once a minute.")]
@@ -235,6 +235,21 @@ internal static partial class Log
 
     [LoggerMessage(625, LogLevel.Warning, "Objects of type {Type} lose data in the cache: {Member} {Reason}. {Remedy} Reported once for each type.")]
     public static partial void TypeLosesData(ILogger logger, Type type, string member, string reason, string remedy, Exception? exception);
+
+    [LoggerMessage(626, LogLevel.Warning, "An object of HybridCache stays in the process that made it, because it takes {Bytes} bytes; at most {Maximum} are allowed (HybridCacheOptions.MaximumPayloadBytes). Each process runs its own factory. Reported at most once a minute.")]
+    public static partial void PayloadTooLarge(ILogger logger, int bytes, long maximum);
+
+    [LoggerMessage(627, LogLevel.Warning, "An object of HybridCache that is not stored in the cluster was not kept in this process either, because it takes {Bytes} bytes; all objects together may take {Maximum}, an eighth of Memory.SizeLimit. Raise that limit. Reported at most once a minute.")]
+    public static partial void LocalObjectTooLarge(ILogger logger, long bytes, long maximum);
+
+    [LoggerMessage(628, LogLevel.Warning, "HybridCacheOptions.{Option} has no effect, because {Reason}. Remove it.")]
+    public static partial void HybridOptionUnused(ILogger logger, string option, string reason);
+
+    [LoggerMessage(629, LogLevel.Warning, "HybridCache.SetAsync stores nothing with the flag DisableUnderlyingData, as in Microsoft's HybridCache. Pass options without that flag. Reported once.")]
+    public static partial void SetWithoutEffect(ILogger logger);
+
+    [LoggerMessage(630, LogLevel.Warning, "With version {Version} of Microsoft.Extensions.Caching.Abstractions, a factory that takes a HybridCacheEntryContext runs on each node, and its object is stored even if its key or tag was removed meanwhile. Use factories without a context, or update DistCache. Reported once.")]
+    public static partial void ContextNotUnderstood(ILogger logger, Version? version);
 
     // Databases
 

@@ -3,6 +3,7 @@ using DistCache.Hybrid;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
 
@@ -18,11 +19,16 @@ internal static class HybridRegistration
     /// <summary>Begins the keys of all values that come from databases.</summary>
     private const string SourcePrefix = "source";
 
-    public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey) => new(
-        provider.GetRequiredService<NodeLife>().Use().Hybrid,
-        SerializersOf(provider),
-        serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}",
-        provider.GetRequiredService<LossWarning>());
+    public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey)
+    {
+        var store = provider.GetRequiredService<NodeLife>().Use().Hybrid;
+        return new ClusterHybridCache(
+            store,
+            SerializersOf(provider),
+            serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}",
+            provider.GetRequiredService<LossWarning>(),
+            HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger));
+    }
 
     /// <summary>The cache of a source. Its writes fail where they are not acknowledged, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
     public static ClusterHybridCache CreateForSource(IServiceProvider provider, string name, IReadOnlySet<string> mayBeLost)

@@ -39,14 +39,23 @@ internal sealed class Claim
         (_store, _key, _lease, _readAt) = (store, key, LeaseOf(store.Options), store.Time.GetTimestamp());
         _version = held?.Version ?? default;
         _old = keepsObject ? held : null;
-        Number = store.NextMoment();
     }
 
     /// <summary>No other claim has this number.</summary>
-    public ulong Number { get; }
+    public ulong Number { get; private init; }
+
+    /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
+    public bool IsBorrowed { get; private init; }
 
     /// <summary>How long a claim counts without a renewal.</summary>
     public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
+
+    /// <summary>
+    /// The right to replace an entry for as long as it stays the same, or keeps the claim that it has. Nothing is written for it, so no
+    /// other caller waits for its holder.
+    /// </summary>
+    public static Claim Borrow(HybridStore store, byte[] key, HybridEntry? held) =>
+        new(store, key, held, keepsObject: false) { Number = held?.Claim ?? 0, IsBorrowed = true };
 
     /// <summary>Tries to claim a key.</summary>
     /// <param name="store">The entries.</param>
@@ -56,7 +65,7 @@ internal sealed class Claim
     /// <returns>The claim, or why there is none: <see cref="ChangeOutcome.NotExpected"/> if the entry is another one by now.</returns>
     public static async ValueTask<(Claim? Claim, ChangeOutcome Outcome)> TakeAsync(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
     {
-        var claim = new Claim(store, key, held, keepsObject);
+        var claim = new Claim(store, key, held, keepsObject) { Number = store.NextMoment() };
         var (value, milliseconds) = claim.Present();
         var reply = await store.ChangeAsync(key, claim._version, value, milliseconds).ConfigureAwait(false);
         if (reply.Outcome == ChangeOutcome.Changed)
@@ -173,7 +182,7 @@ internal sealed class Claim
     private async ValueTask<bool> TryFindAsync()
     {
         var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);
-        if (held.Entry is not { } entry || entry.Claim != Number)
+        if (held.Entry is not { } entry || entry.Claim != Number || Number == 0)
         {
             _isLost = held.IsKnown && _wasTaken;
             return false;

@@ -9,64 +9,41 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
 
-/// <summary>What a call of <see cref="ClusterHybridCache"/> asks for, once it is known that there is no object.</summary>
-/// <param name="Store">The entries.</param>
-/// <param name="Name">The entry's key as text.</param>
-/// <param name="Key">The same in bytes.</param>
-/// <param name="Factory">Makes the object.</param>
-/// <param name="Serializer">Writes and reads it.</param>
+/// <summary>The object that a call of <see cref="ClusterHybridCache"/> sets, or wants made.</summary>
+/// <param name="Scope">The cache.</param>
+/// <param name="Key">The key as the caller gave it.</param>
+/// <param name="EntryKey">The key of the entry, with the prefix.</param>
+/// <param name="Serializer">Writes and reads the object.</param>
 /// <param name="Tags">The hashes of its tags.</param>
-/// <param name="Everything">The tag that each object of the cache has.</param>
-/// <param name="Lifetime">For how many milliseconds it is fresh; 0 if it is not to be stored.</param>
+/// <param name="Settings">The options of the call.</param>
 internal sealed record Demand<T>(
-    HybridStore Store, string Name, byte[] Key, Func<CancellationToken, ValueTask<T>> Factory, IHybridCacheSerializer<T> Serializer, ReadOnlyMemory<byte> Tags, ulong Everything, long Lifetime)
+    CacheScope Scope, string Key, byte[] EntryKey, IHybridCacheSerializer<T> Serializer, ReadOnlyMemory<byte> Tags, EntrySettings Settings)
 {
     /// <summary>All callers may get the same object: a value without references, a string, or a sealed type with <c>[ImmutableObject(true)]</c>.</summary>
     public static readonly bool IsShared = !RuntimeHelpers.IsReferenceOrContainsReferences<T>() || IsImmutable(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
 
+    /// <summary>The key of the entry as text.</summary>
+    public string Name => Scope.Prefix + Key;
+
     /// <summary>For how many milliseconds the entry lives.</summary>
-    public long Remaining => Expiration.AddSaturated(Lifetime, (long)Store.Options.StaleIfError.TotalMilliseconds);
-
-    /// <summary>Runs the factory for at most <see cref="HybridOptions.FactoryTimeout"/>.</summary>
-    public async ValueTask<T> RunFactoryAsync(CancellationToken cancellationToken)
-    {
-        if (Store.Options.FactoryTimeout is not { } timeout)
-        {
-            return await Factory(cancellationToken).ConfigureAwait(false);
-        }
-
-        // On another thread, since it may block.
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var running = Task.Run(() => Factory(late.Token).AsTask(), CancellationToken.None);
-        try
-        {
-            return await running.WaitAsync(timeout, Store.Time, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception exception) when (!running.IsCompleted)
-        {
-            _ = running.ContinueWith(static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
-            await late.CancelAsync().ConfigureAwait(false);
-            throw exception is TimeoutException ? new TimeoutException($"The factory has not returned within {timeout} (Hybrid.FactoryTimeout).") : exception;
-        }
-    }
-
-    public bool IsFresh(in HybridEntry entry) => Store.IsFresh(entry, Everything);
+    public long Remaining => Expiration.AddSaturated(Settings.Lifetime, (long)Scope.Store.Options.StaleIfError.TotalMilliseconds);
 
     /// <summary>Reads the object of an entry. False if it has none, or one of an earlier form of the type: then it is made again.</summary>
-    public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Store, Serializer, entry, out value);
+    public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Scope.Store, Serializer, entry, out value);
 
     /// <inheritdoc cref="TryRead(in HybridEntry, out T)"/>
     public static bool TryRead(HybridStore store, IHybridCacheSerializer<T> serializer, in HybridEntry entry, [MaybeNullWhen(false)] out T value)
     {
         value = default;
-        if (!entry.HasObject || entry.IsNull)
-        {
-            return entry.HasObject;
-        }
+        return entry.HasObject && (entry.IsNull || TryRead(store, serializer, entry.Payload, out value));
+    }
 
+    /// <summary>Reads a serialized object. False if the serializer throws.</summary>
+    public static bool TryRead(HybridStore store, IHybridCacheSerializer<T> serializer, ReadOnlyMemory<byte> payload, [MaybeNullWhen(false)] out T value)
+    {
         try
         {
-            value = serializer.Deserialize(new ReadOnlySequence<byte>(entry.Payload));
+            value = serializer.Deserialize(new ReadOnlySequence<byte>(payload));
             return true;
         }
         catch (Exception exception)
@@ -76,45 +53,104 @@ internal sealed record Demand<T>(
                 Log.DeserializerFailed(store.Logger, typeof(T), exception);
             }
 
+            value = default;
             return false;
         }
     }
 
-    /// <summary>Writes an entry with the object.</summary>
+    /// <summary>Serializes an object, and decides what the cluster gets for it. Throws what the serializer throws, unless the loss policy takes that.</summary>
     /// <param name="value">The object.</param>
     /// <param name="startedAt">The moment at which its factory started.</param>
-    /// <returns>The entry's value.</returns>
-    public ReadOnlyMemory<byte> Write(T value, ulong startedAt)
+    public PackedObject Pack(T value, ulong startedAt)
     {
-        var writer = new ArrayBufferWriter<byte>();
-        var entry = new HybridEntry { HasObject = true, IsNull = value is null, StartedAt = startedAt, Lifetime = Lifetime, Staleness = Remaining - Lifetime, Tags = Tags };
-        entry.WriteHead(writer);
-        if (value is not null)
+        var head = new HybridEntry
         {
-            Serializer.Serialize(value, writer);
+            StartedAt = startedAt,
+            Lifetime = Settings.Lifetime,
+            Staleness = Remaining - Settings.Lifetime,
+            Remaining = Remaining,
+            Tags = Tags,
+        };
+        var writer = new ArrayBufferWriter<byte>();
+        (head with { HasObject = true, IsNull = value is null }).WriteHead(writer);
+        try
+        {
+            if (value is not null)
+            {
+                Serializer.Serialize(value, writer);
+            }
+        }
+        catch (Exception exception) when (Scope.Losses.Refuses(typeof(T), exception))
+        {
+            return PackedObject.WithPlaceholder(head, serialized: null);
         }
 
-        return writer.WrittenMemory;
+        var entry = HybridEntry.Read(writer.WrittenMemory, default, Remaining);
+        var isReadAgain = Settings.WritesCluster || (Settings.WritesLocally && !IsShared);
+        if (isReadAgain && !Scope.Losses.Admits(value, entry.Payload, Serializer))
+        {
+            return PackedObject.WithPlaceholder(head, serialized: null);
+        }
+
+        if (Settings.WritesCluster && entry.Payload.Length > Scope.Settings.MaximumPayloadBytes)
+        {
+            if (Scope.Store.LargeObjects.TryPass())
+            {
+                Log.PayloadTooLarge(Scope.Store.Logger, entry.Payload.Length, Scope.Settings.MaximumPayloadBytes);
+            }
+
+            return PackedObject.WithPlaceholder(head, entry);
+        }
+
+        return new PackedObject(entry, entry, writer.WrittenMemory);
     }
 
     /// <summary>The same; null if the serializer throws.</summary>
-    public ReadOnlyMemory<byte>? TryWrite(T value, ulong startedAt)
+    public PackedObject? TryPack(T value, ulong startedAt)
     {
         try
         {
-            return Write(value, startedAt);
+            return Pack(value, startedAt);
         }
         catch (Exception exception)
         {
-            if (Store.SerializerFailures.TryPass())
+            if (Scope.Store.SerializerFailures.TryPass())
             {
-                Log.SerializerFailed(Store.Logger, typeof(T), exception);
+                Log.SerializerFailed(Scope.Store.Logger, typeof(T), exception);
             }
 
             return null;
         }
     }
 
+    /// <summary>Gives this process the new object if the flags allow it, and ends the use of the old one.</summary>
+    /// <param name="value">The object.</param>
+    /// <param name="packed">What <see cref="Pack"/> has made of it. If the flags allow it, the cluster has that by now.</param>
+    public void Keep(T value, PackedObject packed)
+    {
+        if (Settings.WritesLocally && packed.Serialized is { } serialized)
+        {
+            Scope.Objects.KeepMade(Key, value, serialized, Settings.WritesCluster ? packed.Stored : null, Settings.LocalLifetime);
+        }
+        else if (Settings.WritesCluster)
+        {
+            Scope.Objects.Forget(Key);
+        }
+    }
+
     private static bool IsImmutable(Type type) =>
         type == typeof(string) || ((type.IsValueType || type.IsSealed) && type.GetCustomAttribute<ImmutableObjectAttribute>() is { Immutable: true });
+}
+
+/// <summary>An object that is ready to be stored.</summary>
+/// <param name="Serialized">The entry from which callers get copies; null if the loss policy allows no copies.</param>
+/// <param name="Stored">The entry for the cluster: the same one, or a placeholder.</param>
+/// <param name="Bytes">The value of <paramref name="Stored"/>.</param>
+internal sealed record PackedObject(HybridEntry? Serialized, HybridEntry Stored, ReadOnlyMemory<byte> Bytes)
+{
+    public static PackedObject WithPlaceholder(in HybridEntry head, HybridEntry? serialized)
+    {
+        var placeholder = head with { IsPlaceholder = true };
+        return new PackedObject(serialized, placeholder, placeholder.ToBytes());
+    }
 }

@@ -1,3 +1,5 @@
+using Microsoft.Extensions.Caching.Hybrid;
+
 namespace DistCache.Hybrid;
 
 /// <summary>Knows which factories the present code was called by, so that none waits for itself.</summary>
@@ -17,12 +19,12 @@ internal sealed class FactoryRun : IDisposable
     /// <summary>Marks what the calling method calls from now on.</summary>
     public static FactoryRun Begin(Flight flight) => Innermost.Value = new FactoryRun(flight, Innermost.Value);
 
-    /// <summary>The present code was called by a factory of this key, directly or through others.</summary>
-    public static bool IsInsideOf(HybridStore store, string name)
+    /// <summary>The present code was called by a factory of this key and these flags, directly or through others.</summary>
+    public static bool IsInsideOf(CacheScope scope, string key, HybridCacheEntryFlags flags)
     {
         for (var run = Innermost.Value; run is not null; run = run._outer)
         {
-            if (run._flight.Store == store && run._flight.Name == name && !run._isOver)
+            if (run._flight.Scope == scope && run._flight.Key == key && run._flight.Flags == flags && !run._isOver)
             {
                 return true;
             }

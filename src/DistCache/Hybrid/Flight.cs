@@ -1,81 +1,126 @@
-using System.Runtime.ExceptionServices;
-using DistCache.Diagnostics;
-using DistCache.Protocol;
+using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
 
-/// <summary>The making of one object, which all callers on this node wait for that ask for it meanwhile.</summary>
-/// <param name="store">The entries.</param>
-internal abstract class Flight(HybridStore store)
+/// <summary>The making of one object. All callers in this process that ask for it meanwhile, with the same flags, wait for it together.</summary>
+/// <param name="scope">The cache.</param>
+/// <param name="key">The key as the caller gave it.</param>
+/// <param name="flags">The flags of its callers.</param>
+/// <param name="tags">The hashes of the object's tags.</param>
+internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFlags flags, ReadOnlyMemory<byte> tags)
 {
+    private readonly Lock _lock = new();
     private ulong _claim;
+    private ulong _startedAt;
+    private volatile bool _isClosed;
+    private volatile bool _isOverwritten;
 
-    public HybridStore Store { get; } = store;
+    public CacheScope Scope { get; } = scope;
 
-    /// <summary>The entry's key.</summary>
-    public abstract string Name { get; }
+    public string Key { get; } = key;
 
-    /// <summary>The number of the claim that this node has; 0 for none.</summary>
-    public ulong ClaimNumber
-    {
-        get => Volatile.Read(ref _claim);
-        protected set => Volatile.Write(ref _claim, value);
-    }
-
-    /// <summary>The key was set or removed, or one of its tags, since the factory started: the next caller needs a newer object.</summary>
-    public abstract bool IsOutdated { get; }
+    public HybridCacheEntryFlags Flags { get; } = flags;
 
     /// <summary>The object is made again while callers get the old one. If another node does that already, this one need not.</summary>
     public bool IsRefresh { get; init; }
 
-    /// <summary>A caller on this node has set or removed the key.</summary>
-    public bool IsOverwritten { get; set; }
+    /// <summary>Further callers may join.</summary>
+    public bool IsOpen => !_isClosed;
+
+    /// <summary>Not all of its callers have been cancelled.</summary>
+    public abstract bool HasCallers { get; }
+
+    /// <summary>The number of the claim under which the factory runs; 0 for none.</summary>
+    public ulong ClaimNumber => Volatile.Read(ref _claim);
+
+    /// <summary>The key was set or removed, or one of its tags, since the factory started: the next caller needs a newer object.</summary>
+    public bool IsOutdated =>
+        _isOverwritten || (Volatile.Read(ref _startedAt) is not 0 and var startedAt && Scope.Store.IsRemoved(startedAt, tags.Span, Scope.Everything));
+
+    /// <summary>Later callers do not join this flight.</summary>
+    public void Close() => _isClosed = true;
+
+    /// <summary>A caller in this process has set or removed the key.</summary>
+    public void Overwrite()
+    {
+        lock (_lock)
+        {
+            (_isOverwritten, _isClosed) = (true, true);
+        }
+    }
+
+    /// <summary>Notes that the factory starts, and returns the moment.</summary>
+    public ulong Start(ulong claimNumber)
+    {
+        var startedAt = Scope.Store.NextMoment();
+        Volatile.Write(ref _startedAt, startedAt);
+        Volatile.Write(ref _claim, claimNumber);
+        return startedAt;
+    }
+
+    /// <summary>Puts the new object into the local cache, unless the key has been set or removed.</summary>
+    public void Keep<T>(Demand<T> demand, T value, PackedObject packed)
+    {
+        lock (_lock)
+        {
+            if (!_isOverwritten)
+            {
+                demand.Keep(value, packed);
+            }
+        }
+    }
 }
 
 /// <inheritdoc/>
 /// <param name="demand">What the first caller asked for.</param>
-internal sealed class Flight<T>(Demand<T> demand) : Flight(demand.Store)
+/// <param name="factory">The first caller's factory.</param>
+/// <param name="firstCaller">The first caller's token.</param>
+internal sealed class Flight<T>(Demand<T> demand, Factory<T> factory, CancellationToken firstCaller)
+    : Flight(demand.Scope, demand.Key, demand.Settings.Flags, demand.Tags)
 {
-    private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
-
     private readonly CancellationTokenSource _abandoned = new();
-    private readonly TaskCompletionSource<Made> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private ulong _startedAt;
+    private readonly TaskCompletionSource<Made<T>> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _callers = 1;
-
-    public override string Name => demand.Name;
 
     public bool IsCompleted => _made.Task.IsCompleted;
 
-    public override bool IsOutdated
-    {
-        get
-        {
-            var startedAt = Volatile.Read(ref _startedAt);
-            return IsOverwritten || (startedAt != 0 && Store.IsRemoved(startedAt, demand.Tags.Span, demand.Everything));
-        }
-    }
+    public override bool HasCallers => Volatile.Read(ref _callers) > 0;
+
+    /// <summary>
+    /// Its failure says nothing to the callers who joined, so they try again. It was withdrawn, or the factory has failed after its own
+    /// caller was cancelled, perhaps because that caller's scoped services were disposed.
+    /// </summary>
+    public bool IsVoid { get; private set; }
 
     /// <summary>Starts to make the object on the caller's thread, and completes when it is there.</summary>
     /// <param name="held">The present entry.</param>
-    public async Task RunAsync(HybridEntry? held)
+    /// <param name="isKnown">False if the entry was not read, or if no node has answered.</param>
+    public async Task RunAsync(HybridEntry? held, bool isKnown)
     {
         try
         {
-            _made.SetResult(IsRefresh ? await RefreshAsync(held!.Value).ConfigureAwait(false) : await FindOrMakeAsync(held).ConfigureAwait(false));
-        }
-        catch (OperationCanceledException exception) when (_abandoned.IsCancellationRequested)
-        {
-            _made.SetCanceled(exception.CancellationToken);
+            var maker = new ObjectMaker<T>(this, demand, factory, firstCaller, _abandoned.Token);
+            var made = await (IsRefresh ? maker.RefreshAsync(held!.Value) : maker.FindOrMakeAsync(held, isKnown)).ConfigureAwait(false);
+            End();
+            _made.SetResult(made);
         }
         catch (Exception exception)
         {
+            IsVoid = firstCaller.IsCancellationRequested;
+            End();
             _made.SetException(exception);
 
             // All callers may have left.
             _ = _made.Task.Exception;
         }
+    }
+
+    /// <summary>Ends the flight instead of running it.</summary>
+    public void Withdraw()
+    {
+        IsVoid = true;
+        End();
+        _made.SetCanceled(CancellationToken.None);
     }
 
     /// <summary>Adds a caller. False if all earlier ones have left.</summary>
@@ -97,14 +142,11 @@ internal sealed class Flight<T>(Demand<T> demand) : Flight(demand.Store)
 
     /// <summary>Waits for the object. If no caller waits any more, the factory's token is cancelled.</summary>
     /// <exception cref="TimeoutException">The limit is over, or the factory's.</exception>
-    public async ValueTask<T> WaitAsync(bool isFirst, TimeSpan limit, CancellationToken cancellationToken)
+    public async ValueTask<Made<T>> WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         try
         {
-            var made = await _made.Task.WaitAsync(limit, Store.Time, cancellationToken).ConfigureAwait(false);
-
-            // Each caller may change its object.
-            return isFirst || Demand<T>.IsShared || made.Entry is not { } entry || !demand.TryRead(entry, out var copy) ? made.Value : copy;
+            return await _made.Task.WaitAsync(limit, Scope.Store.Time, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
@@ -115,135 +157,16 @@ internal sealed class Flight<T>(Demand<T> demand) : Flight(demand.Store)
         }
     }
 
-    private async Task<Made> FindOrMakeAsync(HybridEntry? held)
+    /// <summary>Before the callers go on, so that their next call does not join a flight that is over.</summary>
+    private void End()
     {
-        var (startedAt, poll) = (Store.Time.GetTimestamp(), FirstPoll);
-        for (var isKnown = demand.Lifetime > 0; isKnown;)
-        {
-            var left = Store.Options.MaximumWait - Store.Time.GetElapsedTime(startedAt);
-            if (left <= TimeSpan.Zero)
-            {
-                break;
-            }
-
-            if (held is { } claimed && Store.IsClaimed(claimed, Claim.LeaseOf(Store.Options)))
-            {
-                await Task.Delay(poll < left ? poll : left, Store.Time, _abandoned.Token).ConfigureAwait(false);
-                poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
-            }
-            else
-            {
-                var (claim, outcome) = await Claim.TakeAsync(Store, demand.Key, held, MayFallBackTo(held)).ConfigureAwait(false);
-                if (claim is not null || outcome != ChangeOutcome.NotExpected)
-                {
-                    // While a node of release 0.1 is a member there are no claims, and each node makes its own object.
-                    return await MakeAsync(claim, held, isStored: outcome == ChangeOutcome.NotUpgraded).ConfigureAwait(false);
-                }
-            }
-
-            (isKnown, held) = await Store.TryReadAsync(demand.Key, _abandoned.Token).ConfigureAwait(false);
-            if (held is { } found && demand.IsFresh(found) && demand.TryRead(found, out var value))
-            {
-                return new Made(value, found);
-            }
-        }
-
-        return await MakeAsync(claim: null, held, isStored: false).ConfigureAwait(false);
+        Close();
+        Scope.Flights.Remove(this);
     }
-
-    private async Task<Made> RefreshAsync(HybridEntry held)
-    {
-        var (claim, _) = await Claim.TakeAsync(Store, demand.Key, held, keepsObject: true).ConfigureAwait(false);
-        return claim is not null ? await MakeAsync(claim, held, isStored: false).ConfigureAwait(false)
-            : demand.TryRead(held, out var value) ? new Made(value, held)
-            : throw new InvalidOperationException("The object could be read a moment ago.");
-    }
-
-    /// <summary>Runs the factory.</summary>
-    /// <param name="claim">This node's right to store what it returns; null for none.</param>
-    /// <param name="held">The present entry.</param>
-    /// <param name="isStored">Stores it without a claim.</param>
-    private async Task<Made> MakeAsync(Claim? claim, HybridEntry? held, bool isStored)
-    {
-        var startedAt = Store.NextMoment();
-        Volatile.Write(ref _startedAt, startedAt);
-        ClaimNumber = claim?.Number ?? 0;
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(_abandoned.Token);
-        var renewal = claim is null ? Task.CompletedTask : KeepAsync(claim, stop.Token);
-        T value;
-        Exception? failure = null;
-        try
-        {
-            using var run = FactoryRun.Begin(this);
-            value = await demand.RunFactoryAsync(_abandoned.Token).ConfigureAwait(false);
-        }
-        catch (Exception exception)
-        {
-            (value, failure) = (default!, exception);
-        }
-
-        await stop.CancelAsync().ConfigureAwait(false);
-        await renewal.ConfigureAwait(false);
-        return failure is null
-            ? await StoreAsync(value, startedAt, claim, isStored).ConfigureAwait(false)
-            : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
-    }
-
-    /// <summary>Renews the claim while the factory runs. If all callers leave, other callers need not wait for a factory that ignores its token.</summary>
-    private async Task KeepAsync(Claim claim, CancellationToken stop)
-    {
-        await claim.RenewAsync(stop).ConfigureAwait(false);
-        if (_abandoned.IsCancellationRequested)
-        {
-            await claim.YieldAsync().ConfigureAwait(false);
-        }
-    }
-
-    private async Task<Made> StoreAsync(T value, ulong startedAt, Claim? claim, bool isStored)
-    {
-        if (demand.TryWrite(value, startedAt) is not { } bytes)
-        {
-            await (claim?.ReleaseAsync() ?? Task.CompletedTask).ConfigureAwait(false);
-            return new Made(value, null);
-        }
-
-        if (claim is not null)
-        {
-            if (!await claim.StoreAsync(bytes, demand.Remaining).ConfigureAwait(false))
-            {
-                // Unless the claim is lost, others need not wait for its end.
-                await claim.ReleaseAsync().ConfigureAwait(false);
-            }
-        }
-        else if (isStored && !IsOutdated)
-        {
-            await Store.TrySetAsync(demand.Name, bytes, demand.Remaining).ConfigureAwait(false);
-        }
-
-        return new Made(value, HybridEntry.Read(bytes, default, demand.Remaining));
-    }
-
-    private async Task<Made> FallBackAsync(Exception failure, Claim? claim, HybridEntry? held)
-    {
-        await (claim?.ReleaseAsync() ?? Task.CompletedTask).ConfigureAwait(false);
-        if (_abandoned.IsCancellationRequested || !MayFallBackTo(held) || !demand.TryRead(held!.Value, out var old))
-        {
-            ExceptionDispatchInfo.Throw(failure);
-            return null!;
-        }
-
-        if (Store.FactoryFailures.TryPass())
-        {
-            Log.FactoryFailed(Store.Logger, failure);
-        }
-
-        return new Made(old, held);
-    }
-
-    /// <summary>The entry has an object that is better than none: it may be expired, but was not removed.</summary>
-    private bool MayFallBackTo(HybridEntry? held) => held is { HasObject: true } old && !Store.IsRemoved(old.StartedAt, old.Tags.Span, demand.Everything);
-
-    /// <param name="Value">The object.</param>
-    /// <param name="Entry">Its serialized form, from which each further caller gets its own; null if it has none.</param>
-    private sealed record Made(T Value, HybridEntry? Entry);
 }
+
+/// <summary>The result of a <see cref="Flight"/>.</summary>
+/// <param name="Value">The object.</param>
+/// <param name="Serialized">The entry from which each further caller gets its own object; null if there is none.</param>
+/// <param name="IsRefused">A copy would lose data, and the loss policy does not allow that: each further caller runs its own factory.</param>
+internal sealed record Made<T>(T Value, HybridEntry? Serialized, bool IsRefused = false);

@@ -10,7 +10,7 @@ namespace DistCache.Hybrid;
 /// <code>
 /// 0    1   0xD8, which begins no text
 /// 1    1   the format, 1
-/// 2    1   1 there is an object, 2 it is null
+/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder
 /// 3    8   the clock when its factory started, to compare with the removals of its tags
 /// 11   8   for how many milliseconds it is fresh
 /// 19   8   for how many it is kept after that
@@ -29,6 +29,7 @@ internal readonly record struct HybridEntry
     private const byte Format = 1;
     private const byte ObjectFlag = 1;
     private const byte NullFlag = 2;
+    private const byte PlaceholderFlag = 4;
     private const int HeadBytes = 41;
 
     /// <summary>The version of the entry, for the next change.</summary>
@@ -43,6 +44,12 @@ internal readonly record struct HybridEntry
     public bool HasObject { get; init; }
 
     public bool IsNull { get; init; }
+
+    /// <summary>
+    /// The entry stands for an object that stays out of the cluster, because it is too large or loses data. No caller waits for another
+    /// node's factory then, and removing the entry ends the objects that processes keep under it. Release 0.2 sees an empty entry.
+    /// </summary>
+    public bool IsPlaceholder { get; init; }
 
     public ulong StartedAt { get; init; }
 
@@ -77,6 +84,7 @@ internal readonly record struct HybridEntry
             Remaining = remaining,
             HasObject = (head[2] & ObjectFlag) != 0,
             IsNull = (head[2] & NullFlag) != 0,
+            IsPlaceholder = (head[2] & PlaceholderFlag) != 0,
             StartedAt = BinaryPrimitives.ReadUInt64LittleEndian(head[3..]),
             Lifetime = BinaryPrimitives.ReadInt64LittleEndian(head[11..]),
             Staleness = BinaryPrimitives.ReadInt64LittleEndian(head[19..]),
@@ -93,7 +101,7 @@ internal readonly record struct HybridEntry
         var head = writer.GetSpan(HeadBytes + Tags.Length);
         head[0] = Mark;
         head[1] = Format;
-        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0));
+        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0) | (IsPlaceholder ? PlaceholderFlag : 0));
         BinaryPrimitives.WriteUInt64LittleEndian(head[3..], StartedAt);
         BinaryPrimitives.WriteInt64LittleEndian(head[11..], Lifetime);
         BinaryPrimitives.WriteInt64LittleEndian(head[19..], Staleness);

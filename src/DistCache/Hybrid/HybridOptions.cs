@@ -3,7 +3,10 @@ namespace DistCache;
 /// <summary>How the <c>HybridCache</c> that <c>AddDistCacheHybridCache</c> adds works.</summary>
 public sealed class HybridOptions
 {
-    /// <summary>How long an object stays if its call gives no expiration; the default is 5 minutes, as with Microsoft's.</summary>
+    /// <summary>
+    /// How long an object stays if its call gives no expiration; the default is 5 minutes, as with Microsoft's. While it has this default,
+    /// the expiration in <c>HybridCacheOptions.DefaultEntryOptions</c> counts instead, if that is set.
+    /// </summary>
     public TimeSpan Expiration { get; set; } = TimeSpan.FromMinutes(5);
 
     /// <summary>

@@ -61,6 +61,8 @@ internal sealed class HybridStore(
 
     public LogThrottle LargeObjects { get; } = new(ReportInterval, time);
 
+    public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);
+
     /// <summary>This node, in the claims that it has.</summary>
     public uint Self => replicator.Ownership.Current.Origin;
 
@@ -110,12 +112,7 @@ internal sealed class HybridStore(
     }
 
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
-    public bool IsCurrent(in EntryTicket ticket, long now) => replicator.Entries.IsCurrent(ticket, now);
-
-    /// <summary>Whether the entry has an object that is not expired, and none of whose tags was removed.</summary>
-    /// <param name="entry">The entry.</param>
-    /// <param name="everything">The tag that each object of the cache has.</param>
-    public bool IsFresh(in HybridEntry entry, ulong everything) => entry is { HasObject: true, FreshFor: > 0 } && !IsRemoved(entry.StartedAt, entry.Tags.Span, everything);
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => replicator.Entries.IsCurrent(ticket, now, ref reportedRound);
 
     /// <summary>Another number after each removal of a tag.</summary>
     public int TagRemovals => removed.Changes;

@@ -1,76 +1,102 @@
-using System.Collections.Concurrent;
-using DistCache.Replication;
-
 namespace DistCache.Hybrid;
 
-/// <summary>Bounds the objects that all <see cref="ObjectTable"/>s of a node keep in the heap. The ones that are not used go first (second chance).</summary>
-/// <param name="sizeLimit">The bytes that they may take, counted by their serialized length; 0 to keep none.</param>
+/// <summary>
+/// Bounds the objects that all <see cref="ObjectTable"/>s of a node keep in the heap. The ones that are not used go first (second
+/// chance). Each change of a table is made here under one lock, so that exactly what the tables have is counted. Hits take no lock.
+/// </summary>
+/// <param name="sizeLimit">The bytes that the objects may take, counted by their serialized length; 0 to keep none.</param>
 internal sealed class ObjectMemory(long sizeLimit)
 {
-    /// <summary>No object takes more than this part, or it would drive out too many others.</summary>
+    /// <summary>An object that can be read from the cluster again takes at most this part, or it would drive out too many others.</summary>
     private const int LargestPart = 16;
 
-    /// <summary>After so many used ones the next goes, although it is used too.</summary>
+    /// <summary>Skip at most this many recently used objects, then evict regardless.</summary>
     private const int SecondChances = 100;
 
-    /// <summary>Objects that were replaced stay here, and are counted, until it is their turn.</summary>
-    private readonly ConcurrentQueue<KeptObject> _order = new();
-
+    private readonly Lock _lock = new();
+    private readonly LinkedList<KeptObject> _order = new();
     private long _bytes;
+
+    public long SizeLimit => sizeLimit;
 
     /// <summary>What the objects take.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
 
-    public bool MayKeep(long bytes) => bytes <= sizeLimit / LargestPart;
+    /// <summary>Whether an object that the cluster has too is small enough to be kept.</summary>
+    public bool MayKeepCopy(long bytes) => bytes <= sizeLimit / LargestPart;
 
+    /// <summary>Puts an object into its table, in the place of whatever the key has.</summary>
     public void Add(KeptObject added)
     {
-        Interlocked.Add(ref _bytes, added.Bytes);
-        _order.Enqueue(added);
-        for (var chances = SecondChances; Bytes > sizeLimit && _order.TryDequeue(out var oldest);)
+        lock (_lock)
         {
-            if (oldest.IsUsed && chances-- > 0)
-            {
-                oldest.IsUsed = false;
-                _order.Enqueue(oldest);
-                continue;
-            }
-
-            oldest.Remove();
-            Interlocked.Add(ref _bytes, -oldest.Bytes);
+            AddLocked(added);
         }
     }
-}
 
-/// <summary>An object, and what must be true for it to be used.</summary>
-internal abstract class KeptObject(ConcurrentDictionary<string, KeptObject> table, string key, long bytes)
-{
-    public long Bytes { get; } = bytes;
+    /// <summary>The same if the key still has the expected object; null for none.</summary>
+    public void Replace(KeptObject? expected, KeptObject added)
+    {
+        lock (_lock)
+        {
+            if (ReferenceEquals(added.Table.GetValueOrDefault(added.Key), expected))
+            {
+                AddLocked(added);
+            }
+        }
+    }
 
-    /// <summary>Says that the entry has not changed; null for an object that only this node has.</summary>
-    public EntryTicket? Ticket { get; init; }
+    /// <summary>Removes an object. False if its table does not have it any more.</summary>
+    public bool Remove(KeptObject kept)
+    {
+        lock (_lock)
+        {
+            return RemoveLocked(kept);
+        }
+    }
 
-    /// <summary>From this timestamp on it is not used.</summary>
-    public long End { get; init; }
+    private void AddLocked(KeptObject added)
+    {
+        // The earlier object stays in the table until it is replaced, so that a reader always finds one of the two.
+        if (added.Table.TryGetValue(added.Key, out var earlier))
+        {
+            UncountLocked(earlier);
+        }
 
-    /// <summary>The same by the application's clock.</summary>
-    public DateTimeOffset EndOn { get; init; }
+        for (var chances = SecondChances; _bytes + added.Bytes > sizeLimit && _order.First is { } oldest;)
+        {
+            if (oldest.Value.IsUsed && chances-- > 0)
+            {
+                oldest.Value.IsUsed = false;
+                _order.RemoveFirst();
+                _order.AddLast(oldest);
+            }
+            else
+            {
+                RemoveLocked(oldest.Value);
+            }
+        }
 
-    public ulong StartedAt { get; init; }
+        added.Place = _order.AddLast(added);
+        added.Table[added.Key] = added;
+        _bytes += added.Bytes;
+    }
 
-    public ReadOnlyMemory<byte> Tags { get; init; }
+    private bool RemoveLocked(KeptObject kept)
+    {
+        if (kept.Place is null)
+        {
+            return false;
+        }
 
-    /// <summary>The number of the last removal of a tag after which it was found to be valid.</summary>
-    public int CheckedRemovals { get; set; }
+        UncountLocked(kept);
+        return kept.Table.TryRemove(kept.Key, out _);
+    }
 
-    /// <summary>It was used since it last had its turn.</summary>
-    public bool IsUsed { get; set; }
-
-    public void Remove() => table.TryRemove(new(key, this));
-}
-
-/// <inheritdoc/>
-internal sealed class KeptObject<T>(ConcurrentDictionary<string, KeptObject> table, string key, long bytes, T value) : KeptObject(table, key, bytes)
-{
-    public T Value { get; } = value;
+    private void UncountLocked(KeptObject kept)
+    {
+        _order.Remove(kept.Place!);
+        kept.Place = null;
+        _bytes -= kept.Bytes;
+    }
 }

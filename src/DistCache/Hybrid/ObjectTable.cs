@@ -1,120 +1,175 @@
 using System.Collections.Concurrent;
-using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
 using DistCache.Entries;
 
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// The objects of immutable types that callers got lately. The next caller gets the same one, without a serializer and without a message, for as long as the entry is certain to
-/// be unchanged.
+/// The local cache of a <see cref="ClusterHybridCache"/>: the objects that this process has made or read lately. An object of an
+/// immutable type is kept itself, any other in its serialized form. It is in one of three states:
+/// <list type="bullet">
+/// <item>Confirmed: its ticket says that the entry is unchanged. It is used without a message.</item>
+/// <item>Unconfirmed: it was just made, or its ticket has ended. It is used and confirmed if a read finds that the entry still has it.</item>
+/// <item>Local only: a flag has kept it out of the cluster.</item>
+/// </list>
 /// </summary>
 /// <param name="store">What the caches of a node share.</param>
 /// <param name="everything">The tag that each object of the cache has.</param>
 internal sealed class ObjectTable(HybridStore store, ulong everything)
 {
-    /// <summary>Then the entry is read again, so that an object does not outlive an evicted entry for long.</summary>
-    private static readonly TimeSpan LongestLife = TimeSpan.FromSeconds(10);
+    /// <summary>After this time the entry is read again, so that an object does not outlive an evicted entry for long.</summary>
+    private const int LongestTrustMilliseconds = 10_000;
 
     /// <summary>What an object takes besides its content and its key, roughly.</summary>
-    private const int ObjectBytes = 256;
-
-    private const int Buckets = 256;
+    private const int ObjectBytes = 384;
 
     private readonly ConcurrentDictionary<string, KeptObject> _objects = new();
 
-    /// <summary>Counts for each part of the keys what callers on this node have set or removed.</summary>
-    private readonly uint[] _changes = new uint[Buckets];
+    /// <summary>Whatever is kept for a key, of any type and in any state.</summary>
+    public KeptObject? Peek(string key) => _objects.TryGetValue(key, out var kept) ? kept : null;
 
-    /// <summary>Finds an object that is certain to be the current one.</summary>
-    /// <param name="key">The key as the caller gave it.</param>
-    /// <param name="isOwn">The caller wants none of the cluster, so an object that only this node has will do.</param>
-    /// <param name="value">The object.</param>
-    public bool TryGet<T>(string key, bool isOwn, [MaybeNullWhen(false)] out T value)
+    /// <inheritdoc cref="Peek(string)"/>
+    public KeptObject? Peek(ReadOnlySpan<char> key) => _objects.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(key, out var kept) ? kept : null;
+
+    /// <summary>Whether a caller may have the object without a look at its entry. True counts as a use.</summary>
+    /// <param name="kept">The object.</param>
+    /// <param name="readsCluster">The caller also wants what other nodes have written since a local-only object was made.</param>
+    public bool TryUse(KeptObject kept, bool readsCluster)
     {
-        if (_objects.TryGetValue(key, out var kept) && kept is KeptObject<T> typed && (isOwn || kept.Ticket is not null) && IsCurrent(kept))
-        {
-            // Read before written: otherwise each hit on each thread would claim the cache line.
-            if (!kept.IsUsed)
-            {
-                kept.IsUsed = true;
-            }
-
-            value = typed.Value;
-            return true;
-        }
-
-        value = default;
-        return false;
+        // One reading of the clock serves expiration and lease.
+        var now = store.Time.GetTimestamp();
+        return IsBefore(kept.TrustEnd, now)
+            && (kept.IsLocalOnly ? !readsCluster : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound))
+            && HasItsTags(kept)
+            && MarkUsed(kept);
     }
 
-    /// <summary>Keeps the object of an entry.</summary>
+    /// <summary>Whether a caller who has read the entry may have the object. True counts as a use.</summary>
+    /// <param name="kept">The object.</param>
+    /// <param name="fresh">The present entry; null if there is no fresh one, or if it is unknown.</param>
+    /// <param name="trustMilliseconds">For how long further callers need not read the entry.</param>
+    public bool TryConfirm(KeptObject kept, in HybridEntry? fresh, double trustMilliseconds)
+    {
+        if (!IsBefore(kept.End, store.Time.GetTimestamp()) || !HasItsTags(kept))
+        {
+            store.Objects.Remove(kept);
+            return false;
+        }
+
+        if (kept.IsLocalOnly)
+        {
+            return !(fresh?.StartedAt > kept.StartedAt) && MarkUsed(kept);
+        }
+
+        if (fresh is not { } entry || entry.StartedAt != kept.StartedAt || HashOf(entry) != kept.PayloadHash)
+        {
+            return false;
+        }
+
+        MarkUsed(kept);
+        if (entry.Ticket != default && trustMilliseconds > 0)
+        {
+            store.Objects.Replace(kept, kept with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(kept.End, trustMilliseconds), Place = null });
+        }
+
+        return true;
+    }
+
+    /// <summary>Keeps the object that was read from an entry, unless the key has got another object during the read.</summary>
     /// <param name="key">The key as the caller gave it.</param>
     /// <param name="value">The object.</param>
     /// <param name="entry">The entry.</param>
-    /// <param name="milliseconds">How long it may be used.</param>
-    /// <param name="isOwn">No other node has it.</param>
-    public void Keep<T>(string key, T value, in HybridEntry entry, double milliseconds, bool isOwn = false)
+    /// <param name="lifetime">For how many milliseconds it may be kept, at most.</param>
+    /// <param name="trustMilliseconds">For how long further callers need not read the entry.</param>
+    /// <param name="before">What <see cref="Peek(string)"/> gave before the read.</param>
+    public void KeepRead<T>(string key, T value, in HybridEntry entry, long lifetime, double trustMilliseconds, KeptObject? before)
     {
-        var bytes = ObjectBytes + (sizeof(char) * key.Length) + entry.Ticket.Key.Length + entry.Tags.Length + entry.Payload.Length;
-        var life = TimeSpan.FromMilliseconds(isOwn ? Math.Min(milliseconds, TimeSpan.MaxValue.TotalMilliseconds / 2) : Math.Min(milliseconds, LongestLife.TotalMilliseconds));
-        if (life <= TimeSpan.Zero || (!isOwn && entry.Ticket == default) || !store.Objects.MayKeep(bytes))
+        if (lifetime > 0 && store.Objects.MayKeepCopy(BytesOf(key, entry)))
         {
+            var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
+            var kept = Describe(key, value, entry, entry, end) with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(end, trustMilliseconds) };
+            store.Objects.Replace(before, kept);
+        }
+        else if (before is not null)
+        {
+            store.Objects.Remove(before);
+        }
+    }
+
+    /// <summary>Keeps an object that a factory has made or a caller has set, in the place of what the key has.</summary>
+    /// <param name="key">The key as the caller gave it.</param>
+    /// <param name="value">The object.</param>
+    /// <param name="serialized">The object as an entry.</param>
+    /// <param name="stored">What the cluster has for it: the same entry or a placeholder. Null if the object is local only.</param>
+    /// <param name="lifetime">For how many milliseconds it may be kept.</param>
+    public void KeepMade<T>(string key, T value, in HybridEntry serialized, in HybridEntry? stored, long lifetime)
+    {
+        var bytes = BytesOf(key, serialized);
+        var isOnlyCopy = stored is not { HasObject: true };
+        if (lifetime > 0 && (isOnlyCopy ? bytes <= store.Objects.SizeLimit : store.Objects.MayKeepCopy(bytes)))
+        {
+            var end = Deadline.In(lifetime, store.Time);
+            var kept = Describe(key, value, serialized, stored ?? serialized, end);
+            store.Objects.Add(stored is null ? kept with { IsLocalOnly = true, TrustEnd = end } : kept);
             return;
         }
 
-        var now = store.Time.GetUtcNow();
-        var kept = new KeptObject<T>(_objects, key, bytes, value)
+        Forget(key);
+        if (lifetime > 0 && isOnlyCopy && store.LargeLocalObjects.TryPass())
         {
-            Ticket = isOwn ? null : entry.Ticket,
-            End = Expiration.AddSaturated(store.Time.GetTimestamp(), (long)Math.Min(life.TotalSeconds * store.Time.TimestampFrequency, long.MaxValue / 2)),
-            EndOn = life < DateTimeOffset.MaxValue - now ? now + life : DateTimeOffset.MaxValue,
-            StartedAt = entry.StartedAt,
-            Tags = entry.Tags.ToArray(),
-        };
-        _objects[key] = kept;
-        store.Objects.Add(kept);
-    }
-
-    /// <summary>Keeps an object that no other node has, in a form that <see cref="TryGet"/> finds again.</summary>
-    /// <param name="key">The key as the caller gave it.</param>
-    /// <param name="value">The object, or its entry.</param>
-    /// <param name="entry">The object as an entry.</param>
-    /// <param name="milliseconds">How long it may be used.</param>
-    /// <param name="changes">What <see cref="ChangesOf"/> was before the object was made. If it is another number now, the object may be out of date.</param>
-    public void KeepOwn<T>(string key, T value, in HybridEntry entry, double milliseconds, uint changes)
-    {
-        Keep(key, value, entry, milliseconds, isOwn: true);
-        if (ChangesOf(key) != changes)
-        {
-            _objects.TryRemove(key, out _);
+            Log.LocalObjectTooLarge(store.Logger, bytes, store.Objects.SizeLimit);
         }
     }
 
-    public uint ChangesOf(string key) => Volatile.Read(ref _changes[BucketOf(key)]);
-
-    /// <summary>A caller on this node has set or removed the key.</summary>
     public void Forget(string key)
     {
-        Interlocked.Increment(ref _changes[BucketOf(key)]);
-        _objects.TryRemove(key, out _);
+        // A confirmation may replace the object in between.
+        while (Peek(key) is { } kept && !store.Objects.Remove(kept))
+        {
+        }
     }
 
-    private static int BucketOf(string key) => key.GetHashCode(StringComparison.Ordinal) & (Buckets - 1);
+    /// <summary>The key is there twice: as text, and in UTF-8 in the ticket.</summary>
+    private static long BytesOf(string key, in HybridEntry entry) => ObjectBytes + (3L * key.Length) + entry.Tags.Length + entry.Payload.Length;
 
-    /// <summary>One reading of the clock serves expiration and lease.</summary>
-    private bool IsCurrent(KeptObject kept)
+    private static ulong HashOf(in HybridEntry entry) => StableHash.Compute(entry.Payload.Span, entry.IsNull ? 1UL : entry.IsPlaceholder ? 2UL : 0UL);
+
+    private static bool MarkUsed(KeptObject kept)
     {
-        var now = store.Time.GetTimestamp();
-        return now < kept.End
-            && (kept.Ticket is not { } ticket || store.IsCurrent(ticket, now))
-            && (kept.CheckedRemovals == store.TagRemovals || HasItsTags(kept))
-            && (store.HasSystemTime || store.Time.GetUtcNow() < kept.EndOn);
+        // Read before written: otherwise each hit on each thread would claim the cache line.
+        if (!kept.IsUsed)
+        {
+            kept.IsUsed = true;
+        }
+
+        return true;
     }
+
+    private KeptObject<T> Describe<T>(string key, T value, in HybridEntry serialized, in HybridEntry stored, Deadline end) =>
+        new(_objects, key, BytesOf(key, serialized))
+        {
+            Value = Demand<T>.IsShared ? value : default,
+            Payload = Demand<T>.IsShared || serialized.IsNull ? null : serialized.Payload.ToArray(),
+            PayloadHash = HashOf(stored),
+            StartedAt = stored.StartedAt,
+            Tags = stored.Tags.ToArray(),
+            End = end,
+        };
+
+    private Deadline TrustEndOf(Deadline end, double milliseconds) =>
+        Deadline.In(Math.Clamp(milliseconds, 0, LongestTrustMilliseconds), store.Time).OrEarlier(end);
+
+    private bool IsBefore(in Deadline end, long now) => now < end.Timestamp && (store.HasSystemTime || store.Time.GetUtcNow() < end.Time);
 
     private bool HasItsTags(KeptObject kept)
     {
         // In this order: a removal in between is checked the next time.
         var removals = store.TagRemovals;
+        if (kept.CheckedRemovals == removals)
+        {
+            return true;
+        }
+
         if (store.IsRemoved(kept.StartedAt, kept.Tags.Span, everything))
         {
             return false;

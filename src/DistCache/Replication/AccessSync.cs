@@ -109,6 +109,9 @@ internal sealed class AccessSync
         }
     }
 
+    /// <inheritdoc cref="UseRounds.Round"/>
+    public uint Round => _rounds.Round;
+
     /// <summary>Applies the uses that another node has seen.</summary>
     public Ack Handle(TouchRequest request)
     {

@@ -44,7 +44,10 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
     /// </summary>
     /// <param name="ticket">The entry's ticket.</param>
     /// <param name="now">The present timestamp of the node's clock.</param>
-    public bool IsCurrent(in EntryTicket ticket, long now)
+    /// <param name="reportedRound">
+    /// Kept by the caller beside the ticket, beginning with -1. It spares all uses but the first of a round the hashing of the key.
+    /// </param>
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound)
     {
         if (reads.Near is not { } near || ticket.Generation == 0)
         {
@@ -62,7 +65,12 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
             return false;
         }
 
-        accesses.UsedCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
+        if (accesses.Round is var round && round != reportedRound)
+        {
+            reportedRound = round;
+            accesses.UsedCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
+        }
+
         return true;
     }
 

@@ -58,6 +58,9 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
     private bool _isTicking;
     private bool _isHurried;
 
+    /// <summary>The number of the present round of reports. Within a round only the first use of a key counts.</summary>
+    public uint Round => _round;
+
     /// <summary>Whether this is the first use of the key in this round. Then the caller may <see cref="Enqueue"/> it.</summary>
     public bool TryEnter(ReadOnlySpan<byte> key)
     {

@@ -32,7 +32,7 @@ internal sealed class CacheProcess : IProcess
     private readonly byte[] _room = new byte[MaximumValueBytes];
 
     /// <summary>What callers have made of the entries that they read, until when it lives, and the ticket that says whether it is still right.</summary>
-    private readonly Dictionary<string, (int Made, long Until, EntryTicket Ticket)> _kept = [];
+    private readonly Dictionary<string, (int Made, long Until, EntryTicket Ticket, long ReportedRound)> _kept = [];
 
     public CacheProcess(Seams seams, Func<Seams, MembershipProcess> membership, ReplicationOptions options, long sizeLimit = SizeLimit, bool hasNearCopies = false, IDisk? disk = null)
     {
@@ -255,8 +255,9 @@ internal sealed class CacheProcess : IProcess
 
     private async Task<int?> ReadKeptAsync(string key)
     {
-        if (_kept.TryGetValue(key, out var kept) && Now < kept.Until && Replicator.Entries.IsCurrent(kept.Ticket, _time.GetTimestamp()))
+        if (_kept.TryGetValue(key, out var kept) && Now < kept.Until && Replicator.Entries.IsCurrent(kept.Ticket, _time.GetTimestamp(), ref kept.ReportedRound))
         {
+            _kept[key] = kept;
             KeptHits++;
             return kept.Made;
         }
@@ -269,7 +270,7 @@ internal sealed class CacheProcess : IProcess
         var made = BitConverter.ToInt32(entry.Value.Span);
         if (entry.Remaining.Window == 0)
         {
-            _kept[key] = (made, entry.Remaining.ToExpiration(Now).AbsoluteAt, entry.Ticket);
+            _kept[key] = (made, entry.Remaining.ToExpiration(Now).AbsoluteAt, entry.Ticket, -1);
         }
 
         return made;

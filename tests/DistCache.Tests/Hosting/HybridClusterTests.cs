@@ -1,3 +1,4 @@
+using DistCache.Tests.Hybrid.Differential;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
@@ -89,12 +90,99 @@ internal sealed class HybridClusterTests
         }
     }
 
-    private async Task<HybridCache> StartAsync(CancellationToken token)
+    [Test]
+    public async Task RandomCalls_OnANodeOfACluster_GiveTheResultsAndFactoryRunsOfMicrosofts(CancellationToken token)
+    {
+        const int Seeds = 24;
+        var time = new ManualTime();
+        await StartTwoAsync(token, services =>
+        {
+            services.AddSingleton<TimeProvider>(time);
+            foreach (var seed in Enumerable.Range(0, Seeds))
+            {
+                services.AddKeyedDistCacheHybridCache($"{seed}").Configure<HybridCacheOptions>($"{seed}", options => CallSequence.Configure(seed, options));
+            }
+        });
+        foreach (var seed in Enumerable.Range(0, Seeds))
+        {
+            var theirTime = new ManualTime();
+            using var microsoft = new MicrosoftCache(theirTime, options => CallSequence.Configure(seed, options));
+            var ours = _hosts[seed % 2].Services.GetRequiredKeyedService<HybridCache>($"{seed}");
+            DifferentialTests.AssertEqual(
+                seed,
+                await new CallSequence(seed, theirTime) { Cache = microsoft.Cache, Microsoft = microsoft, HasOverlaps = false }.RunAsync().WaitAsync(token),
+                await new CallSequence(seed, time) { Cache = ours, HasOverlaps = false }.RunAsync().WaitAsync(token));
+        }
+    }
+
+    [Test]
+    public async Task LocalOnlyObject_AfterAnotherNodeSetsTheKey_GivesWayForCallersWhoReadTheCluster(CancellationToken token)
+    {
+        var caches = await StartTwoAsync(token);
+        var local = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCache };
+        await caches[1].SetAsync("k", "earlier", cancellationToken: token);
+        await caches[0].SetAsync("k", "local", local, cancellationToken: token);
+        Assert.That(await GetAsync(null), Is.EqualTo("local"));
+
+        // A message from the first node, so that the second one's clock is not behind.
+        await caches[0].RemoveByTagAsync("other", token);
+        await caches[1].SetAsync("k", "later", cancellationToken: token);
+        Assert.That(await GetAsync(local), Is.EqualTo("local"));
+        Assert.That(await GetAsync(null), Is.EqualTo("later"));
+
+        ValueTask<string> GetAsync(HybridCacheEntryOptions? options) =>
+            caches[0].GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), options, cancellationToken: token);
+    }
+
+    [Test]
+    public async Task ObjectsBeyondMaximumPayloadBytes_OnTwoNodes_StayUntilEitherRemovesTheKey(CancellationToken token)
+    {
+        var caches = await StartTwoAsync(token, static services => services.AddHybridCache(static options => options.MaximumPayloadBytes = 2));
+        Assert.That(await GetOnBothAsync("first"), Is.EqualTo("first 0, first 1"));
+        Assert.That(await GetOnBothAsync("second"), Is.EqualTo("first 0, first 1"));
+        await caches[1].RemoveAsync("k", token);
+        Assert.That(await GetOnBothAsync("third"), Is.EqualTo("third 0, third 1"));
+
+        async Task<string> GetOnBothAsync(string made) =>
+            $"{await caches[0].GetOrCreateAsync("k", _ => new ValueTask<string>($"{made} 0"), cancellationToken: token)}, "
+            + await caches[1].GetOrCreateAsync("k", _ => new ValueTask<string>($"{made} 1"), cancellationToken: token);
+    }
+
+    [Test]
+    public async Task Remove_OnAnotherNodeWhileAFactoryRunsThatDoesNotRead_Lasts(CancellationToken token)
+    {
+        var caches = await StartTwoAsync(token);
+        var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
+        var slow = caches[0].GetOrCreateAsync("k", async _ =>
+        {
+            runs.SetResult();
+            await mayEnd.Task;
+            return "old";
+        }, new() { Flags = HybridCacheEntryFlags.DisableDistributedCacheRead }, cancellationToken: token).AsTask();
+        await runs.Task.WaitAsync(token);
+        await caches[1].RemoveAsync("k", token);
+        mayEnd.SetResult();
+        await slow;
+        Assert.That(await caches[0].GetOrCreateAsync("k", static _ => new ValueTask<string>("new"), cancellationToken: token), Is.EqualTo("new"));
+    }
+
+    private async Task<HybridCache[]> StartTwoAsync(CancellationToken token, Action<IServiceCollection>? add = null)
+    {
+        HybridCache[] caches = [await StartAsync(token, add), await StartAsync(token, add)];
+        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        return caches;
+    }
+
+    private async Task<HybridCache> StartAsync(CancellationToken token, Action<IServiceCollection>? add = null)
     {
         var host = NodeRegistration.BuildHost(
             _hosts.Count == 0 ? null : _hosts[0].Services.Address(),
             new LineLogger(),
-            add: static services => services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time));
+            add: services =>
+            {
+                services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time);
+                add?.Invoke(services);
+            });
         _hosts.Add(host);
         await host.StartAsync(token);
         return host.Services.GetRequiredService<HybridCache>();

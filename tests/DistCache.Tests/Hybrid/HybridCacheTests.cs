@@ -160,7 +160,8 @@ internal sealed class HybridCacheTests
         var cache = Create();
         Assert.That(await GetAsync("none", HybridCacheEntryFlags.DisableUnderlyingData), Is.Null);
         Assert.That(await GetAsync("unstored", HybridCacheEntryFlags.DisableDistributedCacheWrite), Is.EqualTo("unstored"));
-        Assert.That(await GetAsync("first", HybridCacheEntryFlags.DisableCompression), Is.EqualTo("first"));
+        Assert.That(await GetAsync("other", HybridCacheEntryFlags.DisableCompression), Is.EqualTo("unstored"));
+        Assert.That(await GetAsync("first", HybridCacheEntryFlags.DisableLocalCacheRead), Is.EqualTo("first"));
         Assert.That(await GetAsync("second", HybridCacheEntryFlags.DisableLocalCache), Is.EqualTo("first"));
         Assert.That(await GetAsync("third", HybridCacheEntryFlags.DisableDistributedCacheRead | HybridCacheEntryFlags.DisableLocalCacheRead), Is.EqualTo("third"));
         Assert.That(await GetAsync("none", HybridCacheEntryFlags.DisableUnderlyingData), Is.EqualTo("third"));
@@ -284,13 +285,13 @@ internal sealed class HybridCacheTests
     }
 
     [Test]
-    public async Task GetOrCreate_WithoutTheCluster_KeepsTheObjectForSuchCallersOnly(CancellationToken token)
+    public async Task GetOrCreate_WithoutTheCluster_KeepsTheObjectForAllCallersOfTheProcess(CancellationToken token)
     {
         var cache = Create();
         var own = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCache };
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("own"), own, cancellationToken: token), Is.EqualTo("own"));
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("another"), own, cancellationToken: token), Is.EqualTo("own"));
-        Assert.That(await cache.GetOrCreateAsync("k", _ => Count("shared"), cancellationToken: token), Is.EqualTo("shared"));
+        Assert.That(await cache.GetOrCreateAsync("k", _ => Count("shared"), cancellationToken: token), Is.EqualTo("own"));
     }
 
     [Test]

@@ -198,7 +198,6 @@ internal sealed class HybridFailureTests
         Assert.That(await cache.GetOrCreateAsync(key, static _ => new ValueTask<string>("first"), cancellationToken: token), Is.EqualTo("first"));
         Assert.That(await cache.GetOrCreateAsync(key, static _ => new ValueTask<string>("second"), cancellationToken: token), Is.EqualTo("second"));
         Assert.That(_log.Lines, Has.One.Contains("HybridCache stores no object whose key is empty"));
-        Assert.That(async () => await cache.GetOrCreateAsync(null!, static _ => new ValueTask<string>("none"), cancellationToken: token), Throws.ArgumentNullException);
     }
 
     [Test]

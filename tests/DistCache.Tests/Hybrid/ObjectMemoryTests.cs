@@ -10,6 +10,9 @@ internal sealed class ObjectMemoryTests
 
     private readonly ConcurrentDictionary<string, KeptObject> _table = new();
 
+    [TearDown]
+    public void TearDown() => _table.Clear();
+
     [Test]
     public void Add_MoreThanTheLimit_DropsTheObjectsThatAreNotUsed()
     {
@@ -23,28 +26,40 @@ internal sealed class ObjectMemoryTests
 
         Assert.That((memory.Bytes, _table.Count), Is.EqualTo((Fitting * ObjectBytes, Fitting)));
         Assert.That(_table, Does.ContainKey("used").And.ContainKey($"{(10 * Fitting) - 1}").And.Not.ContainKey("0"));
-        Assert.That((memory.MayKeep(ObjectBytes), memory.MayKeep(Fitting * ObjectBytes), new ObjectMemory(0).MayKeep(1)), Is.EqualTo((true, false, false)));
+        Assert.That(
+            (memory.MayKeepCopy(ObjectBytes), memory.MayKeepCopy(Fitting * ObjectBytes), new ObjectMemory(0).MayKeepCopy(1)),
+            Is.EqualTo((true, false, false)));
     }
 
     [Test]
-    public void Add_TheSameKeyAgainAndAgain_TakesNoMoreThanTheLimit()
+    public void Add_TheSameKeyAgainAndAgain_DrivesOutNoOtherObject()
     {
         var memory = new ObjectMemory(Fitting * ObjectBytes);
+        Keep(memory, "other");
         for (var i = 0; i < 10 * Fitting; i++)
         {
-            Keep(memory, "k").IsUsed = true;
+            Keep(memory, "k");
         }
 
-        Assert.That((memory.Bytes, _table.Count), Is.EqualTo((Fitting * ObjectBytes, 1)));
+        Assert.That((memory.Bytes, _table.Count), Is.EqualTo((2 * ObjectBytes, 2)));
     }
 
-    [TearDown]
-    public void TearDown() => _table.Clear();
-
-    private KeptObject Keep(ObjectMemory memory, string key)
+    [Test]
+    public void ReplaceAndRemove_OfAnObjectThatWasReplaced_LeaveItsSuccessor()
     {
-        var kept = new KeptObject<string>(_table, key, ObjectBytes, key);
-        _table[key] = kept;
+        var memory = new ObjectMemory(Fitting * ObjectBytes);
+        var (first, second) = (Keep(memory, "k"), Keep(memory, "k"));
+        memory.Replace(first, new KeptObject<string>(_table, "k", ObjectBytes));
+        memory.Replace(expected: null, new KeptObject<string>(_table, "k", ObjectBytes));
+
+        Assert.That(memory.Remove(first), Is.False);
+        Assert.That(_table["k"], Is.SameAs(second));
+        Assert.That(memory.Bytes, Is.EqualTo(ObjectBytes));
+    }
+
+    private KeptObject<string> Keep(ObjectMemory memory, string key)
+    {
+        var kept = new KeptObject<string>(_table, key, ObjectBytes) { Value = key };
         memory.Add(kept);
         return kept;
     }

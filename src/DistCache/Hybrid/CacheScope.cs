@@ -1,0 +1,56 @@
+using DistCache.Serialization;
+
+namespace DistCache.Hybrid;
+
+/// <summary>What belongs to one <see cref="ClusterHybridCache"/>, and not to the other caches of its node.</summary>
+/// <param name="store">What the caches of a node share.</param>
+/// <param name="prefix">What stands before each key.</param>
+/// <param name="settings">The defaults and limits.</param>
+/// <param name="losses">What is done about objects that do not survive their serializer.</param>
+internal sealed class CacheScope(HybridStore store, string prefix, HybridSettings settings, ILossPolicy losses)
+{
+    public HybridStore Store { get; } = store;
+
+    public string Prefix { get; } = prefix;
+
+    public HybridSettings Settings { get; } = settings;
+
+    public ILossPolicy Losses { get; } = losses;
+
+    /// <summary>The tag that each object of the cache has.</summary>
+    public ulong Everything { get; } = HybridStore.TagOf(prefix, HybridStore.Everything);
+
+    public ObjectTable Objects { get; } = new(store, HybridStore.TagOf(prefix, HybridStore.Everything));
+
+    public FlightTable Flights { get; } = new();
+
+    /// <summary>Whether the entry has an object or a placeholder that is not expired, and none of whose tags was removed.</summary>
+    public bool IsFresh(in HybridEntry entry) =>
+        (entry.HasObject || entry.IsPlaceholder) && entry.FreshFor > 0 && !Store.IsRemoved(entry.StartedAt, entry.Tags.Span, Everything);
+
+    /// <summary>The hashes of tags, as entries store them.</summary>
+    /// <exception cref="ArgumentException">A tag is not allowed, or there are too many.</exception>
+    public ReadOnlyMemory<byte> Encode(IEnumerable<string>? tags)
+    {
+        string[] all = tags is null ? [] : [.. tags.Distinct()];
+        if (all.Length > HybridEntry.MaximumTags || Array.Exists(all, static tag => string.IsNullOrWhiteSpace(tag) || tag == HybridStore.Everything))
+        {
+            throw new ArgumentException(
+                $"A tag is empty or \"{HybridStore.Everything}\", which stands for all objects, or there are more than {HybridEntry.MaximumTags}.", nameof(tags));
+        }
+
+        return HybridStore.EncodeTags(Prefix, all);
+    }
+
+    /// <summary>A caller in this process has set or removed the key: neither its kept object nor a running factory's counts any more.</summary>
+    public void Overwrite(string key)
+    {
+        // In this order: a flight keeps its object either before it is marked, or not at all.
+        foreach (var flight in Flights.Of(key))
+        {
+            flight.Overwrite();
+        }
+
+        Objects.Forget(key);
+    }
+}

@@ -1,0 +1,30 @@
+namespace DistCache.Hybrid;
+
+/// <summary>The application's function that makes an object.</summary>
+/// <param name="Make">Calls the function with the caller's state.</param>
+/// <param name="Revise">Gives the options as the function has left them; null if it cannot change them.</param>
+internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Func<EntrySettings>? Revise)
+{
+    /// <summary>Runs the function for at most <see cref="HybridOptions.FactoryTimeout"/>.</summary>
+    public async ValueTask<T> RunAsync(HybridStore store, CancellationToken cancellationToken)
+    {
+        if (store.Options.FactoryTimeout is not { } timeout)
+        {
+            return await Make(cancellationToken).ConfigureAwait(false);
+        }
+
+        // On another thread, since it may block.
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var running = Task.Run(() => Make(late.Token).AsTask(), CancellationToken.None);
+        try
+        {
+            return await running.WaitAsync(timeout, store.Time, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (!running.IsCompleted)
+        {
+            _ = running.ContinueWith(static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+            await late.CancelAsync().ConfigureAwait(false);
+            throw exception is TimeoutException ? new TimeoutException($"The factory has not returned within {timeout} (Hybrid.FactoryTimeout).") : exception;
+        }
+    }
+}

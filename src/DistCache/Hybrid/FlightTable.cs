@@ -1,0 +1,63 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Hybrid;
+
+/// <summary>
+/// The running flights of a cache. A key has at most one open flight for each set of flags. A flight that takes no further callers
+/// stays here until it ends, so that it still hears when its key is set or removed.
+/// </summary>
+internal sealed class FlightTable
+{
+    private readonly ConcurrentDictionary<string, Flight[]> _flights = new();
+
+    public Flight[] Of(string key) => _flights.TryGetValue(key, out var flights) ? flights : [];
+
+    /// <summary>The flight that a caller with these flags may join; null if there is none.</summary>
+    public Flight? FindOpen(string key, HybridCacheEntryFlags flags) => FindOpen(Of(key), flags);
+
+    /// <summary>False if another caller with the same flags was faster.</summary>
+    public bool TryAdd(Flight flight)
+    {
+        while (true)
+        {
+            var present = Of(flight.Key);
+            if (FindOpen(present, flight.Flags) is not null)
+            {
+                return false;
+            }
+
+            if (present.Length == 0 ? _flights.TryAdd(flight.Key, [flight]) : _flights.TryUpdate(flight.Key, [.. present, flight], present))
+            {
+                return true;
+            }
+        }
+    }
+
+    public void Remove(Flight flight)
+    {
+        while (true)
+        {
+            var present = Of(flight.Key);
+            var rest = Array.FindAll(present, other => other != flight);
+            if (rest.Length == present.Length
+                || (rest.Length == 0 ? _flights.TryRemove(new(flight.Key, present)) : _flights.TryUpdate(flight.Key, rest, present)))
+            {
+                return;
+            }
+        }
+    }
+
+    private static Flight? FindOpen(Flight[] flights, HybridCacheEntryFlags flags)
+    {
+        foreach (var flight in flights)
+        {
+            if (flight.Flags == flags && flight.IsOpen)
+            {
+                return flight;
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,177 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Hybrid;
+
+/// <summary>
+/// A call of <c>GetOrCreateAsync</c> that the local cache could not answer by itself. As far as its flags allow, it takes the kept
+/// object if the entry confirms it, or else the entry's object, or else it joins or starts a <see cref="Flight"/>.
+/// </summary>
+/// <param name="scope">The cache.</param>
+/// <param name="key">The key as the caller gave it.</param>
+/// <param name="entryKey">The key of the entry.</param>
+/// <param name="serializer">Writes and reads the object.</param>
+/// <param name="settings">The options of the call.</param>
+/// <param name="tags">The tags for a new object.</param>
+/// <param name="factory">Makes a new object.</param>
+internal sealed class Lookup<T>(
+    CacheScope scope, string key, byte[] entryKey, IHybridCacheSerializer<T> serializer, EntrySettings settings, IEnumerable<string>? tags, Factory<T> factory)
+{
+    /// <summary>The part of its lifetime that an object must have left, or it is refreshed.</summary>
+    private const double LastPart = 0.2;
+
+    private readonly HybridStore _store = scope.Store;
+
+    private Demand<T> Demand => field ??= new Demand<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
+
+    public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
+    {
+        // Each further round follows a flight that another caller has started, closed or left.
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var running = scope.Flights.FindOpen(key, settings.Flags);
+            var claim = running?.ClaimNumber ?? 0;
+            var before = scope.Objects.Peek(key);
+            var kept = settings.ReadsLocally ? before as KeptObject<T> : null;
+            var (isKnown, held) = settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false }
+                ? await _store.TryReadAsync(entryKey, cancellationToken).ConfigureAwait(false)
+                : default;
+            if (TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found) || !settings.RunsFactory)
+            {
+                return found!;
+            }
+
+            if (isKnown && claim != 0 && held?.Claim != claim)
+            {
+                // The key was set or removed since the factory started, perhaps on another node.
+                running!.Close();
+            }
+
+            if (await TryCreateAsync(before, held, isKnown, cancellationToken).ConfigureAwait(false) is (true, var created))
+            {
+                return created;
+            }
+        }
+    }
+
+    /// <param name="kept">The object in the local cache, if the caller may have it.</param>
+    /// <param name="before">Whatever the local cache had before the read.</param>
+    /// <param name="fresh">The entry, if it is fresh.</param>
+    /// <param name="value">The object.</param>
+    private bool TryFind(KeptObject<T>? kept, KeptObject? before, HybridEntry? fresh, [MaybeNullWhen(false)] out T value)
+    {
+        // The entry is read again when it is time to refresh it.
+        var trust = fresh is { } known ? known.FreshFor - (_store.Options.RefreshAhead ? LastPart * known.Lifetime : 0) : 0;
+        if (!TryUseKept(kept, fresh, trust, out value))
+        {
+            if (!settings.ReadsCluster || fresh is not { } entry || !Demand<T>.TryRead(_store, serializer, entry, out value))
+            {
+                return false;
+            }
+
+            if (settings.WritesLocally)
+            {
+                // An expired object has just been removed from the table.
+                scope.Objects.KeepRead(key, value, entry, settings.LocalLifetime, trust, before?.Place is null ? null : before);
+            }
+        }
+
+        if (trust < 0 && settings.StoresResult && fresh is { HasObject: true } ending && !_store.IsClaimed(ending, Claim.LeaseOf(_store.Options)))
+        {
+            Refresh(ending);
+        }
+
+        return true;
+    }
+
+    private bool TryUseKept(KeptObject<T>? kept, HybridEntry? fresh, double trust, [MaybeNullWhen(false)] out T value)
+    {
+        value = default;
+        if (kept is null || !scope.Objects.TryConfirm(kept, kept.IsLocalOnly && !settings.ReadsCluster ? null : fresh, trust))
+        {
+            return false;
+        }
+
+        value = kept.Value!;
+        return kept.Payload is null || Demand<T>.TryRead(_store, serializer, kept.Payload, out value);
+    }
+
+    /// <summary>Makes the object again while callers get the old one.</summary>
+    private void Refresh(in HybridEntry held)
+    {
+        var flight = new Flight<T>(Demand, factory, CancellationToken.None) { IsRefresh = true };
+        if (scope.Flights.TryAdd(flight))
+        {
+            _ = flight.RunAsync(held, isKnown: true);
+        }
+    }
+
+    /// <summary>Starts a flight or joins one. False if the caller must look for the object again.</summary>
+    private async ValueTask<(bool IsDone, T Value)> TryCreateAsync(KeptObject? before, HybridEntry? held, bool isKnown, CancellationToken cancellationToken)
+    {
+        if (FactoryRun.IsInsideOf(scope, key, settings.Flags))
+        {
+            throw new InvalidOperationException("The factory of a key asks for the same key with the same flags, so it would wait for itself.");
+        }
+
+        while (true)
+        {
+            if (scope.Flights.FindOpen(key, settings.Flags) is { } running)
+            {
+                // A refresh without a claim makes no object.
+                if (running is Flight<T> { IsOutdated: false } same && same is not { IsRefresh: true, ClaimNumber: 0 } && same.TryJoin())
+                {
+                    return await JoinAsync(same, cancellationToken).ConfigureAwait(false);
+                }
+
+                running.Close();
+                continue;
+            }
+
+            var first = new Flight<T>(Demand, factory, cancellationToken);
+            if (!scope.Flights.TryAdd(first))
+            {
+                continue;
+            }
+
+            if (settings.ReadsLocally && scope.Objects.Peek(key) is KeptObject<T> { IsLocalOnly: true } made && !ReferenceEquals(made, before))
+            {
+                // Another flight has ended since this caller looked. A local-only object has no entry that would prevent a second run.
+                first.Withdraw();
+                return default;
+            }
+
+            _ = first.RunAsync(held, isKnown);
+            try
+            {
+                return (true, (await first.WaitAsync(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false)).Value);
+            }
+            catch (Exception) when (first.IsVoid)
+            {
+                throw new OperationCanceledException(cancellationToken);
+            }
+        }
+    }
+
+    private async ValueTask<(bool IsDone, T Value)> JoinAsync(Flight<T> flight, CancellationToken cancellationToken)
+    {
+        Made<T> made;
+        try
+        {
+            // Two factories may wait for each other.
+            made = await flight.WaitAsync(FactoryRun.IsInside ? _store.Options.MaximumWait : Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (flight.IsVoid || (exception is TimeoutException && FactoryRun.IsInside && !flight.IsCompleted))
+        {
+            flight.Close();
+            return default;
+        }
+
+        // Each caller may change its object.
+        return Demand<T>.IsShared ? (true, made.Value)
+            : made.IsRefused ? (true, await factory.RunAsync(_store, cancellationToken).ConfigureAwait(false))
+            : made.Serialized is { } entry && Demand<T>.TryRead(_store, serializer, entry, out var copy) ? (true, copy)
+            : (true, made.Value);
+    }
+}

@@ -1,0 +1,196 @@
+using System.Runtime.ExceptionServices;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+
+namespace DistCache.Hybrid;
+
+/// <summary>The work of a <see cref="Flight"/>: wait for another node's factory or claim the key, run the factory, and store its object.</summary>
+/// <param name="flight">The flight.</param>
+/// <param name="demand">What the first caller asked for.</param>
+/// <param name="factory">The first caller's factory.</param>
+/// <param name="firstCaller">The first caller's token.</param>
+/// <param name="abandoned">Cancelled when all callers have left.</param>
+internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T> factory, CancellationToken firstCaller, CancellationToken abandoned)
+{
+    private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
+
+    private readonly CacheScope _scope = demand.Scope;
+    private readonly HybridStore _store = demand.Scope.Store;
+
+    /// <summary>While a node of release 0.1 is a member there are no claims, and each node stores its own object.</summary>
+    private bool _storesWithoutClaim;
+
+    /// <param name="held">The present entry.</param>
+    /// <param name="isKnown">False if the entry was not read, or if no node has answered.</param>
+    public async Task<Made<T>> FindOrMakeAsync(HybridEntry? held, bool isKnown)
+    {
+        if (!demand.Settings.StoresResult)
+        {
+            // A factory with a context may still allow the write.
+            return await MakeAsync(factory.Revise is null ? null : Claim.Borrow(_store, demand.EntryKey, held), held).ConfigureAwait(false);
+        }
+
+        var (began, poll, readsCluster) = (_store.Time.GetTimestamp(), FirstPoll, demand.Settings.ReadsCluster);
+        while (isKnown && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+        {
+            if (readsCluster && held is { } present && IsUselessToWaitFor(present))
+            {
+                return await MakeAsync(Claim.Borrow(_store, demand.EntryKey, present), held).ConfigureAwait(false);
+            }
+
+            // A caller who must not read what another factory stores takes that factory's claim away.
+            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)))
+            {
+                await Task.Delay(poll < left ? poll : left, _store.Time, abandoned).ConfigureAwait(false);
+                poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
+            }
+            else
+            {
+                var (claim, outcome) = await Claim.TakeAsync(_store, demand.EntryKey, held, HasUnremovedObject(held)).ConfigureAwait(false);
+                if (claim is not null || outcome != ChangeOutcome.NotExpected)
+                {
+                    _storesWithoutClaim = outcome == ChangeOutcome.NotUpgraded;
+                    return await MakeAsync(claim, held).ConfigureAwait(false);
+                }
+            }
+
+            var before = _scope.Objects.Peek(demand.Key);
+            (isKnown, held) = await _store.TryReadAsync(demand.EntryKey, abandoned).ConfigureAwait(false);
+            if (readsCluster && held is { } found && _scope.IsFresh(found) && demand.TryRead(found, out var value))
+            {
+                if (demand.Settings.WritesLocally)
+                {
+                    _scope.Objects.KeepRead(demand.Key, value, found, demand.Settings.LocalLifetime, trustMilliseconds: 0, before);
+                }
+
+                return new Made<T>(value, found);
+            }
+        }
+
+        return await MakeAsync(claim: null, held).ConfigureAwait(false);
+    }
+
+    public async Task<Made<T>> RefreshAsync(HybridEntry held)
+    {
+        var (claim, _) = await Claim.TakeAsync(_store, demand.EntryKey, held, keepsObject: true).ConfigureAwait(false);
+        return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false)
+            : new Made<T>(default!, Serialized: null); // No caller joins a refresh that has no claim.
+    }
+
+    /// <summary>The objects of this key stay out of the cluster, or the claim is that of a call with other flags in this process.</summary>
+    private bool IsUselessToWaitFor(HybridEntry held) => held.Claim == 0
+        ? held.IsPlaceholder && _scope.IsFresh(held)
+        : Array.Exists(_scope.Flights.Of(demand.Key), other => other.ClaimNumber == held.Claim && other.Flags != flight.Flags && other.HasCallers);
+
+    /// <summary>Runs the factory.</summary>
+    /// <param name="claim">This node's right to store what it returns; null for none.</param>
+    /// <param name="held">The present entry.</param>
+    private async Task<Made<T>> MakeAsync(Claim? claim, HybridEntry? held)
+    {
+        var startedAt = flight.Start(demand.Settings.StoresResult ? claim?.Number ?? 0 : 0);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
+        var renewal = claim is { IsBorrowed: false } ? RenewAsync(claim, stop.Token) : Task.CompletedTask;
+        T value;
+        Exception? failure = null;
+        try
+        {
+            if (firstCaller.CanBeCanceled)
+            {
+                // A factory may block before it awaits. On the caller's thread that would keep the caller from noticing its cancellation.
+                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            }
+
+            using var run = FactoryRun.Begin(flight);
+            value = await factory.RunAsync(_store, abandoned).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            (value, failure) = (default!, exception);
+        }
+
+        await stop.CancelAsync().ConfigureAwait(false);
+        await renewal.ConfigureAwait(false);
+        return failure is null
+            ? await StoreAsync(factory.Revise is { } revise ? demand with { Settings = revise() } : demand, value, startedAt, claim, held).ConfigureAwait(false)
+            : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
+    }
+
+    /// <summary>Renews the claim while the factory runs. If all callers leave, other callers need not wait for a factory that ignores its token.</summary>
+    private async Task RenewAsync(Claim claim, CancellationToken stop)
+    {
+        await claim.RenewAsync(stop).ConfigureAwait(false);
+        if (abandoned.IsCancellationRequested)
+        {
+            await claim.YieldAsync().ConfigureAwait(false);
+        }
+    }
+
+    private async Task<Made<T>> StoreAsync(Demand<T> final, T value, ulong startedAt, Claim? claim, HybridEntry? held)
+    {
+        var settings = final.Settings;
+        var needsBytes = settings.WritesCluster || settings.WritesLocally || !Demand<T>.IsShared;
+        var packed = needsBytes ? final.TryPack(value, startedAt) : null;
+        var isStored = false;
+        if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
+        {
+            // Another placeholder would end the objects that other processes keep under the present one.
+            var hasPlaceholder = packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
+            packed = hasPlaceholder ? packed with { Stored = held!.Value } : packed;
+            isStored = hasPlaceholder || await TryStoreAsync(packed.Bytes, final.Remaining, claim).ConfigureAwait(false);
+        }
+
+        if (!isStored)
+        {
+            // Unless the claim is lost, others need not wait for its end.
+            await ReleaseAsync(claim).ConfigureAwait(false);
+        }
+
+        if (packed is not null && (isStored || !settings.WritesCluster))
+        {
+            flight.Keep(final, value, packed);
+        }
+
+        return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null });
+    }
+
+    private async ValueTask<bool> TryStoreAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
+    {
+        if (claim is not null)
+        {
+            return (!claim.IsBorrowed || !flight.IsOutdated) && await claim.StoreAsync(bytes, milliseconds).ConfigureAwait(false);
+        }
+
+        if (!_storesWithoutClaim || flight.IsOutdated)
+        {
+            return false;
+        }
+
+        await _store.TrySetAsync(demand.Name, bytes, milliseconds).ConfigureAwait(false);
+        return true;
+    }
+
+    private async Task<Made<T>> FallBackAsync(Exception failure, Claim? claim, HybridEntry? held)
+    {
+        await ReleaseAsync(claim).ConfigureAwait(false);
+        var mayFallBack = demand.Settings.ReadsCluster && !abandoned.IsCancellationRequested && HasUnremovedObject(held);
+        if (!mayFallBack || !demand.TryRead(held!.Value, out var old))
+        {
+            ExceptionDispatchInfo.Throw(failure);
+            return null!;
+        }
+
+        if (_store.FactoryFailures.TryPass())
+        {
+            Log.FactoryFailed(_store.Logger, failure);
+        }
+
+        return new Made<T>(old, held);
+    }
+
+    private static Task ReleaseAsync(Claim? claim) => claim is { IsBorrowed: false } ? claim.ReleaseAsync() : Task.CompletedTask;
+
+    /// <summary>The entry has an object that is better than none: it may be expired, but was not removed.</summary>
+    private bool HasUnremovedObject(HybridEntry? held) =>
+        held is { HasObject: true } old && !_store.IsRemoved(old.StartedAt, old.Tags.Span, _scope.Everything);
+}
