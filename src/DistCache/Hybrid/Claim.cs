@@ -41,7 +41,7 @@ internal sealed class Claim
         _old = keepsObject ? held : null;
     }
 
-    /// <summary>No other claim has this number.</summary>
+    /// <summary>The moment at which the claim was taken.</summary>
     public ulong Number { get; private init; }
 
     /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
@@ -51,11 +51,11 @@ internal sealed class Claim
     public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
 
     /// <summary>
-    /// The right to replace an entry for as long as it stays the same, or keeps the claim that it has. Nothing is written for it, so no
-    /// other caller waits for its holder.
+    /// The right to replace an entry for as long as it stays the same, or <see cref="HybridEntry.Continues"/> the number; 0 for none.
+    /// Nothing is written for it, so no other caller waits for its holder.
     /// </summary>
-    public static Claim Borrow(HybridStore store, byte[] key, HybridEntry? held) =>
-        new(store, key, held, keepsObject: false) { Number = held?.Claim ?? 0, IsBorrowed = true };
+    public static Claim Borrow(HybridStore store, byte[] key, HybridEntry? held, ulong number) =>
+        new(store, key, held, keepsObject: false) { Number = number, IsBorrowed = true };
 
     /// <summary>Tries to claim a key.</summary>
     /// <param name="store">The entries.</param>
@@ -182,7 +182,7 @@ internal sealed class Claim
     private async ValueTask<bool> TryFindAsync()
     {
         var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);
-        if (held.Entry is not { } entry || entry.Claim != Number || Number == 0)
+        if (held.Entry is not { } entry || !(IsBorrowed ? entry.Continues(Number) : entry.Claim == Number))
         {
             _isLost = held.IsKnown && _wasTaken;
             return false;

@@ -72,7 +72,12 @@ internal sealed class ClusterHybridCache : HybridCache
         }
 
         var demand = new Demand<T>(_scope, key, entryKey, _serializers.Get<T>(), hashes, settings);
-        var packed = demand.Pack(value, _store.NextMoment());
+        if ((settings.WritesCluster ? demand.Pack(value, _store.NextMoment()) : demand.TryPack(value, _store.NextMoment())) is not { } packed)
+        {
+            _scope.Overwrite(key);
+            return;
+        }
+
         try
         {
             if (settings.WritesCluster)
@@ -132,13 +137,17 @@ internal sealed class ClusterHybridCache : HybridCache
     {
         value = default;
         var flags = options?.Flags ?? _defaultFlags;
+        if ((flags & ContextCall.Writes) == ContextCall.Writes)
+        {
+            // This may be a call with a context, whose added flags hide the default flags. If those forbid the hit, the lookup decides.
+            flags |= _defaultFlags & HybridCacheEntryFlags.DisableLocalCacheRead;
+        }
+
         if (kept is not KeptObject<T> typed
             || cancellationToken.IsCancellationRequested
             || (flags & HybridCacheEntryFlags.DisableLocalCacheRead) != 0
-            || ((flags & ContextCall.Writes) == ContextCall.Writes && (_defaultFlags & HybridCacheEntryFlags.DisableLocalCacheRead) != 0)
             || !_objects.TryUse(kept, readsCluster: (flags & HybridCacheEntryFlags.DisableDistributedCacheRead) == 0))
         {
-            // The flags of a call with a context hide the default flags, so such a call may have to find out its real ones first.
             return false;
         }
 

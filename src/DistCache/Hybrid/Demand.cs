@@ -29,13 +29,14 @@ internal sealed record Demand<T>(
     public long Remaining => Expiration.AddSaturated(Settings.Lifetime, (long)Scope.Store.Options.StaleIfError.TotalMilliseconds);
 
     /// <summary>Reads the object of an entry. False if it has none, or one of an earlier form of the type: then it is made again.</summary>
-    public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Scope.Store, Serializer, entry, out value);
+    public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Scope, Serializer, entry, out value);
 
     /// <inheritdoc cref="TryRead(in HybridEntry, out T)"/>
-    public static bool TryRead(HybridStore store, IHybridCacheSerializer<T> serializer, in HybridEntry entry, [MaybeNullWhen(false)] out T value)
+    public static bool TryRead(CacheScope scope, IHybridCacheSerializer<T> serializer, in HybridEntry entry, [MaybeNullWhen(false)] out T value)
     {
         value = default;
-        return entry.HasObject && (entry.IsNull || TryRead(store, serializer, entry.Payload, out value));
+        return entry.HasObject
+            && (entry.IsNull || ((entry.IsChecked || scope.Losses.AdmitsUnchecked(typeof(T))) && TryRead(scope.Store, serializer, entry.Payload, out value)));
     }
 
     /// <summary>Reads a serialized object. False if the serializer throws.</summary>
@@ -72,7 +73,7 @@ internal sealed record Demand<T>(
             Tags = Tags,
         };
         var writer = new ArrayBufferWriter<byte>();
-        (head with { HasObject = true, IsNull = value is null }).WriteHead(writer);
+        (head with { HasObject = true, IsChecked = true, IsNull = value is null }).WriteHead(writer);
         try
         {
             if (value is not null)

@@ -49,10 +49,10 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
         }
     }
 
-    /// <summary>Notes that the factory starts, and returns the moment.</summary>
+    /// <summary>Notes that the factory starts. Returns the moment from which removals of its tags count.</summary>
     public ulong Start(ulong claimNumber)
     {
-        var startedAt = Scope.Store.NextMoment();
+        var startedAt = claimNumber != 0 ? claimNumber : Scope.Store.NextMoment();
         Volatile.Write(ref _startedAt, startedAt);
         Volatile.Write(ref _claim, claimNumber);
         return startedAt;

@@ -10,8 +10,8 @@ namespace DistCache.Hybrid;
 /// <code>
 /// 0    1   0xD8, which begins no text
 /// 1    1   the format, 1
-/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder
-/// 3    8   the clock when its factory started, to compare with the removals of its tags
+/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder, 8 its writer has asked the loss policy
+/// 3    8   the clock when its factory started, or that of the entry which it continues; compared with the removals of its tags
 /// 11   8   for how many milliseconds it is fresh
 /// 19   8   for how many it is kept after that
 /// 27   8   the number of the claim to make it, 0 for none
@@ -30,6 +30,7 @@ internal readonly record struct HybridEntry
     private const byte ObjectFlag = 1;
     private const byte NullFlag = 2;
     private const byte PlaceholderFlag = 4;
+    private const byte CheckedFlag = 8;
     private const int HeadBytes = 41;
 
     /// <summary>The version of the entry, for the next change.</summary>
@@ -51,6 +52,9 @@ internal readonly record struct HybridEntry
     /// </summary>
     public bool IsPlaceholder { get; init; }
 
+    /// <summary>The object was admitted by a loss policy, which release 0.2 does not have.</summary>
+    public bool IsChecked { get; init; }
+
     public ulong StartedAt { get; init; }
 
     public long Lifetime { get; init; }
@@ -69,6 +73,12 @@ internal readonly record struct HybridEntry
     /// <summary>For how many more milliseconds the object is fresh; negative once it is expired.</summary>
     public long FreshFor => Remaining == Expiration.Never ? Expiration.Never : Remaining - Staleness;
 
+    /// <summary>
+    /// Whether no caller has set or removed the key since a claim or an object with this number was seen. A claim passes its number on to
+    /// the object that is stored under it, as <see cref="StartedAt"/>, and so does an object that a borrowed claim replaces.
+    /// </summary>
+    public bool Continues(ulong number) => number != 0 && (Claim == number || StartedAt == number);
+
     /// <summary>Reads the value of an entry. One of another format has no object: it is replaced.</summary>
     public static HybridEntry Read(ReadOnlyMemory<byte> value, EntryVersion version, long remaining)
     {
@@ -85,6 +95,7 @@ internal readonly record struct HybridEntry
             HasObject = (head[2] & ObjectFlag) != 0,
             IsNull = (head[2] & NullFlag) != 0,
             IsPlaceholder = (head[2] & PlaceholderFlag) != 0,
+            IsChecked = (head[2] & CheckedFlag) != 0,
             StartedAt = BinaryPrimitives.ReadUInt64LittleEndian(head[3..]),
             Lifetime = BinaryPrimitives.ReadInt64LittleEndian(head[11..]),
             Staleness = BinaryPrimitives.ReadInt64LittleEndian(head[19..]),
@@ -101,7 +112,7 @@ internal readonly record struct HybridEntry
         var head = writer.GetSpan(HeadBytes + Tags.Length);
         head[0] = Mark;
         head[1] = Format;
-        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0) | (IsPlaceholder ? PlaceholderFlag : 0));
+        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0) | (IsPlaceholder ? PlaceholderFlag : 0) | (IsChecked ? CheckedFlag : 0));
         BinaryPrimitives.WriteUInt64LittleEndian(head[3..], StartedAt);
         BinaryPrimitives.WriteInt64LittleEndian(head[11..], Lifetime);
         BinaryPrimitives.WriteInt64LittleEndian(head[19..], Staleness);

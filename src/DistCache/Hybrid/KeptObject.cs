@@ -53,7 +53,7 @@ internal sealed record KeptObject<T>(ConcurrentDictionary<string, KeptObject> Ta
     public T? Value { get; init; }
 
     /// <summary>The serialized form of an object that callers may change, from which each caller gets its own.</summary>
-    public byte[]? Payload { get; init; }
+    public ReadOnlyMemory<byte>? Payload { get; init; }
 }
 
 /// <summary>A moment by two clocks, since an application's tests may move its clock without moving the timestamps.</summary>

@@ -42,7 +42,7 @@ internal sealed class Lookup<T>(
                 return found!;
             }
 
-            if (isKnown && claim != 0 && held?.Claim != claim)
+            if (isKnown && claim != 0 && held?.Continues(claim) != true)
             {
                 // The key was set or removed since the factory started, perhaps on another node.
                 running!.Close();
@@ -65,15 +65,14 @@ internal sealed class Lookup<T>(
         var trust = fresh is { } known ? known.FreshFor - (_store.Options.RefreshAhead ? LastPart * known.Lifetime : 0) : 0;
         if (!TryUseKept(kept, fresh, trust, out value))
         {
-            if (!settings.ReadsCluster || fresh is not { } entry || !Demand<T>.TryRead(_store, serializer, entry, out value))
+            if (!settings.ReadsCluster || fresh is not { } entry || !Demand<T>.TryRead(scope, serializer, entry, out value))
             {
                 return false;
             }
 
             if (settings.WritesLocally)
             {
-                // An expired object has just been removed from the table.
-                scope.Objects.KeepRead(key, value, entry, settings.LocalLifetime, trust, before?.Place is null ? null : before);
+                scope.Objects.KeepRead(key, value, entry, settings.LocalLifetime, trust, before);
             }
         }
 
@@ -88,13 +87,13 @@ internal sealed class Lookup<T>(
     private bool TryUseKept(KeptObject<T>? kept, HybridEntry? fresh, double trust, [MaybeNullWhen(false)] out T value)
     {
         value = default;
-        if (kept is null || !scope.Objects.TryConfirm(kept, kept.IsLocalOnly && !settings.ReadsCluster ? null : fresh, trust))
+        if (kept is null || !scope.Objects.TryConfirm(kept, fresh, settings.ReadsCluster, trust))
         {
             return false;
         }
 
         value = kept.Value!;
-        return kept.Payload is null || Demand<T>.TryRead(_store, serializer, kept.Payload, out value);
+        return kept.Payload is not { } payload || Demand<T>.TryRead(_store, serializer, payload, out value);
     }
 
     /// <summary>Makes the object again while callers get the old one.</summary>
@@ -171,7 +170,7 @@ internal sealed class Lookup<T>(
         // Each caller may change its object.
         return Demand<T>.IsShared ? (true, made.Value)
             : made.IsRefused ? (true, await factory.RunAsync(_store, cancellationToken).ConfigureAwait(false))
-            : made.Serialized is { } entry && Demand<T>.TryRead(_store, serializer, entry, out var copy) ? (true, copy)
+            : made.Serialized is { } entry && Demand<T>.TryRead(scope, serializer, entry, out var copy) ? (true, copy)
             : (true, made.Value);
     }
 }

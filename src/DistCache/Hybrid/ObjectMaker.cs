@@ -28,19 +28,18 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
         if (!demand.Settings.StoresResult)
         {
             // A factory with a context may still allow the write.
-            return await MakeAsync(factory.Revise is null ? null : Claim.Borrow(_store, demand.EntryKey, held), held).ConfigureAwait(false);
+            return await MakeAsync(factory.Revise is null ? null : Claim.Borrow(_store, demand.EntryKey, held, number: 0), held).ConfigureAwait(false);
         }
 
         var (began, poll, readsCluster) = (_store.Time.GetTimestamp(), FirstPoll, demand.Settings.ReadsCluster);
         while (isKnown && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
         {
-            if (readsCluster && held is { } present && IsUselessToWaitFor(present))
+            if (held is { } present && NumberToBorrow(present) is not 0 and var number && !_store.IsRemoved(number, demand.Tags.Span, _scope.Everything))
             {
-                return await MakeAsync(Claim.Borrow(_store, demand.EntryKey, present), held).ConfigureAwait(false);
+                return await MakeAsync(Claim.Borrow(_store, demand.EntryKey, present, number), held).ConfigureAwait(false);
             }
 
-            // A caller who must not read what another factory stores takes that factory's claim away.
-            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)))
+            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)) && !IsOfOtherFlags(claimed))
             {
                 await Task.Delay(poll < left ? poll : left, _store.Time, abandoned).ConfigureAwait(false);
                 poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
@@ -78,17 +77,31 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
             : new Made<T>(default!, Serialized: null); // No caller joins a refresh that has no claim.
     }
 
-    /// <summary>The objects of this key stay out of the cluster, or the claim is that of a call with other flags in this process.</summary>
-    private bool IsUselessToWaitFor(HybridEntry held) => held.Claim == 0
-        ? held.IsPlaceholder && _scope.IsFresh(held)
-        : Array.Exists(_scope.Flights.Of(demand.Key), other => other.ClaimNumber == held.Claim && other.Flags != flight.Flags && other.HasCallers);
+    /// <summary>
+    /// The number under which the factory runs beside others, without a claim of its own; 0 if it waits or takes a claim. It runs beside
+    /// others if the caller must not read what they store, if they are of calls with other flags, or if their objects stay out of the cluster.
+    /// </summary>
+    private ulong NumberToBorrow(in HybridEntry held)
+    {
+        if (!demand.Settings.ReadsCluster)
+        {
+            return held.HasObject && _scope.IsFresh(held) ? held.StartedAt : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim : 0;
+        }
+
+        return IsOfOtherFlags(held) ? held.Claim : held.IsPlaceholder && _scope.IsFresh(held) ? held.StartedAt : 0;
+    }
+
+    /// <summary>The entry is claimed by a flight of this process whose callers have other flags.</summary>
+    private bool IsOfOtherFlags(HybridEntry held) =>
+        held.Claim != 0
+        && Array.Exists(_scope.Flights.Of(demand.Key), other => other.ClaimNumber == held.Claim && other.Flags != flight.Flags && other.HasCallers);
 
     /// <summary>Runs the factory.</summary>
     /// <param name="claim">This node's right to store what it returns; null for none.</param>
     /// <param name="held">The present entry.</param>
     private async Task<Made<T>> MakeAsync(Claim? claim, HybridEntry? held)
     {
-        var startedAt = flight.Start(demand.Settings.StoresResult ? claim?.Number ?? 0 : 0);
+        var startedAt = flight.Start(claim?.Number ?? 0);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
         var renewal = claim is { IsBorrowed: false } ? RenewAsync(claim, stop.Token) : Task.CompletedTask;
         T value;
@@ -146,7 +159,8 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
             await ReleaseAsync(claim).ConfigureAwait(false);
         }
 
-        if (packed is not null && (isStored || !settings.WritesCluster))
+        // A caller who does not read the cluster also keeps an object that a factory beside this one has kept from being stored.
+        if (packed is not null && (isStored || !settings.WritesCluster || !settings.ReadsCluster))
         {
             flight.Keep(final, value, packed);
         }

@@ -47,23 +47,29 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     /// <summary>Whether a caller who has read the entry may have the object. True counts as a use.</summary>
     /// <param name="kept">The object.</param>
     /// <param name="fresh">The present entry; null if there is no fresh one, or if it is unknown.</param>
+    /// <param name="readsCluster">The caller also wants what the factories of other nodes have made since.</param>
     /// <param name="trustMilliseconds">For how long further callers need not read the entry.</param>
-    public bool TryConfirm(KeptObject kept, in HybridEntry? fresh, double trustMilliseconds)
+    public bool TryConfirm(KeptObject kept, in HybridEntry? fresh, bool readsCluster, double trustMilliseconds)
     {
         if (!IsBefore(kept.End, store.Time.GetTimestamp()) || !HasItsTags(kept))
         {
-            store.Objects.Remove(kept);
             return false;
         }
 
         if (kept.IsLocalOnly)
         {
-            return !(fresh?.StartedAt > kept.StartedAt) && MarkUsed(kept);
+            return !(readsCluster && fresh?.StartedAt > kept.StartedAt) && MarkUsed(kept);
         }
 
-        if (fresh is not { } entry || entry.StartedAt != kept.StartedAt || HashOf(entry) != kept.PayloadHash)
+        if (fresh is not { } entry || entry.StartedAt != kept.StartedAt)
         {
             return false;
+        }
+
+        if (HashOf(entry) != kept.PayloadHash)
+        {
+            // Another factory has replaced the object, but no caller has set or removed the key.
+            return !readsCluster && MarkUsed(kept);
         }
 
         MarkUsed(kept);
@@ -87,7 +93,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         if (lifetime > 0 && store.Objects.MayKeepCopy(BytesOf(key, entry)))
         {
             var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
-            var kept = Describe(key, value, entry, entry, end) with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(end, trustMilliseconds) };
+            var kept = Describe(key, value, entry, entry, entry.Payload, end) with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(end, trustMilliseconds) };
             store.Objects.Replace(before, kept);
         }
         else if (before is not null)
@@ -108,8 +114,9 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         var isOnlyCopy = stored is not { HasObject: true };
         if (lifetime > 0 && (isOnlyCopy ? bytes <= store.Objects.SizeLimit : store.Objects.MayKeepCopy(bytes)))
         {
-            var end = Deadline.In(lifetime, store.Time);
-            var kept = Describe(key, value, serialized, stored ?? serialized, end);
+            // The serializer's buffer may be twice as long as what it holds.
+            var (end, payload) = (Deadline.In(lifetime, store.Time), Demand<T>.IsShared ? [] : serialized.Payload.ToArray());
+            var kept = Describe(key, value, serialized, stored ?? serialized, payload, end);
             store.Objects.Add(stored is null ? kept with { IsLocalOnly = true, TrustEnd = end } : kept);
             return;
         }
@@ -145,11 +152,11 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         return true;
     }
 
-    private KeptObject<T> Describe<T>(string key, T value, in HybridEntry serialized, in HybridEntry stored, Deadline end) =>
+    private KeptObject<T> Describe<T>(string key, T value, in HybridEntry serialized, in HybridEntry stored, ReadOnlyMemory<byte> payload, Deadline end) =>
         new(_objects, key, BytesOf(key, serialized))
         {
             Value = Demand<T>.IsShared ? value : default,
-            Payload = Demand<T>.IsShared || serialized.IsNull ? null : serialized.Payload.ToArray(),
+            Payload = Demand<T>.IsShared || serialized.IsNull ? default(ReadOnlyMemory<byte>?) : payload,
             PayloadHash = HashOf(stored),
             StartedAt = stored.StartedAt,
             Tags = stored.Tags.ToArray(),
@@ -163,7 +170,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
 
     private bool HasItsTags(KeptObject kept)
     {
-        // In this order: a removal in between is checked the next time.
+        // The count is read before the tags are checked, so that a removal during the check makes the next use check again.
         var removals = store.TagRemovals;
         if (kept.CheckedRemovals == removals)
         {

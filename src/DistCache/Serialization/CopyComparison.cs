@@ -1,4 +1,5 @@
 using System.Collections;
+using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
@@ -11,9 +12,10 @@ namespace DistCache.Serialization;
 /// entity often compares only the key. Collections are equal if their elements are, whatever their types.
 /// </summary>
 /// <param name="mayBeLost">The members that do not count.</param>
+/// <param name="runsQueries">Whether a sequence that is computed at each enumeration, such as a query, is compared too.</param>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that the trimmer has removed holds no data.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The same.")]
-internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost)
+internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQueries = true)
 {
     /// <summary>Instead of recursion, which a long chain of objects would overflow.</summary>
     private readonly Stack<(object? Original, object? Copy, string Member)> _open = new();
@@ -75,8 +77,18 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost)
             }
         }
 
-        return !isCollection || HaveEqualElements((IEnumerable)original, (IEnumerable)copy, member) ? null : DataLoss.OfValue(member);
+        if (!isCollection || (!runsQueries && IsQuery(original)))
+        {
+            return null;
+        }
+
+        // Other comparers are not asked: Entity Framework Core gives its sets one by identity, which no reader depends on.
+        return Members.ComparerOf(original) is StringComparer comparer && !comparer.Equals(StringComparer.Ordinal) && !comparer.Equals(Members.ComparerOf(copy))
+            ? DataLoss.OfComparer(member)
+            : HaveEqualElements((IEnumerable)original, (IEnumerable)copy, member) ? null : DataLoss.OfValue(member);
     }
+
+    private static bool IsQuery(object sequence) => sequence is IQueryable or IEnumerator || sequence.GetType().Namespace == "System.Linq";
 
     /// <summary>Null for objects that must be compared by what they contain.</summary>
     private static bool? AreEqualValues(object original, object copy) => (original, copy) switch
@@ -139,6 +151,8 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost)
     /// <summary>Sets that enumerate by hash code. A <see cref="HashSet{T}"/> that was only added to keeps its order.</summary>
     private static bool IsUnordered(Type type) =>
         !Members.IsMadeOf(type, typeof(HashSet<>))
+        && !Members.IsMadeOf(type, typeof(SortedSet<>))
+        && !Members.IsMadeOf(type, typeof(ImmutableSortedSet<>))
         && Array.Exists(type.GetInterfaces(), static other => Members.IsMadeOf(other, typeof(IReadOnlySet<>)) || Members.IsMadeOf(other, typeof(ISet<>)));
 
     /// <summary>Puts each copy beside its original: that which it equals, or else the first one whose contents it has.</summary>
@@ -153,7 +167,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost)
         return originals.ConvertAll(original =>
         {
             var match = rest.TryGetValue(original, out var equal) ? equal
-                : rest.FirstOrDefault(copy => CanNest() && new CopyComparison(mayBeLost).FindLoss(original, copy, "") is null, rest.First());
+                : rest.FirstOrDefault(copy => CanNest() && new CopyComparison(mayBeLost, runsQueries).FindLoss(original, copy, "") is null, rest.First());
             rest.Remove(match);
             return match;
         });

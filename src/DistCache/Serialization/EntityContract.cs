@@ -1,7 +1,7 @@
-using System.Collections.ObjectModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 
@@ -10,153 +10,139 @@ namespace DistCache.Serialization;
 /// <summary>
 /// Teaches System.Text.Json to read entities as people write them. By itself it writes each public property, but silently skips
 /// those without a public setter when it reads. This contract fills them as an object-relational mapper does: through a private
-/// setter or the property's field, and with a private constructor if no public one fits.
+/// setter or the property's field, and with a private constructor. What it cannot fill stays skipped, and the check of the round
+/// trip reports that.
 /// </summary>
+/// <param name="plain">The same options without this contract.</param>
 [RequiresUnreferencedCode("Reads the private members of the application's types.")]
-internal static class EntityContract
+internal sealed class EntityContract(JsonSerializerOptions plain)
 {
-    public static void Extend(JsonTypeInfo type)
+    public void Extend(JsonTypeInfo type)
     {
         if (type.Kind != JsonTypeInfoKind.Object || Members.IsOfFramework(type.Type))
         {
             return;
         }
 
-        var usesConstructor = type.CreateObject is null && HasFittingConstructor(type);
-        HashSet<FieldInfo?> filled = [];
+        var create = FindConstructor(type, []);
         for (var i = 0; i < type.Properties.Count; i++)
         {
             var property = type.Properties[i];
-            if (property.Get is null || (usesConstructor && property.AssociatedParameter is not null))
+            var isParameter = create is null && property.AssociatedParameter is not null;
+            if (property.Get is not null && !isParameter && FindSetter(property, []) is { } setter)
             {
-                continue;
+                Apply(type, i, setter);
             }
-
-            var field = property.AttributeProvider is PropertyInfo member
-                ? Members.AutomaticFieldOf(member) ?? Members.NamedFieldOf(member)
-                : property.AttributeProvider as FieldInfo;
-            if (property.Set is null && IsReadable(property) && WithSetter(type, property, field) is { } replacement)
-            {
-                type.Properties[i] = property = replacement;
-            }
-
-            filled.Add(property.Set is null ? null : field);
         }
 
-        if (type.CreateObject is null && !usesConstructor && !type.Type.IsAbstract)
+        if (create is not null)
         {
-            AddConstructor(type, filled);
+            type.CreateObject = create;
         }
     }
 
-    /// <summary>Whether System.Text.Json has chosen a constructor, and has a property for each of its parameters.</summary>
-    private static bool HasFittingConstructor(JsonTypeInfo type) =>
-        type.ConstructorAttributeProvider is ConstructorInfo chosen
-        && (chosen.IsDefined(typeof(JsonConstructorAttribute))
-            || chosen.GetParameters().Length == type.Properties.Count(static property => property.AssociatedParameter is not null));
+    private static void Apply(JsonTypeInfo type, int index, MemberSetter setter)
+    {
+        var property = type.Properties[index];
+        if (setter.ReadAs != property.PropertyType)
+        {
+            var replacement = type.CreateJsonPropertyInfo(setter.ReadAs, property.Name);
+            replacement.NumberHandling = property.NumberHandling;
+            type.Properties[index] = property = replacement;
+        }
 
-    private static void AddConstructor(JsonTypeInfo type, HashSet<FieldInfo?> filled)
+        property.Set = setter.Set;
+    }
+
+    /// <summary>Whether System.Text.Json can make the object by itself.</summary>
+    private static bool HasFittingConstructor(JsonTypeInfo type) =>
+        type.CreateObject is not null
+        || (type.ConstructorAttributeProvider is ConstructorInfo chosen
+            && chosen.GetParameters().Length == type.Properties.Count(static property => property.AssociatedParameter is { IsMemberInitializer: false }));
+
+    /// <summary>The class has constants of its own type that are compared by identity, as an enumeration class has. A copy would equal none.</summary>
+    private static bool HasIdentity(Type type) =>
+        type.IsClass
+        && type.GetMethod(nameof(Equals), [typeof(object)])?.DeclaringType == typeof(object)
+        && Array.Exists(type.GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic), field => field.FieldType == type);
+
+    /// <summary>A better way to make the object than that of System.Text.Json; null if there is none.</summary>
+    /// <param name="type">The object's type.</param>
+    /// <param name="seen">The types that are being examined, or were found readable.</param>
+    private Func<object>? FindConstructor(JsonTypeInfo type, HashSet<Type> seen)
     {
         var made = type.Type;
-        if (made.GetConstructor(Members.Declared, Type.EmptyTypes) is { } constructor)
-        {
-            type.CreateObject = () => constructor.Invoke(null);
-        }
-        else if (Members.FieldsOf(made).All(filled.Contains))
-        {
-            // The JSON has a value for each field, so a constructor has nothing to add.
-            type.CreateObject = () => RuntimeHelpers.GetUninitializedObject(made);
-        }
-    }
-
-    /// <summary>JSON can write an object by an interface or an abstract class, but reads it only if it is told the derived types.</summary>
-    private static bool IsReadable(JsonPropertyInfo property)
-    {
-        var value = Members.ElementOf(property.PropertyType) ?? property.PropertyType;
-        return !value.IsAbstract
-            || Members.ElementOf(value) is not null
-            || property.CustomConverter is not null
-            || value.IsDefined(typeof(JsonDerivedTypeAttribute))
-            || value.IsDefined(typeof(JsonConverterAttribute))
-            || property.Options.Converters.Any(converter => converter.CanConvert(value));
-    }
-
-    /// <summary>Gives the property a setter if it can have one. Returns the property that takes its place; null if it stays.</summary>
-    private static JsonPropertyInfo? WithSetter(JsonTypeInfo type, JsonPropertyInfo property, FieldInfo? field)
-    {
-        if (property.AttributeProvider is PropertyInfo { SetMethod: not null } member)
-        {
-            return Assign(type, property, member.PropertyType, member.SetValue);
-        }
-
-        if (field is null)
+        if (type.CreateObject is not null || made.IsAbstract || Members.IsOfFramework(made) || HasIdentity(made)
+            || type.ConstructorAttributeProvider?.IsDefined(typeof(JsonConstructorAttribute), inherit: false) == true
+            || type.Properties.Any(static property => property.AssociatedParameter is { IsMemberInitializer: true }))
         {
             return null;
         }
 
-        if (Members.ElementOf(field.FieldType) is { } element && element == Members.ElementOf(property.PropertyType))
+        var filled = type.Properties.Where(property => property.Get is not null && FindSetter(property, seen) is not null).ToList();
+        var unfilled = Members.FieldsOf(made).Except(filled.Select(MemberSetter.FieldOf).OfType<FieldInfo>()).ToList();
+        if (made.GetConstructor(Members.Declared, Type.EmptyTypes) is not { } constructor)
         {
-            var fill = typeof(EntityContract).GetMethod(nameof(TryFill), BindingFlags.Static | BindingFlags.NonPublic)!
-                .MakeGenericMethod(element).CreateDelegate<Func<object?, object?, bool>>();
-            return Assign(type, property, field.FieldType, (owner, value) =>
-            {
-                if (!field.IsInitOnly || !fill(field.GetValue(owner), value))
-                {
-                    field.SetValue(owner, value);
-                }
-            });
+            // If the JSON has a value for each field, a constructor has nothing to add.
+            return !HasFittingConstructor(type) && unfilled.Count == 0 ? () => RuntimeHelpers.GetUninitializedObject(made) : null;
         }
 
-        return field.FieldType.IsAssignableFrom(property.PropertyType) ? Assign(type, property, property.PropertyType, field.SetValue) : null;
+        // The public constructor of an entity makes a new one, and may raise an event for that. It is used only if the object would
+        // otherwise lack a parameter's value, or a value that the constructor may compute.
+        var isNeeded = HasFittingConstructor(type)
+            && (type.Properties.Any(property => property.AssociatedParameter is not null && !filled.Contains(property))
+                || unfilled.Exists(static field => ComparedField.IsData(field.FieldType) && Members.ElementOf(field.FieldType) is null));
+        return isNeeded ? null : () => constructor.Invoke(null);
     }
 
-    /// <summary>Reads a property as the type of its target, which a read-only view such as <c>IReadOnlySet</c> is not.</summary>
-    private static JsonPropertyInfo? Assign(JsonTypeInfo type, JsonPropertyInfo property, Type target, Action<object, object?> set)
+    /// <summary>How the property is filled; null if it stays skipped.</summary>
+    private MemberSetter? FindSetter(JsonPropertyInfo property, HashSet<Type> seen)
     {
-        var read = target;
-        if (Members.IsMadeOf(target, typeof(IReadOnlySet<>)))
-        {
-            read = typeof(HashSet<>).MakeGenericType(target.GenericTypeArguments);
-        }
-        else if (Members.IsMadeOf(target, typeof(ReadOnlyCollection<>)) || Members.IsMadeOf(target, typeof(ReadOnlyDictionary<,>)))
-        {
-            read = (target.GenericTypeArguments.Length == 1 ? typeof(List<>) : typeof(Dictionary<,>)).MakeGenericType(target.GenericTypeArguments);
-            var setView = set;
-            set = (owner, value) => setView(owner, value is null ? null : Activator.CreateInstance(target, value));
-        }
-
-        if (read == property.PropertyType)
-        {
-            property.Set = set;
-            return null;
-        }
-
-        if (property.CustomConverter is not null)
-        {
-            return null;
-        }
-
-        var replacement = type.CreateJsonPropertyInfo(read, property.Name);
-        (replacement.Set, replacement.NumberHandling) = (set, property.NumberHandling);
-        return replacement;
+        var setter = MemberSetter.For(property);
+        return setter is null || property.Set is not null ? setter
+            : property.CustomConverter is not null ? (setter.ReadAs == property.PropertyType ? setter : null)
+            : IsReadable(setter.ReadAs, seen) ? setter
+            : null;
     }
 
-    /// <summary>
-    /// Fills the collection that the constructor has made, so that it keeps its comparer and its subscribers. A collection that
-    /// has elements already is left alone, because it may be a constant that all objects share.
-    /// </summary>
-    private static bool TryFill<T>(object? collection, object? elements)
+    /// <summary>JSON can write much that it cannot read: an interface, an abstract class, a time zone. Reading such a member would throw.</summary>
+    private bool IsReadable(Type declared, HashSet<Type> seen)
     {
-        if (collection is not ICollection<T> { IsReadOnly: false, Count: 0 } target || elements is not IEnumerable<T> source)
+        declared = Nullable.GetUnderlyingType(declared) ?? declared;
+        if (!seen.Add(declared))
+        {
+            return true;
+        }
+
+        var isReadable = plain.TryGetTypeInfo(declared, out var type) && (type.PolymorphismOptions is not null || type.Kind switch
+        {
+            JsonTypeInfoKind.None => true,
+            JsonTypeInfoKind.Object =>
+                !HasIdentity(declared)
+                && (HasFittingConstructor(type) || FindConstructor(type, seen) is not null)
+                && type.Properties.All(property =>
+                    property.CustomConverter is not null || (property.Set is null && property.AssociatedParameter is null) || IsReadable(property.PropertyType, seen)),
+            _ => CanBeEmpty(type) && IsReadable(type.ElementType!, seen),
+        });
+        if (!isReadable)
+        {
+            seen.Remove(declared);
+        }
+
+        return isReadable;
+    }
+
+    /// <summary>The metadata do not say which collections System.Text.Json can make, so it is tried.</summary>
+    private static bool CanBeEmpty(JsonTypeInfo collection)
+    {
+        try
+        {
+            JsonSerializer.Deserialize(collection.Kind == JsonTypeInfoKind.Dictionary ? "{}"u8 : "[]"u8, collection);
+            return true;
+        }
+        catch (NotSupportedException)
         {
             return false;
         }
-
-        foreach (var element in source)
-        {
-            target.Add(element);
-        }
-
-        return true;
     }
 }

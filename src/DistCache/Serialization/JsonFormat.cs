@@ -28,7 +28,8 @@ internal sealed class JsonFormat
         if (JsonSerializer.IsReflectionEnabledByDefault)
         {
             _plain.TypeInfoResolver ??= new DefaultJsonTypeInfoResolver();
-            _forEntities = new JsonSerializerOptions(_plain) { TypeInfoResolver = _plain.TypeInfoResolver.WithAddedModifier(EntityContract.Extend) };
+            var resolver = _plain.TypeInfoResolver.WithAddedModifier(new EntityContract(_plain).Extend);
+            _forEntities = new JsonSerializerOptions(_plain) { TypeInfoResolver = resolver };
             _forEntities.MakeReadOnly();
         }
         else if (_plain.TypeInfoResolver is null)
@@ -41,38 +42,20 @@ internal sealed class JsonFormat
         _plain.MakeReadOnly();
     }
 
-    public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities);
+    public IHybridCacheSerializer<T> CreateSerializer<T>() => new Serializer<T>(_plain, _forEntities ?? _plain);
 
-    private sealed class Serializer<T>(JsonSerializerOptions plain, JsonSerializerOptions? forEntities) : IHybridCacheSerializer<T>
+    private sealed class Serializer<T>(JsonSerializerOptions writing, JsonSerializerOptions reading) : IHybridCacheSerializer<T>
     {
         public T Deserialize(ReadOnlySequence<byte> source)
         {
-            if (forEntities is not null)
-            {
-                try
-                {
-                    return Read(source, forEntities);
-                }
-                catch (Exception)
-                {
-                    // A member without a public setter may have a type that JSON can only write. The plain options skip that member,
-                    // and the check of the round trip reports the loss. If the bytes are at fault, the plain options throw too.
-                }
-            }
-
-            return Read(source, plain);
+            var reader = new Utf8JsonReader(source, new JsonReaderOptions { MaxDepth = reading.MaxDepth });
+            return JsonSerializer.Deserialize(ref reader, (JsonTypeInfo<T>)reading.GetTypeInfo(typeof(T)))!;
         }
 
         public void Serialize(T value, IBufferWriter<byte> target)
         {
             using var writer = new Utf8JsonWriter(target);
-            JsonSerializer.Serialize(writer, value, (JsonTypeInfo<T>)plain.GetTypeInfo(typeof(T)));
-        }
-
-        private static T Read(ReadOnlySequence<byte> source, JsonSerializerOptions options)
-        {
-            var reader = new Utf8JsonReader(source, new JsonReaderOptions { MaxDepth = options.MaxDepth });
-            return JsonSerializer.Deserialize(ref reader, (JsonTypeInfo<T>)options.GetTypeInfo(typeof(T)))!;
+            JsonSerializer.Serialize(writer, value, (JsonTypeInfo<T>)writing.GetTypeInfo(typeof(T)));
         }
     }
 }

@@ -14,6 +14,9 @@ internal interface ILossPolicy
 
     /// <summary>The serializer has thrown an exception. True if the policy has reported it, and each caller must make its own value.</summary>
     bool Refuses(Type type, Exception exception);
+
+    /// <summary>Whether callers may get a value that a node of release 0.2 has stored, which checks nothing.</summary>
+    bool AdmitsUnchecked(Type type);
 }
 
 /// <summary>Stores every value, and warns once of each type that loses data.</summary>
@@ -35,7 +38,7 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
         }
 
         var checks = _checks.GetOrAdd(typeof(T), static _ => new Checks());
-        if (checks.IsDue() && RoundTrip.FindLoss(value, payload, serializer, FrozenSet<string>.Empty) is { } loss && checks.TryWarn())
+        if (checks.IsDue() && RoundTrip.FindLoss(value, payload, serializer, FrozenSet<string>.Empty, runsQueries: false) is { } loss && checks.TryWarn())
         {
             Log.TypeLosesData(logger, typeof(T), loss.Member, loss.Reason, loss.Remedy, loss.Exception);
         }
@@ -44,6 +47,8 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
     }
 
     public bool Refuses(Type type, Exception exception) => false;
+
+    public bool AdmitsUnchecked(Type type) => true;
 
     private sealed class Checks
     {
@@ -62,6 +67,7 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
 /// <param name="logger">The node's log.</param>
 internal sealed class LossRefusal(string source, IReadOnlySet<string> mayBeLost, ILogger logger) : ILossPolicy
 {
+    private readonly ConcurrentDictionary<Type, bool> _hasHiddenMember = new();
     private bool _hasWarned;
 
     public bool Admits<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer)
@@ -80,6 +86,9 @@ internal sealed class LossRefusal(string source, IReadOnlySet<string> mayBeLost,
         WarnOnce(DataLoss.OfWriting(type, exception));
         return true;
     }
+
+    public bool AdmitsUnchecked(Type type) =>
+        !Volatile.Read(ref _hasWarned) && !_hasHiddenMember.GetOrAdd(type, RoundTrip.HasHiddenMember, mayBeLost);
 
     private void WarnOnce(DataLoss loss)
     {

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 
@@ -9,6 +10,8 @@ namespace DistCache.Serialization;
 internal static class Members
 {
     public const BindingFlags Declared = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
+
+    private static readonly ConcurrentDictionary<Type, PropertyInfo?> Comparers = new();
 
     /// <summary>Whether the type belongs to .NET, so that its fields are no data of the application.</summary>
     public static bool IsOfFramework(Type type) =>
@@ -51,6 +54,11 @@ internal static class Members
     /// <summary>The type of the elements of a collection; null for a string, and for what is no collection.</summary>
     public static Type? ElementOf(Type type) => type == typeof(string) ? null
         : type.GetInterfaces().Prepend(type).FirstOrDefault(static other => IsMadeOf(other, typeof(IEnumerable<>)))?.GenericTypeArguments[0];
+
+    /// <summary>The comparer of a set or a dictionary; null for anything else.</summary>
+    public static object? ComparerOf(object collection) =>
+        Comparers.GetOrAdd(collection.GetType(), static type => IsOfFramework(type) ? type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer") : null)
+            ?.GetValue(collection);
 
     /// <summary>Whether a type is a generic type with the given definition.</summary>
     public static bool IsMadeOf(Type type, Type definition) => type.IsGenericType && type.GetGenericTypeDefinition() == definition;

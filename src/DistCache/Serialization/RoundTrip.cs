@@ -1,5 +1,5 @@
 using System.Buffers;
-using System.Diagnostics.CodeAnalysis;
+using System.Collections.Frozen;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Serialization;
@@ -14,12 +14,15 @@ internal sealed record DataLoss(string Member, string Reason, string Remedy, Exc
     private const string OwnSerializer = "or register an IHybridCacheSerializer<T> for the type.";
 
     public static DataLoss OfValue(string member) => new(
-        member, "has another value after serialization", $"Make it a public property without [JsonIgnore], or mark it with [JsonInclude], {OwnSerializer}");
+        member, "has another value after serialization", $"Give it a public property without [JsonIgnore] that returns it unchanged, or mark it with [JsonInclude], {OwnSerializer}");
 
     public static DataLoss OfType(string member, Type written, Type read) => new(
         member,
-        $"is a {Members.NameOf(written)} and would be read as a {Members.NameOf(read)}",
+        $"has the type {Members.NameOf(written)} and would be read as {Members.NameOf(read)}",
         $"Declare it with its own type, or name the derived types with [JsonDerivedType], {OwnSerializer}");
+
+    public static DataLoss OfComparer(string member) => new(
+        member, "loses its StringComparer", $"Make it a property that is initialized with a collection with that comparer, {OwnSerializer}");
 
     public static DataLoss OfWriting(Type type, Exception exception) => new(
         Members.NameOf(type),
@@ -44,12 +47,14 @@ internal static class RoundTrip
     /// <param name="payload">What the serializer has made of it.</param>
     /// <param name="serializer">The serializer.</param>
     /// <param name="mayBeLost">The members that do not count, each as <c>Member</c> or <c>Type.Member</c>.</param>
-    public static DataLoss? FindLoss<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer, IReadOnlySet<string> mayBeLost)
+    /// <param name="runsQueries">Whether a sequence that is computed at each enumeration, such as a query, is compared too.</param>
+    public static DataLoss? FindLoss<T>(
+        T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer, IReadOnlySet<string> mayBeLost, bool runsQueries = true)
     {
         try
         {
             var copy = serializer.Deserialize(new ReadOnlySequence<byte>(payload));
-            return new CopyComparison(mayBeLost).FindLoss(value, copy, Members.NameOf(typeof(T)));
+            return new CopyComparison(mayBeLost, runsQueries).FindLoss(value, copy, Members.NameOf(typeof(T)));
         }
         catch (Exception exception)
         {
@@ -58,8 +63,12 @@ internal static class RoundTrip
     }
 
     /// <summary>Whether a type, or a type that its members are declared with, has a member of this name: <c>Member</c> or <c>Type.Member</c>.</summary>
-    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that the trimmer has removed holds no data.")]
-    public static bool HasMember(Type type, string name)
+    public static bool HasMember(Type type, string name) => FieldsBelow(type, FrozenSet<string>.Empty).Any(member => member.IsNamed(name));
+
+    /// <summary>Whether a type, or a type that its members are declared with, has data that JSON does not show.</summary>
+    public static bool HasHiddenMember(Type type, IReadOnlySet<string> mayBeLost) => FieldsBelow(type, mayBeLost).Any(static member => !member.IsVisible);
+
+    private static IEnumerable<ComparedField> FieldsBelow(Type type, IReadOnlySet<string> skipped)
     {
         // A generic type can contain ever longer instances of itself.
         const int MostTypes = 10_000;
@@ -72,18 +81,16 @@ internal static class RoundTrip
                 continue;
             }
 
-            var members = Members.IsOfFramework(next) ? [] : ComparedField.Of(next);
-            if (Array.Exists(members, member => member.IsNamed(name)))
+            foreach (var member in (Members.IsOfFramework(next) || next.IsEnum ? [] : ComparedField.Of(next)).Where(member => !member.IsAmong(skipped)))
             {
-                return true;
+                open.Enqueue(member.Field.FieldType);
+                yield return member;
             }
 
-            foreach (var inner in members.Select(static member => member.Field.FieldType).Concat(next.GenericTypeArguments).Append(Members.ElementOf(next) ?? next))
+            foreach (var inner in next.GenericTypeArguments.Append(Members.ElementOf(next) ?? next))
             {
                 open.Enqueue(inner);
             }
         }
-
-        return false;
     }
 }

@@ -166,6 +166,32 @@ internal sealed class HybridClusterTests
         Assert.That(await caches[0].GetOrCreateAsync("k", static _ => new ValueTask<string>("new"), cancellationToken: token), Is.EqualTo("new"));
     }
 
+    [Test]
+    public async Task CallersWhoDoNotReadTheCluster_OnTwoNodes_KeepTheirOwnObjectsUntilTheKeyIsRemoved([Values] bool overlap, CancellationToken token)
+    {
+        var caches = await StartTwoAsync(token);
+        var noRead = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCacheRead };
+        var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
+        var first = caches[0].GetOrCreateAsync("k", async _ =>
+        {
+            runs.SetResult();
+            await (overlap ? mayEnd.Task : Task.CompletedTask);
+            return "first";
+        }, noRead, cancellationToken: token).AsTask();
+        await (overlap ? runs.Task : first).WaitAsync(token);
+        await GetAsync(1, "second", noRead);
+        mayEnd.SetResult();
+        await first;
+
+        Assert.That((await GetAsync(0, "again", noRead), await GetAsync(1, "again", noRead)), Is.EqualTo(("first", "second")));
+        Assert.That(await GetAsync(0, "again", null), Is.EqualTo("second"));
+        await caches[0].RemoveAsync("k", token);
+        Assert.That((await GetAsync(0, "third", noRead), await GetAsync(1, "fourth", noRead)), Is.EqualTo(("third", "fourth")));
+
+        ValueTask<string> GetAsync(int node, string made, HybridCacheEntryOptions? options) =>
+            caches[node].GetOrCreateAsync("k", _ => new ValueTask<string>(made), options, cancellationToken: token);
+    }
+
     private async Task<HybridCache[]> StartTwoAsync(CancellationToken token, Action<IServiceCollection>? add = null)
     {
         HybridCache[] caches = [await StartAsync(token, add), await StartAsync(token, add)];

@@ -4,6 +4,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DistCache.Hosting;
+using DistCache.Hybrid;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -320,6 +321,41 @@ internal sealed class HybridContractTests
                 return row;
             }
         }
+    }
+
+    [TestCase("", 1)]
+    [TestCase("PasswordHash", 0)]
+    public async Task CacheOfASource_ValueThatAnEarlierReleaseHasStored_IsLoadedAgainIfItsTypeHidesData(string mayBeLost, int loads, CancellationToken token)
+    {
+        Create();
+        var cache = HybridRegistration.CreateForSource(_provider!, "rows", new HashSet<string> { mayBeLost });
+        var entry = new HybridEntry { HasObject = true, StartedAt = 1, Lifetime = 60_000, Payload = JsonSerializer.SerializeToUtf8Bytes(Account.Usual()) };
+        await _provider!.Cache().SetAsync("source/rows:k", entry.ToBytes().ToArray(), new(), token);
+        await GetAsync(cache, Account.Usual());
+        Assert.That(((await GetAsync(cache, Account.Usual())).Balance, _runs), Is.EqualTo((70m, loads)));
+    }
+
+    [Test]
+    public async Task Set_OfALocalOnlyObjectThatCannotBeSerialized_EndsTheOldOneWithoutAnException(CancellationToken token)
+    {
+        var cache = Create();
+        await GetAsync(cache, new Team(), DisableDistributedCache);
+        await cache.SetAsync("k", Team.WithOneMember(), new() { Flags = DisableDistributedCache }, cancellationToken: token);
+        await GetAsync(cache, new Team(), DisableDistributedCache);
+        Assert.That(_runs, Is.EqualTo(2));
+    }
+
+    [Test]
+    public async Task Remove_OnAnotherNodeWhileAFactoryRunsUnderAPlaceholder_LetsNoLaterCallerJoinIt(CancellationToken token)
+    {
+        var cache = Create(static services => services.AddHybridCache(static options => options.MaximumPayloadBytes = 2));
+        await GetAsync(cache, "large", DisableLocalCache);
+        var mayEnd = new TaskCompletionSource<string>();
+        var slow = cache.GetOrCreateAsync("k", _ => new ValueTask<string>(mayEnd.Task), cancellationToken: CancellationToken.None);
+        await _provider!.Cache().RemoveAsync("hybrid:k", token);
+        var later = GetAsync(cache, "new");
+        mayEnd.SetResult("old");
+        Assert.That((await slow, await later), Is.EqualTo(("old", "new")));
     }
 
     private HybridCache Create(Action<IServiceCollection>? add = null)

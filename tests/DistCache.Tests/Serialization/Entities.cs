@@ -123,29 +123,31 @@ internal static class Entities
         public override string ToString() => $"{Owner} {string.Join(',', Prices)} {Revision}";
     }
 
-    public sealed class Mixed
+    public sealed record Mixed(
+        DateTime At,
+        DateTimeOffset Local,
+        Uri Address,
+        ReadOnlyMemory<byte> Stamp,
+        IEnumerable<int> Numbers,
+        ImmutableHashSet<Line> Set,
+        ImmutableDictionary<string, int> Map,
+        JsonElement Element,
+        JsonNode? Node,
+        (int Count, string Name)? Pair,
+        DayOfWeek Day)
     {
-        public DateTime At { get; set; } = new(2020, 1, 2, 3, 4, 5, DateTimeKind.Utc);
-
-        public DateTimeOffset Local { get; set; } = new(2020, 1, 2, 3, 4, 5, TimeSpan.FromHours(2));
-
-        public Uri Address { get; set; } = new("https://shop.example/a?b");
-
-        public ReadOnlyMemory<byte> Stamp { get; set; } = new byte[] { 1, 2 };
-
-        public IEnumerable<int> Numbers { get; set; } = Enumerable.Range(1, 3).Select(static number => number * 2);
-
-        public ImmutableHashSet<Line> Set { get; set; } = [.. Enumerable.Range(0, 20).Select(static count => Line.Of("pen", count))];
-
-        public ImmutableDictionary<string, int> Map { get; set; } = Enumerable.Range(0, 20).ToImmutableDictionary(static number => $"{number}");
-
-        public JsonElement Element { get; set; } = JsonElement.Parse("""{ "a": [1, 2.50] }""");
-
-        public JsonNode? Node { get; set; } = new JsonObject { ["a"] = 1 };
-
-        public (int Count, string Name)? Pair { get; set; } = (1, "a");
-
-        public DayOfWeek Day { get; set; } = DayOfWeek.Friday;
+        public static Mixed Usual() => new(
+            new DateTime(2020, 1, 2, 3, 4, 5, DateTimeKind.Utc),
+            new DateTimeOffset(2020, 1, 2, 3, 4, 5, TimeSpan.FromHours(2)),
+            new Uri("https://shop.example/a?b"),
+            new byte[] { 1, 2 },
+            Enumerable.Range(1, 3).Select(static number => number * 2),
+            [.. Enumerable.Range(0, 20).Select(static count => Line.Of("pen", count))],
+            Enumerable.Range(0, 20).ToImmutableDictionary(static number => $"{number}"),
+            JsonElement.Parse("""{ "a": [1, 2.50] }"""),
+            new JsonObject { ["a"] = 1 },
+            (1, "a"),
+            DayOfWeek.Friday);
 
         public override string ToString() => $"{At:O} {Local:O} {Address} {Stamp.Length} {Numbers.Sum()} {Set.Sum(static line => line.Count)} {Map["7"]} {Pair}";
     }
@@ -193,9 +195,110 @@ internal static class Entities
     /// <summary>JSON can write a time zone, and cannot read it.</summary>
     public sealed class Office
     {
-        public string City { get; set; } = "";
+        public string City { get; private set; } = "";
+
+        public static Office In(string city) => new() { City = city };
 
         public TimeZoneInfo Zone { get; } = TimeZoneInfo.Utc;
+    }
+
+    public sealed class Computed
+    {
+        private decimal _price;
+        private decimal? _discount;
+        private List<int>? _tags;
+        private List<int> _large = [];
+
+        public decimal NetPrice { get => _price; set => _price = value; }
+
+        public decimal Price => _price * 1.5m;
+
+        public decimal Discount => _discount ?? 0;
+
+        public IReadOnlyList<int> Tags => _tags ?? [];
+
+        public List<int> All { get => _large; set => _large = value; }
+
+        public IEnumerable<int> Large => _large.Where(static number => number > 5);
+
+        public Computed Reduced()
+        {
+            (_discount, _tags) = (3, [1]);
+            return this;
+        }
+
+        public override string ToString() => $"{NetPrice} {Discount} {Tags.Count} {string.Join(',', All)}";
+    }
+
+    public sealed class Status
+    {
+        public static readonly Status Open = new("open");
+        public static readonly Status Paid = new("paid");
+
+        private Status(string name) => Name = name;
+
+        public string Name { get; }
+    }
+
+    public sealed class Ticket
+    {
+        public Status Status { get; private set; } = Status.Open;
+
+        public static Ticket Paid() => new() { Status = Status.Paid };
+
+        public override string ToString() => $"{Status == Status.Open}";
+    }
+
+    public sealed class Invoice
+    {
+        private static readonly List<string> NoErrors = [];
+
+        private readonly List<IComparable> _events = [];
+
+        public Invoice(int customerId)
+        {
+            CustomerId = customerId;
+            _events.Add("created");
+        }
+
+        private Invoice()
+        {
+        }
+
+        private Invoice(List<string> errors) => Errors = errors;
+
+        public int CustomerId { get; private set; }
+
+        public IReadOnlyList<string> Errors { get; } = NoErrors;
+
+        public IReadOnlyCollection<IComparable> Events => _events;
+
+        public Dictionary<string, int> Headers { get; set; } = new(StringComparer.OrdinalIgnoreCase);
+
+        public static Invoice Loaded(params List<string> errors) => new(errors) { CustomerId = 7, Headers = { ["Via"] = 1 } };
+
+        public override string ToString() => $"{CustomerId} {Errors.Count} {Events.Count} {Headers.GetValueOrDefault("VIA")}";
+    }
+
+    public sealed class Cart
+    {
+        public Cart() => Items.CollectionChanged += (_, _) => Total = Items.Sum();
+
+        public ObservableCollection<int> Items { get; } = [];
+
+        [JsonIgnore]
+        public int Total { get; private set; }
+
+        public override string ToString() => $"{Total}";
+    }
+
+    public sealed class Transfer
+    {
+        public int Id { get; init; }
+
+        public int Amount { get; private set; }
+
+        public static Transfer Of(int id, int amount) => new() { Id = id, Amount = amount };
     }
 
     public sealed class Team
@@ -212,3 +315,6 @@ internal static class Entities
         }
     }
 }
+
+[JsonSerializable(typeof(Entities.Transfer))]
+internal sealed partial class EntitiesContext : JsonSerializerContext;

@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.Logging.Abstractions;
 using static DistCache.Tests.Serialization.Entities;
 
 namespace DistCache.Tests.Serialization;
@@ -26,7 +27,47 @@ internal sealed class RoundTripTests
         AssertSurvives(new Basket("ann") { Prices = { new Money(42, "EUR") }, Revision = 3 }, "ann 42 EUR 3");
 
     [Test]
-    public void Json_TypesOfTheFramework_Survive() => AssertSurvives(new Mixed(), $"{new Mixed()}");
+    public void Json_TypesOfTheFramework_Survive() => AssertSurvives(Mixed.Usual(), $"{Mixed.Usual()}");
+
+    [Test]
+    public void Json_GettersThatCompute_LeaveTheirFieldsRight()
+    {
+        AssertSurvives(new Computed { NetPrice = 100, All = [1, 9] }, "100 0 0 1,9");
+        AssertSurvives(new Computed().Reduced(), "0 3 1 ");
+    }
+
+    [Test]
+    public void Json_EntityWithConstantsAndABusinessConstructor_IsReadAsAMapperReadsIt()
+    {
+        AssertSurvives(new Ticket(), "True");
+        AssertSurvives(Invoice.Loaded("late"), "7 1 0 1");
+        Assert.That(new Invoice(1).Errors, Is.Empty, "The list that all invoices without errors share stays empty.");
+    }
+
+    [Test]
+    public void Json_ObservableCollection_KeepsItsSubscribers() => AssertSurvives(new Cart { Items = { 2, 3 } }, "5");
+
+    [Test]
+    public void Json_OfAnEarlierFormOfAPrivateMember_ThrowsInsteadOfGivingAnEmptyEntity() => Assert.That(
+        () => SerializerTable.Default.Get<Account>().Deserialize(new ReadOnlySequence<byte>("""{"Balance":"many"}"""u8.ToArray())),
+        Throws.TypeOf<JsonException>());
+
+    [Test]
+    public void Json_WithGeneratedMetadata_ReadsInitOnlyAndPrivateSetters()
+    {
+        var options = new JsonSerializerOptions { TypeInfoResolver = EntitiesContext.Default };
+        var copy = Copy(Transfer.Of(1, 70), new SerializerTable(static _ => null, _ => options, []).Get<Transfer>());
+        Assert.That((copy.Id, copy.Amount), Is.EqualTo((1, 70)));
+    }
+
+    [Test]
+    public void LossWarning_OfAQuery_DoesNotRunItAgain()
+    {
+        var (runs, serializer) = (0, SerializerTable.Default.Get<IEnumerable<int>>());
+        var query = Enumerable.Range(0, 1).Select(_ => ++runs);
+        new LossWarning(NullLogger.Instance).Admits(query, Write(query, serializer), serializer);
+        Assert.That(runs, Is.EqualTo(1));
+    }
 
     [Test]
     public void Json_OfEntities_IsWhatEarlierReleasesWrite()
@@ -40,7 +81,7 @@ internal sealed class RoundTripTests
     public void Json_WithAMemberThatItCanOnlyWrite_StillReadsTheOthers()
     {
         Assert.That(Copy(new Drawing(5), SerializerTable.Default.Get<Drawing>()).Width, Is.EqualTo(9));
-        Assert.That(Copy(new Office { City = "Oslo" }, SerializerTable.Default.Get<Office>()).City, Is.EqualTo("Oslo"));
+        Assert.That(Copy(Office.In("Oslo"), SerializerTable.Default.Get<Office>()).City, Is.EqualTo("Oslo"));
     }
 
     [Test]
@@ -65,12 +106,16 @@ internal sealed class RoundTripTests
             Assert.That(LossOf(new List<Account> { new(), new() { PasswordHash = "" } })?.Member, Is.EqualTo("Account.PasswordHash"));
             Assert.That(LossOf((1, new Account { PasswordHash = "" }))?.Member, Is.EqualTo("Account.PasswordHash"));
             Assert.That(LossOf(new Dictionary<int, Hidden> { [1] = new(5) })?.Member, Is.EqualTo("Hidden.secret"));
-            Assert.That(LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(), Does.StartWith("Holder.Content is a Dog and would be read as a Animal"));
+            Assert.That(LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(), Does.StartWith("Holder.Content has the type Dog and would be read as Animal"));
             Assert.That(LossOf<Animal>(new Dog())?.Member, Is.EqualTo("Animal"));
             Assert.That(LossOf(new Holder<object> { Content = 5 })?.Member, Is.EqualTo("Holder.Content"));
             Assert.That(LossOf(new Holder<Stack<int>> { Content = new([1, 2]) })?.Member, Is.EqualTo("Holder.Content"));
             Assert.That(LossOf(new Holder<string> { Content = "\ud800" })?.Member, Is.EqualTo("Holder.Content"));
             Assert.That(LossOf(new Page { Total = 80 })?.Member, Is.EqualTo("Page.Total"));
+            Assert.That(LossOf(new Dictionary<string, int>(StringComparer.OrdinalIgnoreCase))?.Reason, Does.Contain("StringComparer"));
+            Assert.That(LossOf(new SortedSet<int>([1, 2], Comparer<int>.Create(static (x, y) => y - x)))?.Member, Is.EqualTo("SortedSet"));
+            Assert.That(LossOf(Ticket.Paid())?.Member, Is.EqualTo("Status.Name"));
+            Assert.That(LossOf(new Holder<Status> { Content = Status.Paid })?.Exception, Is.InstanceOf<NotSupportedException>());
             Assert.That(LossOf(new Drawing(5))?.Member, Is.EqualTo("Drawing.Shape"));
             Assert.That(LossOf(new Holder<IComparable> { Content = 5 })?.Exception, Is.InstanceOf<NotSupportedException>());
         }
