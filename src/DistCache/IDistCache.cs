@@ -53,7 +53,10 @@ public interface IDistCache
 
     /// <summary>Adds to a number and returns the sum. The number is stored as decimal text, which <c>GetStringAsync</c> reads.</summary>
     /// <param name="key">The key. If there is no entry, the number is 0.</param>
-    /// <param name="by">What to add; a negative number to subtract; 0 to read the number.</param>
+    /// <param name="by">
+    /// What to add; a negative number to subtract. 0 without <paramref name="whenCreated"/> only reads the number: it creates no entry, and
+    /// it throws if no owner answers, also with <see cref="OnReadFailure.Miss"/>.
+    /// </param>
     /// <param name="whenCreated">When a new entry expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.</param>
     /// <param name="cancellationToken">Cancels the wait. The number may still be changed.</param>
     /// <exception cref="InvalidOperationException">The value is no number.</exception>
@@ -68,7 +71,7 @@ public interface IDistCache
     /// </remarks>
     /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. Locks and entries of the same name do not touch each other.</param>
     /// <param name="lease">After this time the lock ends by itself, 10 ms to 1 hour.</param>
-    /// <param name="waitAtMost">How long to wait for another holder; by default not at all.</param>
+    /// <param name="waitAtMost">How long to wait for another holder; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit.</param>
     /// <param name="cancellationToken">Cancels the wait. If the lock was acquired meanwhile, the node releases it.</param>
     /// <exception cref="DistCacheUnavailableException">The lock was refused, or no answer came. If it was acquired all the same, the node releases it.</exception>
     ValueTask<CacheLock?> TryLockAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default);

@@ -94,7 +94,9 @@ internal sealed class VersionedCache(
         string key, long by = 1, DistributedCacheEntryOptions? whenCreated = null, CancellationToken cancellationToken = default)
     {
         var request = new IncrementRequest(Encode(key), by, RemainingOf(whenCreated, ChangeState.LongestNumber), 0);
-        return (await ChangeAsync(Operation.Increment, request, ChangeState.LongestNumber, cancellationToken).ConfigureAwait(false)).Number;
+        return by == 0 && whenCreated is null
+            ? await ReadNumberAsync(key, request, cancellationToken).ConfigureAwait(false)
+            : (await ChangeAsync(Operation.Increment, request, ChangeState.LongestNumber, cancellationToken).ConfigureAwait(false)).Number;
     }
 
     public async ValueTask<CacheLock?> TryLockAsync(
@@ -102,7 +104,13 @@ internal sealed class VersionedCache(
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(lease, ShortestLease);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LongestLease);
-        ArgumentOutOfRangeException.ThrowIfLessThan(waitAtMost, TimeSpan.Zero);
+        waitAtMost = waitAtMost == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : waitAtMost;
+        if (waitAtMost < TimeSpan.Zero)
+        {
+            throw new ArgumentOutOfRangeException(
+                nameof(waitAtMost), waitAtMost, "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free.");
+        }
+
         var request = locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
         var began = time.GetTimestamp();
         for (var poll = FirstLockPoll; ; poll = 2 * poll < LongestLockPoll ? 2 * poll : LongestLockPoll)
@@ -214,6 +222,20 @@ internal sealed class VersionedCache(
         // The read was a use, which begins a sliding expiration again.
         var milliseconds = remaining.Window > 0 ? Math.Min(remaining.Absolute, remaining.Window) : remaining.Absolute;
         return new CacheItem(value, new CacheVersion(version), milliseconds == Expiration.Never ? null : TimeSpan.FromMilliseconds(milliseconds));
+    }
+
+    /// <summary>A read instead of a change, because a leader of any release creates the counter that it is asked to increment.</summary>
+    private async ValueTask<long> ReadNumberAsync(string key, IncrementRequest addZero, CancellationToken cancellationToken)
+    {
+        if (await this.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is not { } item)
+        {
+            return 0;
+        }
+
+        // The leader's function decides what a number is.
+        var held = new ChangeState(item.Version.Value, Exists: true, Expiration.None, item.Value);
+        var (_, outcome, number) = ChangeFunction.Apply(addZero, held, held.Version, now: 0);
+        return outcome == ChangeOutcome.Changed ? number : throw FailureOf(Operation.Increment, new ChangeReply(outcome, 0), valueLength: 0);
     }
 
     private async ValueTask<bool> IsAbsentAsync(string key, CancellationToken cancellationToken)

@@ -30,6 +30,16 @@ internal sealed class UnansweredReadTests : IDisposable
     }
 
     [Test]
+    public async Task IncrementByZero_WhoseReadIsNotAnswered_ThrowsInsteadOfGivingZero()
+    {
+        var cache = ApplicationWithout("k"u8.ToArray()).Items;
+        await cache.IncrementAsync("k", 5);
+        LoseReads();
+
+        Assert.ThrowsAsync<DistCacheUnavailableException>(async () => await cache.IncrementAsync("k", 0));
+    }
+
+    [Test]
     public async Task Load_WhileThePendingValueCannotBeRead_ThrowsInsteadOfGivingTheOlderRow()
     {
         var table = new RowTable { BeforeCommit = static () => throw new TimeoutException() };

@@ -10,6 +10,7 @@ namespace DistCache.Tests;
 internal sealed class VersionedCacheTests
 {
     private static readonly JsonTypeInfo<List<int>> ListType = (JsonTypeInfo<List<int>>)JsonSerializerOptions.Default.GetTypeInfo(typeof(List<int>));
+    private static readonly TimeSpan[] LongWaits = [TimeSpan.FromHours(1), TimeSpan.MaxValue, Timeout.InfiniteTimeSpan];
 
     private readonly ManualTime _time = new();
     private ServiceProvider _services = null!;
@@ -92,6 +93,35 @@ internal sealed class VersionedCacheTests
     }
 
     [Test]
+    public async Task Increment_ByZeroOfAMissingKey_IsZeroAndStoresNothing()
+    {
+        Assert.That(await _cache.IncrementAsync("n", 0), Is.Zero);
+        Assert.That(await _cache.GetAsync("n"), Is.Null);
+    }
+
+    [Test]
+    public async Task Increment_ByZeroWithAnExpiration_CreatesTheCounter()
+    {
+        Assert.That(await _cache.IncrementAsync("n", 0, InSeconds(10)), Is.Zero);
+        Assert.That((await _cache.GetAsync("n"))?.ExpiresIn, Is.EqualTo(TimeSpan.FromSeconds(10)));
+    }
+
+    [Test]
+    public async Task Increment_ByZeroOfACounter_KeepsItsVersion()
+    {
+        var version = await _cache.SetAsync("n", Bytes("-7"));
+        Assert.That(await _cache.IncrementAsync("n", 0), Is.EqualTo(-7));
+        Assert.That((await _cache.GetAsync("n"))?.Version, Is.EqualTo(version));
+    }
+
+    [Test]
+    public async Task Increment_ByZeroOfText_Throws([Values("", "one", "007", "+1", "9223372036854775808")] string text)
+    {
+        await _cache.SetAsync("text", Bytes(text));
+        Assert.That(async () => await _cache.IncrementAsync("text", 0), Throws.InvalidOperationException);
+    }
+
+    [Test]
     public async Task Increment_OfWhatCannotBe_ThrowsAndLeavesTheEntry()
     {
         await _plain.SetStringAsync("text", "one");
@@ -120,14 +150,29 @@ internal sealed class VersionedCacheTests
         Assert.That(await _cache.TryLockAsync("job", TimeSpan.FromMinutes(1)), Is.Null, "who is late releases nothing");
     }
 
-    [Test]
-    public async Task TryLock_ThatMayWait_GetsTheLockWhenItIsReleased()
+    [TestCaseSource(nameof(LongWaits))]
+    public async Task TryLock_ThatMayWait_GetsTheLockWhenItIsReleased(TimeSpan wait)
     {
         var first = await _cache.TryLockAsync("job", TimeSpan.FromMinutes(1));
-        var second = _cache.TryLockAsync("job", TimeSpan.FromMinutes(1), waitAtMost: TimeSpan.FromHours(1)).AsTask();
+        var second = _cache.TryLockAsync("job", TimeSpan.FromMinutes(1), wait).AsTask();
         await first!.DisposeAsync();
         Assert.That(await second.WaitAsync(Patience.Time), Is.Not.Null);
     }
+
+    [TestCaseSource(nameof(LongWaits))]
+    public async Task TryLock_ThatMayWait_EndsWhenItIsCancelled(TimeSpan wait)
+    {
+        await using var first = await _cache.TryLockAsync("job", TimeSpan.FromMinutes(1));
+        using var cancellation = new CancellationTokenSource();
+        var second = _cache.TryLockAsync("job", TimeSpan.FromMinutes(1), wait, cancellation.Token).AsTask();
+        await cancellation.CancelAsync();
+        Assert.That(() => second.WaitAsync(Patience.Time), Throws.InstanceOf<OperationCanceledException>());
+    }
+
+    [Test]
+    public void TryLock_WithANegativeWait_ThrowsAndNamesTheInfiniteOne() => Assert.That(
+        async () => await _cache.TryLockAsync("job", TimeSpan.FromMinutes(1), TimeSpan.FromSeconds(-1)),
+        Throws.InstanceOf<ArgumentOutOfRangeException>().With.Message.Contains("Timeout.InfiniteTimeSpan"));
 
     [Test]
     public void TryLock_WithAnImpossibleLease_Throws([Values(0, -1, 24 * 60 * 60)] int seconds) =>
