@@ -15,6 +15,7 @@ namespace DistCache;
 /// When the network splits, both sides change their copies of a key, and one of them is lost after it heals. <see cref="ReplicationOptions.MinimumMembers"/> above half of the
 /// nodes stops the smaller side after some seconds.
 /// </para>
+/// <para><see cref="DistCacheExtensions"/> reads, stores and updates objects instead of bytes.</para>
 /// <para>Further members will have a default implementation, so that a class that implements this interface keeps compiling.</para>
 /// </remarks>
 public interface IDistCache

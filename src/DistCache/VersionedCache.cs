@@ -34,8 +34,11 @@ internal sealed class VersionedCache(
     private static readonly TimeSpan LongestLockPoll = TimeSpan.FromMilliseconds(100);
     private static readonly DistributedCacheEntryOptions Default = new();
 
-    /// <summary>The same cache for keys that begin with a prefix.</summary>
-    public VersionedCache WithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added);
+    /// <summary>How the typed methods store objects.</summary>
+    public TypedValues Values { get; private init; } = TypedValues.Default;
+
+    /// <summary>The same cache for keys that begin with a prefix, with the serializers of an application.</summary>
+    public VersionedCache WithPrefix(string added, TypedValues values) => new(plain, inner, entries, changes, locks, cleaner, time, added) { Values = values };
 
     /// <summary>The records of unfinished writes whose keys begin with a prefix.</summary>
     public VersionedCache RecordsWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
@@ -46,6 +49,11 @@ internal sealed class VersionedCache(
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         var bytes = Encode(key);
+        if (TypedValuesQuery.TryAnswer(key, Values))
+        {
+            return null;
+        }
+
         using var operation = InstrumentedCache.Observe(Operation.Get);
         var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
         if (item is null && CertainRead.IsRunning && changes.HasSilentOwners(bytes) && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))

@@ -44,9 +44,12 @@ internal static class AtomicOperations
         }
     }
 
-    public static async Task AddToRecentAsync(IDistCache cache, string item)
+    public static async Task<List<string>> AddToRecentAsync(IDistCache cache, string item)
     {
-        await cache.UpdateAsync("recent", list => [item, .. (list ?? []).Take(9)], Json.Default.ListString);
+        await cache.UpdateAsync<List<string>>("recent", list => [item, .. (list ?? []).Take(9)]);
+        await cache.SetAsync("recent-at", DateTimeOffset.UtcNow);
+        List<string> recent = (await cache.GetAsync<List<string>>("recent"))?.Value ?? [];
+        return recent;
     }
 
     public static void AddCaches(IServiceCollection services, IConfiguration configuration)
