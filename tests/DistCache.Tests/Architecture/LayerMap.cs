@@ -17,10 +17,11 @@ internal static class LayerMap
 
     private static readonly Dictionary<string, string[]> MayUse = new()
     {
-        ["Dashboard"] = ["Hosting", "Sources", Root, "Transport", .. BelowRoot],
-        ["Hosting"] = ["Sources", Root, "Transport", .. BelowRoot],
+        ["Dashboard"] = ["Hosting", "Sources", "OutputCache", Root, "Transport", .. BelowRoot],
+        ["Hosting"] = ["Sources", "OutputCache", Root, "Transport", .. BelowRoot],
         ["Sources"] = [Root, .. BelowRoot],
         [Root] = BelowRoot,
+        ["OutputCache"] = BelowRoot,
         ["Hybrid"] = BelowHybrid,
         ["Near"] = BelowNear,
         ["Replication"] = BelowReplication,

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace DistCache.Hybrid;
+namespace DistCache.OutputCache;
 
 /// <summary>
 /// What stands before the bytes of a stored response, in little-endian numbers:
@@ -15,6 +15,8 @@ namespace DistCache.Hybrid;
 /// <param name="Tags">The hashes of its tags, 8 bytes each.</param>
 internal sealed record OutputCacheHeader(ulong StartedAt, long Id, int FurtherParts, ReadOnlyMemory<byte> Tags)
 {
+    public const int MaximumTags = ushort.MaxValue;
+
     private const byte Format = 1;
     private const int FixedBytes = 21;
 

@@ -1,0 +1,58 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.OutputCaching;
+using Microsoft.Net.Http.Headers;
+
+namespace DistCache.OutputCache;
+
+/// <summary>The request that a call of the store belongs to, and what ASP.NET Core's middleware does in that request.</summary>
+/// <param name="Starts">When the request began its values.</param>
+/// <param name="Caching">The middleware's state if the call is about one of its pages; null for a fragment of the application.</param>
+/// <param name="MayWait">The call is the middleware's own look-up, and the request will render and store the page after a miss.</param>
+internal sealed record CurrentRequest(ValueStarts Starts, OutputCacheContext? Caching, bool MayWait)
+{
+    /// <summary>
+    /// The middleware joins the method, the scheme, the path and all else that a page varies by with this control character. Nothing else tells its
+    /// calls from those of the application: it shares one look-up among concurrent requests, so the first call in a request need not be its own.
+    /// </summary>
+    private const char KeySeparator = '\u001e';
+
+    /// <summary>Null outside a request.</summary>
+    /// <param name="requests">Gives the request.</param>
+    /// <param name="key">The key of the call.</param>
+    /// <param name="now">The start of the request if its pipeline was built without startup filters.</param>
+    public static CurrentRequest? Find(IHttpContextAccessor requests, string key, ulong now)
+    {
+        if (requests.HttpContext is not { } context)
+        {
+            return null;
+        }
+
+        try
+        {
+            var starts = context.Features.Get<ValueStarts>() ?? ValueStarts.Begin(context, now);
+            var caching = key.Contains(KeySeparator, StringComparison.Ordinal) ? context.Features.Get<IOutputCacheFeature>()?.Context : null;
+            return new CurrentRequest(starts, caching, caching is not null && RendersAfterMiss(caching) && IsPageOf(context.Request, key));
+        }
+        catch (ObjectDisposedException)
+        {
+            // The caller is a background task, and its request has just ended.
+            return null;
+        }
+    }
+
+    /// <summary>When the value that is stored now was begun; null if the request has not looked for it.</summary>
+    public ulong? TakeStart(string name)
+    {
+        var missedAt = Starts.TakeMiss(name);
+        return Caching is null ? missedAt : Starts.Page;
+    }
+
+    /// <summary>The middleware answers a miss of only-if-cached with status 504.</summary>
+    private static bool RendersAfterMiss(OutputCacheContext caching) =>
+        caching is { EnableOutputCaching: true, AllowCacheLookup: true, AllowCacheStorage: true, AllowLocking: true }
+        && !HeaderUtilities.ContainsCacheDirective(caching.HttpContext.Request.Headers.CacheControl, CacheControlHeaderValue.OnlyIfCachedString);
+
+    private static bool IsPageOf(HttpRequest request, string key) =>
+        key.Contains($"{request.Method}{KeySeparator}{request.Scheme}{KeySeparator}", StringComparison.OrdinalIgnoreCase)
+        && key.Contains(request.Path.Value ?? "", StringComparison.OrdinalIgnoreCase);
+}

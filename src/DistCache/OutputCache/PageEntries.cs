@@ -1,0 +1,147 @@
+using System.Buffers;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using System.Text;
+using DistCache.Hybrid;
+using DistCache.Protocol;
+using Microsoft.Extensions.Caching.Distributed;
+
+namespace DistCache.OutputCache;
+
+/// <summary>The values of the output cache as entries of the cluster. Nodes of release 0.2 read and write the same entries.</summary>
+/// <param name="cache">Has the entries.</param>
+/// <param name="hybrid">Knows the removed tags.</param>
+internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hybrid)
+{
+    /// <summary>No entry of the application begins like this, unless it wants to.</summary>
+    private const string KeyPrefix = "\u0001output:";
+
+    /// <summary>A longer key, of a request with a long address for example, is replaced by its hash.</summary>
+    private const int LongestKey = 512;
+
+    /// <summary>Each further part begins with the response's id.</summary>
+    private const int PartBytes = PeerLimits.MaximumValueBytes - sizeof(long);
+
+    /// <summary>The tag that each response has.</summary>
+    private static readonly ulong Everything = HybridStore.TagOf(KeyPrefix, HybridStore.Everything);
+
+    /// <summary>The key of the entry that has the value with this key.</summary>
+    public static string NameOf(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return KeyPrefix + (key.Length <= LongestKey && IsWellFormed(key) ? key : HashOf(key));
+    }
+
+    public static string HashOf(string text) => Convert.ToHexString(SHA256.HashData(MemoryMarshal.AsBytes(text.AsSpan())));
+
+    /// <summary>Null if there is no value, or if one of its tags was removed after it was begun.</summary>
+    public async ValueTask<ReadOnlySequence<byte>?> ReadAsync(string name, CancellationToken cancellationToken)
+    {
+        var value = await cache.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
+        {
+            return null;
+        }
+
+        var first = value.AsMemory(header.Length);
+        return header.FurtherParts == 0
+            ? new ReadOnlySequence<byte>(first)
+            : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
+    }
+
+    public async ValueTask WriteAsync(
+        string name, ReadOnlySequence<byte> value, ReadOnlyMemory<string> tags, ulong startedAt, TimeSpan validFor, CancellationToken cancellationToken)
+    {
+        var options = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = validFor };
+        var header = new OutputCacheHeader(startedAt, Random.Shared.NextInt64(), 0, Encode(tags));
+        var first = value.Slice(0, Math.Min(value.Length, PeerLimits.MaximumValueBytes - header.Length));
+        var parts = 0;
+
+        // The first part is written last, so a reader that finds it finds the others too.
+        for (var rest = value.Slice(first.End); !rest.IsEmpty; parts++)
+        {
+            var part = rest.Slice(0, Math.Min(rest.Length, PartBytes));
+            await cache.SetAsync(NameOf(name, parts), Segment.Join(BitConverter.GetBytes(header.Id), part), options, cancellationToken).ConfigureAwait(false);
+            rest = rest.Slice(part.End);
+        }
+
+        await cache.SetAsync(name, Segment.Join((header with { FurtherParts = parts }).ToBytes(), first), options, cancellationToken).ConfigureAwait(false);
+    }
+
+    public Task RemoveTagAsync(string tag) => hybrid.RemoveTagsAsync([HybridStore.TagOf(KeyPrefix, tag)], CancellationToken.None);
+
+    /// <summary>The key of an entry is UTF-8, which has no form for half of a surrogate pair.</summary>
+    private static bool IsWellFormed(string key) =>
+        !key.AsSpan().ContainsAnyInRange('\uD800', '\uDFFF') || Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(key)) == key;
+
+    private static string NameOf(string name, int part) => $"{name}\u0001{part}";
+
+    private static byte[] Encode(ReadOnlyMemory<string> tags)
+    {
+        string[] distinct = [.. tags.ToArray().Distinct()];
+        if (Array.Exists(distinct, static tag => tag is null))
+        {
+            throw new ArgumentException("One of the tags is null. Leave it out.", nameof(tags));
+        }
+
+        return distinct.Length <= OutputCacheHeader.MaximumTags
+            ? HybridStore.EncodeTags(KeyPrefix, distinct)
+            : throw new ArgumentException(
+                $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. Use fewer tags that each cover more.", nameof(tags));
+    }
+
+    private async ValueTask<ReadOnlySequence<byte>?> ReadPartsAsync(
+        string name, OutputCacheHeader header, ReadOnlyMemory<byte> first, CancellationToken cancellationToken)
+    {
+        List<ReadOnlyMemory<byte>> found = [first];
+        for (var i = 0; i < header.FurtherParts; i++)
+        {
+            var part = await cache.GetAsync(NameOf(name, i), cancellationToken).ConfigureAwait(false);
+            if (part is null || BitConverter.ToInt64(part) != header.Id)
+            {
+                return null;
+            }
+
+            found.Add(part.AsMemory(sizeof(long)));
+        }
+
+        return Segment.Join(found);
+    }
+
+    /// <summary>Joins memory without a copy.</summary>
+    private sealed class Segment : ReadOnlySequenceSegment<byte>
+    {
+        private Segment(ReadOnlyMemory<byte> memory, Segment? previous)
+        {
+            Memory = memory;
+            if (previous is not null)
+            {
+                RunningIndex = previous.RunningIndex + previous.Memory.Length;
+                previous.Next = this;
+            }
+        }
+
+        public static ReadOnlySequence<byte> Join(ReadOnlyMemory<byte> header, in ReadOnlySequence<byte> value)
+        {
+            List<ReadOnlyMemory<byte>> parts = [header];
+            foreach (var part in value)
+            {
+                parts.Add(part);
+            }
+
+            return Join(parts);
+        }
+
+        public static ReadOnlySequence<byte> Join(List<ReadOnlyMemory<byte>> parts)
+        {
+            var first = new Segment(parts[0], null);
+            var last = first;
+            foreach (var part in parts.Skip(1))
+            {
+                last = new Segment(part, last);
+            }
+
+            return new ReadOnlySequence<byte>(first, 0, last, last.Memory.Length);
+        }
+    }
+}

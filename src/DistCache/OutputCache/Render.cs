@@ -1,0 +1,124 @@
+using DistCache.Hybrid;
+using Microsoft.AspNetCore.OutputCaching;
+
+namespace DistCache.OutputCache;
+
+/// <summary>How a render has ended. The numbers are stored in the cluster.</summary>
+internal enum RenderOutcome : byte
+{
+    Stored = 0,
+
+    /// <summary>The request was aborted, which says nothing about the page.</summary>
+    Aborted = 1,
+
+    /// <summary>The endpoint has thrown an exception before it began its response.</summary>
+    Failed = 2,
+
+    /// <summary>The response was not stored, or not within the time that other instances wait.</summary>
+    Uncacheable = 3,
+}
+
+/// <summary>
+/// One render of a page on this instance. It keeps the claim while the request runs, and then leaves a note for other instances in the claim's entry:
+/// a <see cref="HybridEntry"/> without a claim, whose payload is the <see cref="RenderOutcome"/> in one byte.
+/// <code>
+/// none or failed → claimed      a look-up has missed the page
+/// claimed → none                the page is stored, or the request is aborted
+/// claimed → failed              the endpoint has thrown; one of the waiting instances tries next
+/// claimed → uncacheable         the page was not stored, or two renders in a row have thrown; no instance waits or claims
+/// uncacheable → none            the page is stored after all, or no request has asked for it for some minutes
+/// </code>
+/// </summary>
+/// <param name="hybrid">Has the claims.</param>
+/// <param name="key">The key of the claim's entry.</param>
+/// <param name="held">That entry before this render.</param>
+/// <param name="claim">Null if other instances do not wait for this render.</param>
+internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, Claim? claim)
+{
+    /// <summary>Requests for the page renew its note, so this only bounds the memory for addresses that are not asked for again.</summary>
+    public static readonly TimeSpan NoteLifetime = TimeSpan.FromMinutes(10);
+
+    private static readonly long NoteMilliseconds = (long)NoteLifetime.TotalMilliseconds;
+
+    private readonly TaskCompletionSource<RenderOutcome> _outcome = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>The outcome that an entry notes; null if it is no note.</summary>
+    public static RenderOutcome? OutcomeIn(HybridEntry? entry) => entry is { Claim: 0, Payload: { Length: 1 } payload } ? (RenderOutcome)payload.Span[0] : null;
+
+    /// <summary>Follows a request until the render ends. The request waits for none of this.</summary>
+    /// <param name="caching">The middleware's state of the request.</param>
+    /// <param name="ended">Is called before other instances hear of the end.</param>
+    public void Begin(OutputCacheContext caching, Action ended)
+    {
+        var aborted = caching.HttpContext.RequestAborted;
+        _ = RunAsync(ended, aborted);
+        caching.HttpContext.Response.OnCompleted(() =>
+        {
+            // The middleware sets the time of a response when the endpoint begins it or returns.
+            End(aborted.IsCancellationRequested ? RenderOutcome.Aborted
+                : caching is { AllowCacheStorage: true, ResponseTime: null } ? RenderOutcome.Failed
+                : RenderOutcome.Uncacheable);
+            return Task.CompletedTask;
+        });
+    }
+
+    /// <summary>The first outcome counts.</summary>
+    public void End(RenderOutcome outcome) => _outcome.TrySetResult(outcome);
+
+    private static ReadOnlyMemory<byte> NoteOf(RenderOutcome outcome) => new HybridEntry { Payload = new[] { (byte)outcome } }.ToBytes();
+
+    private async Task RunAsync(Action ended, CancellationToken aborted)
+    {
+        using var stop = new CancellationTokenSource();
+        var renewal = claim?.RenewAsync(stop.Token) ?? Task.CompletedTask;
+        var outcome = await WaitForOutcomeAsync(aborted).ConfigureAwait(false);
+        ended();
+        await stop.CancelAsync().ConfigureAwait(false);
+        try
+        {
+            await renewal.ConfigureAwait(false);
+            await (claim is null ? UpdateNoteAsync(outcome) : EndClaimAsync(claim, outcome)).ConfigureAwait(false);
+        }
+        catch (ObjectDisposedException)
+        {
+            // The node has stopped, and the claims of a node that is no member do not count.
+        }
+    }
+
+    /// <summary>A response may never end, as a stream of events does. Other instances would then wait in vain with each request.</summary>
+    private async Task<RenderOutcome> WaitForOutcomeAsync(CancellationToken aborted)
+    {
+        Task wait = _outcome.Task.WaitAsync(hybrid.Options.MaximumWait, hybrid.Time, aborted);
+        await wait.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        End(wait.IsCanceled ? RenderOutcome.Aborted : RenderOutcome.Uncacheable);
+        return await _outcome.Task.ConfigureAwait(false);
+    }
+
+    private async Task EndClaimAsync(Claim own, RenderOutcome outcome)
+    {
+        // The waiting instances would otherwise try a page that always throws one after another.
+        var noted = outcome == RenderOutcome.Failed && OutcomeIn(held) == RenderOutcome.Failed ? RenderOutcome.Uncacheable : outcome;
+        if (noted is RenderOutcome.Stored or RenderOutcome.Aborted || !await own.StoreAsync(NoteOf(noted), NoteMilliseconds).ConfigureAwait(false))
+        {
+            await own.ReleaseAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Removes the note "uncacheable" if it has proved wrong, and renews it in the second half of its life otherwise.</summary>
+    private async Task UpdateNoteAsync(RenderOutcome outcome)
+    {
+        if (held is not { } note || OutcomeIn(note) != RenderOutcome.Uncacheable)
+        {
+            return;
+        }
+
+        if (outcome == RenderOutcome.Stored)
+        {
+            await hybrid.ChangeAsync(key, note.Version, value: null, 0).ConfigureAwait(false);
+        }
+        else if (note.Remaining < NoteMilliseconds / 2)
+        {
+            await hybrid.ChangeAsync(key, note.Version, NoteOf(RenderOutcome.Uncacheable), NoteMilliseconds).ConfigureAwait(false);
+        }
+    }
+}

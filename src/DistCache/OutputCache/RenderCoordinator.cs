@@ -1,0 +1,135 @@
+using System.Buffers;
+using System.Collections.Concurrent;
+using DistCache.Hybrid;
+using DistCache.Protocol;
+using DistCache.Replication;
+
+namespace DistCache.OutputCache;
+
+/// <summary>
+/// Stampede protection across instances. The look-up of a missing page either takes the <see cref="Claim"/> on that page and misses, or waits for
+/// the instance that has the claim. Within an instance, ASP.NET Core's middleware lets concurrent requests share one look-up and one render.
+/// </summary>
+/// <remarks>
+/// A wait ignores the token of its request, as the middleware's own wait does. Other requests may share the look-up, and would all miss with it.
+/// </remarks>
+/// <param name="entries">The stored pages.</param>
+/// <param name="hybrid">Has the claims.</param>
+/// <param name="isAlone">Whether this node is the only member, so that it needs no claims.</param>
+internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid, Func<bool> isAlone)
+{
+    /// <summary>A claim is an entry beside its page, so nodes of release 0.2 store pages without touching it.</summary>
+    private const string KeyPrefix = "\u0001render:";
+
+    private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>What this instance renders, by the key of the page's entry. Any request that shared the look-up may be the one that stores it.</summary>
+    private readonly ConcurrentDictionary<string, Render> _running = new();
+
+    private int _waiting;
+
+    /// <summary>The look-ups that wait for another instance.</summary>
+    public int Waiting => Volatile.Read(ref _waiting);
+
+    /// <summary>The key of the entry with the claim on a page.</summary>
+    public static string ClaimNameOf(string name) => KeyPrefix + PageEntries.HashOf(name);
+
+    /// <summary>Returns the page that another instance has rendered; null if this instance must render it.</summary>
+    public async ValueTask<ReadOnlySequence<byte>?> WaitOrBeginAsync(string name, CurrentRequest request)
+    {
+        if (isAlone() || _running.ContainsKey(name) || hybrid.TryEncode(ClaimNameOf(name)) is not { } key)
+        {
+            return null;
+        }
+
+        var context = request.Caching!.HttpContext;
+        using var limit = new CancellationTokenSource(hybrid.Options.MaximumWait, hybrid.Time);
+        while (true)
+        {
+            var (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
+            if (IsClaimed(held))
+            {
+                (isKnown, held) = await WaitAsync(key, limit.Token).ConfigureAwait(false);
+
+                // If a removed tag has spoiled the other instance's page, that removal must not spoil the next page too.
+                request.Starts.Page = hybrid.NextMoment();
+                if (await entries.ReadAsync(name, CancellationToken.None).ConfigureAwait(false) is { } page)
+                {
+                    return page;
+                }
+            }
+
+            if (!isKnown || limit.IsCancellationRequested || context.RequestAborted.IsCancellationRequested || Render.OutcomeIn(held) == RenderOutcome.Uncacheable)
+            {
+                Begin(name, new Render(hybrid, key, held, claim: null), request);
+                return null;
+            }
+
+            var (claim, outcome) = await Claim.TakeAsync(hybrid, key, held, keepsObject: false).ConfigureAwait(false);
+            if (outcome != ChangeOutcome.NotExpected)
+            {
+                // Without a claim the cluster has not answered, or a node of release 0.1 is a member.
+                Begin(name, new Render(hybrid, key, held, claim), request);
+                return claim is null ? null : await ReadUnderClaimAsync(name).ConfigureAwait(false);
+            }
+
+            await Task.Delay(FirstPoll, hybrid.Time).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends this instance's render of a page, if it has one.</summary>
+    public void End(string name, RenderOutcome outcome)
+    {
+        if (_running.TryRemove(name, out var render))
+        {
+            render.End(outcome);
+        }
+    }
+
+    /// <summary>A certain read, because after a read without an answer the attempt to claim would only be a further time-out.</summary>
+    private ValueTask<(bool IsKnown, HybridEntry? Entry)> ReadClaimAsync(byte[] key) =>
+        CertainRead.RunAsync(() => hybrid.TryReadAsync(key, CancellationToken.None));
+
+    private bool IsClaimed(HybridEntry? held) => held is { } entry && hybrid.IsClaimed(entry, Claim.LeaseOf(hybrid.Options));
+
+    /// <summary>Waits until the claim has ended or the time is over, and returns the claim's entry.</summary>
+    private async ValueTask<(bool IsKnown, HybridEntry? Entry)> WaitAsync(byte[] key, CancellationToken limit)
+    {
+        Interlocked.Increment(ref _waiting);
+        try
+        {
+            for (var poll = FirstPoll; ; poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll)
+            {
+                await Task.Delay(poll, hybrid.Time, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                var read = await ReadClaimAsync(key).ConfigureAwait(false);
+                if (!IsClaimed(read.Entry) || limit.IsCancellationRequested)
+                {
+                    return read;
+                }
+            }
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _waiting);
+        }
+    }
+
+    private void Begin(string name, Render render, CurrentRequest request)
+    {
+        _running[name] = render;
+        render.Begin(request.Caching!, ended: () => _running.TryRemove(KeyValuePair.Create(name, render)));
+    }
+
+    /// <summary>Another instance may have stored the page and released its claim between this instance's miss and its claim.</summary>
+    private async ValueTask<ReadOnlySequence<byte>?> ReadUnderClaimAsync(string name)
+    {
+        var page = await entries.ReadAsync(name, CancellationToken.None).ConfigureAwait(false);
+        if (page is not null)
+        {
+            End(name, RenderOutcome.Stored);
+        }
+
+        return page;
+    }
+}

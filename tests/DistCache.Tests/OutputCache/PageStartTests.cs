@@ -1,0 +1,161 @@
+using DistCache.OutputCache;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.OutputCaching;
+
+namespace DistCache.Tests.OutputCache;
+
+/// <summary>An eviction removes the values that were begun before it, and no others.</summary>
+[CancelAfter(Patience.Milliseconds)]
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class PageStartTests : IAsyncDisposable
+{
+    private const string Fragment = "fragment";
+
+    private readonly Site _site = new();
+    private readonly Pause _pause = new();
+    private int _renders;
+
+    public ValueTask DisposeAsync()
+    {
+        _pause.End();
+        return _site.DisposeAsync();
+    }
+
+    [Test]
+    public async Task Page_ThatLooksUpAFragmentAfterTheEviction_IsNotShownAgain(CancellationToken token)
+    {
+        var instance = await StartAsync(async store =>
+        {
+            await _pause.WaitAsync();
+            await store.GetAsync(Fragment, token);
+        }, token);
+
+        await EvictDuringAsync(instance, HttpMethod.Get, token);
+
+        Assert.That(await _site.GetAsync(instance, "/", token), Is.EqualTo("render 2"));
+    }
+
+    [Test]
+    public async Task Page_WithoutALookup_IsKeptOnlyIfItBeganAfterTheEviction(CancellationToken token)
+    {
+        _site.Policy = static policy => policy.AddPolicy<RefreshPolicy>();
+        var instance = await StartAsync(_ => _pause.WaitAsync(), token);
+
+        await EvictDuringAsync(instance, HttpMethod.Get, token, cacheControl: "no-cache");
+        Assert.That(await _site.GetAsync(instance, "/", token), Is.EqualTo("render 2"));
+
+        await _site.SendAsync(instance, HttpMethod.Get, "/", token, cacheControl: "no-cache");
+        Assert.That(await _site.GetAsync(instance, "/", token), Is.EqualTo("render 3"));
+    }
+
+    [Test]
+    public async Task Fragment_ThatWasMissedBeforeTheEviction_IsNotFound([Values(null, Fragment, "other")] string? secondLookup, CancellationToken token)
+    {
+        var instance = await StartAsync(async store =>
+        {
+            await store.GetAsync(Fragment, token);
+            await _pause.WaitAsync();
+            if (secondLookup is not null)
+            {
+                await store.GetAsync(secondLookup, token);
+            }
+
+            await StoreFragmentAsync(store);
+        }, token);
+
+        await EvictDuringAsync(instance, HttpMethod.Post, token);
+
+        Assert.That(await Site.StoreOf(instance).GetAsync(Fragment, token), Is.Null);
+    }
+
+    [Test]
+    public async Task Fragment_ThatALongRequestBeginsAfterTheEviction_IsFound(
+        [Values("GET", "POST")] string method, [Values] bool looksUp, CancellationToken token)
+    {
+        var instance = await StartAsync(async store =>
+        {
+            await store.GetAsync(Fragment, token);
+            await StoreFragmentAsync(store);
+            await _pause.WaitAsync();
+            if (looksUp)
+            {
+                await store.GetAsync(Fragment, token);
+            }
+
+            await StoreFragmentAsync(store);
+        }, token);
+
+        await EvictDuringAsync(instance, HttpMethod.Parse(method), token);
+
+        Assert.That(await Site.StoreOf(instance).GetAsync(Fragment, token), Is.Not.Null);
+    }
+
+    [Test]
+    public async Task Value_OfATaskThatOutlivesItsRequest_IsFound(CancellationToken token)
+    {
+        var background = Task.CompletedTask;
+        var instance = await StartAsync(async store =>
+        {
+            await store.GetAsync(Fragment, token);
+            var requests = new HttpContextAccessor();
+            background = Task.Run(async () =>
+            {
+                await Hosting.NodeRegistration.WaitAsync(() => requests.HttpContext is null, token);
+                await _pause.WaitAsync();
+                await StoreFragmentAsync(store);
+            }, token);
+        }, token);
+
+        await EvictDuringAsync(instance, HttpMethod.Post, token);
+        await background;
+
+        Assert.That(await Site.StoreOf(instance).GetAsync(Fragment, token), Is.Not.Null);
+    }
+
+    [Test]
+    public void Misses_BeyondTheLimit_AreForgotten([Values(0, 1)] int beyond)
+    {
+        var starts = new ValueStarts();
+        for (var i = 0; i < ValueStarts.MaximumMisses + beyond; i++)
+        {
+            starts.NoteMiss($"{i}", now: 7);
+        }
+
+        Assert.That(starts.TakeMiss("0"), beyond == 0 ? Is.EqualTo(7) : Is.Null);
+    }
+
+    private static Task StoreFragmentAsync(IOutputCacheStore store) => store.SetAsync(Fragment, [1], [Site.Tag], Site.Valid, CancellationToken.None).AsTask();
+
+    private Task<WebApplication> StartAsync(Func<IOutputCacheStore, Task> endpoint, CancellationToken token) => _site.StartAsync(
+        instance => instance.Map("/", async (IOutputCacheStore store) =>
+        {
+            var number = Interlocked.Increment(ref _renders);
+            await endpoint(store);
+            return $"render {number}";
+        }),
+        token);
+
+    private async Task EvictDuringAsync(WebApplication instance, HttpMethod method, CancellationToken token, string? cacheControl = null)
+    {
+        var request = _site.SendAsync(instance, method, "/", token, cacheControl);
+        await _pause.ReachedAsync(token);
+        await Site.EvictAsync(instance);
+        _pause.End();
+        Assert.That(await request, Is.EqualTo("render 1"));
+    }
+
+    /// <summary>A request with Cache-Control renders the page again and stores it.</summary>
+    private sealed class RefreshPolicy : IOutputCachePolicy
+    {
+        public ValueTask CacheRequestAsync(OutputCacheContext context, CancellationToken cancellation)
+        {
+            context.AllowCacheLookup = context.HttpContext.Request.Headers.CacheControl.Count == 0;
+            return default;
+        }
+
+        public ValueTask ServeFromCacheAsync(OutputCacheContext context, CancellationToken cancellation) => default;
+
+        public ValueTask ServeResponseAsync(OutputCacheContext context, CancellationToken cancellation) => default;
+    }
+}
