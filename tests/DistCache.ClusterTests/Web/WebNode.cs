@@ -1,3 +1,4 @@
+using DistCache.OutputCache;
 using FusionCacheBackplane;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.DataProtection;
@@ -39,6 +40,7 @@ internal static class WebNode
         MapSessions(app);
         MapHybridCache(app);
         MapLocalCopies(app);
+        MapHeldPages(app);
         app.MapDistCacheDashboard();
         app.MapGet("/pages/{name}", (HttpRequest request) => request.Headers[MadeHeader].ToString()).CacheOutput(policy => policy.SetVaryByHost(false).Tag("pages"));
         return app;
@@ -55,6 +57,22 @@ internal static class WebNode
             .WithSerializer(new FusionCacheSystemTextJsonSerializer())
             .WithRegisteredDistributedCache()
             .WithBackplane(provider => new DistCacheBackplane(provider.GetRequiredService<DistCacheCluster>(), copies));
+    }
+
+    /// <summary>Pages whose render ends when the test says so.</summary>
+    private static void MapHeldPages(WebApplication app)
+    {
+        var released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var renders = 0;
+        app.MapGet("/held-pages/{name}", async (HttpRequest request, CancellationToken token) =>
+        {
+            Interlocked.Increment(ref renders);
+            await released.Task.WaitAsync(token);
+            return request.Headers[MadeHeader].ToString();
+        }).CacheOutput(policy => policy.SetVaryByHost(false).Expire(TimeSpan.FromHours(1)));
+        app.MapDelete("/hold", () => released.TrySetResult());
+        app.MapGet("/renders", () => Volatile.Read(ref renders));
+        app.MapGet("/waiting", (IOutputCacheStore store) => ((OutputCacheStore)store).Renders.Waiting);
     }
 
     private static void MapSessions(WebApplication app)
