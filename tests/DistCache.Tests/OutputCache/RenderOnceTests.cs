@@ -213,8 +213,9 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     }
 
     [Test]
-    public async Task Lookup_ByTheApplication_MakesNoRequestWait([Values("fragment", PageKey)] string key, CancellationToken token)
+    public async Task Lookup_ByTheApplication_MakesNoRequestWait([Values] bool isOfAPage, CancellationToken token)
     {
+        var key = isOfAPage ? PageKey : "fragment";
         _render = static (_, _) => Task.CompletedTask;
         await StartAsync(token);
         var path = $"/lookup?key={Uri.EscapeDataString(key)}&pause=";
