@@ -10,7 +10,7 @@
         starts-with($name, 'DistCache.Diagnostics.') or starts-with($name, 'DistCache.Entries.') or starts-with($name, 'DistCache.Hosting.')
         or starts-with($name, 'DistCache.Dashboard.') or starts-with($name, 'DistCache.Hybrid.') or starts-with($name, 'DistCache.Membership.') or starts-with($name, 'DistCache.Near.') or starts-with($name, 'DistCache.Persistence.') or starts-with($name, 'DistCache.Sources.') or starts-with($name, 'DistCache.Storage.') or starts-with($name, 'DistCache.Protocol.')
         or starts-with($name, 'DistCache.Replication.') or starts-with($name, 'DistCache.Partitioning.') or starts-with($name, 'DistCache.Transport.')
-        or starts-with($name, 'DistCache.Serialization.')
+        or starts-with($name, 'DistCache.Serialization.') or starts-with($name, 'DistCache.OutputCache.') or starts-with($name, 'DistCache.TypedValues')
         or starts-with($name, 'DistCache.BlockingWait.') or starts-with($name, 'DistCache.DistributedCache.')
         or starts-with($name, 'DistCache.InstrumentedCache.') or starts-with($name, 'DistCache.IgnoredWrites.') or starts-with($name, 'DistCache.StartGate.')
         or starts-with($name, 'DistCache.VersionedCache.')

@@ -251,6 +251,9 @@ internal static partial class Log
     [LoggerMessage(630, LogLevel.Warning, "With version {Version} of Microsoft.Extensions.Caching.Abstractions, a factory that takes a HybridCacheEntryContext runs on each node, and its object is stored even if its key or tag was removed meanwhile. Use factories without a context, or update DistCache. Reported once.")]
     public static partial void ContextNotUnderstood(ILogger logger, Version? version);
 
+    [LoggerMessage(640, LogLevel.Warning, "OutputCacheOptions.SizeLimit is {Bytes} bytes, but has no effect: pages share the node's memory budget with all other entries. Set Memory.SizeLimit instead.")]
+    public static partial void OutputSizeLimitIgnored(ILogger logger, long bytes);
+
     // Databases
 
     [LoggerMessage(700, LogLevel.Warning, "Writing to the database of {Source} fails and is repeated. {Count} keys wait on this node. Reported at most once a minute.")]

@@ -12,6 +12,7 @@ public sealed class HybridOptions
     /// <summary>
     /// How long a node waits for an object that another node makes, 100 ms to 1 hour; the default is 10 s. After that it runs its own factory. The runner renews its right
     /// to make the object; if it stops, another node runs its factory after half of this time, or as soon as the runner is declared dead.
+    /// The output cache waits as long for a page that another node renders.
     /// </summary>
     public TimeSpan MaximumWait { get; set; } = TimeSpan.FromSeconds(10);
 
