@@ -65,7 +65,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
         try
         {
-            await Task.WhenAll(_sources.Select(source => source.Writer.FinishAllAsync(ending.Token))).ConfigureAwait(false);
+            await Task.WhenAll(_sources.Select(source => source.Writer.Unfinished.FinishAllAsync(ending.Token))).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {

@@ -34,7 +34,7 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
     {
         foreach (var source in _sources.Values)
         {
-            source.Writer.BeginStop();
+            source.Writer.Unfinished.BeginStop();
         }
 
         FinishAbandoned(isLeaving: true);
@@ -46,7 +46,7 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
         {
             if (_sources.TryGetValue(name, out var source))
             {
-                _ = source.Writer.FinishAsync(key);
+                _ = source.Writer.Unfinished.FinishAsync(key);
             }
             else if (_missing.Add(name))
             {

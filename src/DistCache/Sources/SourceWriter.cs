@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using DistCache.Diagnostics;
 using DistCache.Entries;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging;
@@ -43,35 +42,16 @@ internal sealed class SourceWriter(
     /// <summary>How often a stopping node asks for a lock, in three quarters of a second. A dead holder's lock lasts longer than the host waits.</summary>
     private const int LockAttemptsAtStop = 5;
 
-    /// <summary>Between a write and its first attempt.</summary>
-    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(1);
-
-    private static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan LongestDelayAtStop = TimeSpan.FromSeconds(1);
-
     /// <summary>No expiration, whatever the default of the node is.</summary>
     private static readonly DistributedCacheEntryOptions Unlimited = new() { AbsoluteExpiration = DateTimeOffset.MaxValue };
 
-    private readonly Lock _lock = new();
-    private readonly Dictionary<string, Finish> _unfinished = [];
-    private readonly SemaphoreSlim _places = new(maximumAtOnce);
-    private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), time);
-    private volatile bool _isStopping;
-
-    private LateRecords LateRecords => LazyInitializer.EnsureInitialized(ref field, () => new LateRecords(LookForRecordAsync, time));
+    public UnfinishedWrites Unfinished =>
+        LazyInitializer.EnsureInitialized(ref field, () => new UnfinishedWrites(name, TryFinishAsync, time, logger, maximumAtOnce));
 
     /// <summary>The keys that wait for the database on this node.</summary>
-    public int Count
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _unfinished.Count;
-            }
-        }
-    }
+    public int Count => Unfinished.Count;
+
+    private LateRecords LateRecords => LazyInitializer.EnsureInitialized(ref field, () => new LateRecords(LookForRecordAsync, time));
 
     /// <summary>The last write of the key that the database may not have yet; null if there is none.</summary>
     public async ValueTask<SourceRecord?> FindAsync(string key, CancellationToken cancellationToken) =>
@@ -84,18 +64,18 @@ internal sealed class SourceWriter(
         Task finished;
         try
         {
-            finished = FinishAsync(key, await records.SetAsync(key, record.ToBytes(), Unlimited, cancellationToken).ConfigureAwait(false));
+            finished = Unfinished.FinishAsync(key, await records.SetAsync(key, record.ToBytes(), Unlimited, cancellationToken).ConfigureAwait(false));
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or OperationCanceledException)
         {
             // The record may have been stored all the same.
-            _ = FinishAsync(key);
+            _ = Unfinished.FinishAsync(key);
             LateRecords.Expect(key);
             throw;
         }
 
         await forget(key, cancellationToken).ConfigureAwait(false);
-        if (_isStopping || Count > options.MaximumPending)
+        if (Unfinished.IsStopping || Count > options.MaximumPending)
         {
             await finished.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
@@ -127,64 +107,8 @@ internal sealed class SourceWriter(
             catch (Exception)
             {
                 // The database may have the value all the same, so the cache must not keep the old one.
-                _ = FinishAsync(key);
+                _ = Unfinished.FinishAsync(key);
                 throw;
-            }
-        }
-    }
-
-    /// <summary>Finishes what is recorded for the key. The task completes when that write or a later one is finished.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="written">The version of the record, if it is known.</param>
-    /// <param name="mustForget">The database may have another value than the cache, even if there is no record.</param>
-    public Task FinishAsync(string key, CacheVersion written = default, bool mustForget = false)
-    {
-        Finish finish;
-        Task finished;
-        lock (_lock)
-        {
-            if (_unfinished.TryGetValue(key, out var running))
-            {
-                return running.AddWaiterLocked(written, mustForget);
-            }
-
-            _unfinished[key] = finish = new Finish();
-            finished = finish.AddWaiterLocked(written, mustForget);
-        }
-
-        Metrics.PendingWritesChanged(name, 1);
-
-        // The work does not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
-        {
-            _ = RunAsync(key, finish);
-        }
-
-        return finished;
-    }
-
-    /// <summary>Waits until all writes that this node has begun so far are finished.</summary>
-    public async Task FinishAllAsync(CancellationToken cancellationToken)
-    {
-        Task[] all;
-        lock (_lock)
-        {
-            all = [.. _unfinished.Values.Select(static finish => (finish.Later ?? finish.Current)?.Task ?? Task.CompletedTask)];
-        }
-
-        await Task.WhenAll(all).WaitAsync(cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>The node is about to leave. All keys are tried at once, and from now on each caller waits for the database.</summary>
-    public void BeginStop()
-    {
-        lock (_lock)
-        {
-            _isStopping = true;
-            foreach (var finish in _unfinished.Values)
-            {
-                finish.Delay = FirstDelay;
-                finish.Sleep?.Change(Rest, Timeout.InfiniteTimeSpan);
             }
         }
     }
@@ -193,12 +117,12 @@ internal sealed class SourceWriter(
     {
         try
         {
-            if (!_isStopping && await FindAsync(key, CancellationToken.None).ConfigureAwait(false) is { } record && record.Writer == self())
+            if (!Unfinished.IsStopping && await FindAsync(key, CancellationToken.None).ConfigureAwait(false) is { } record && record.Writer == self())
             {
-                _ = FinishAsync(key);
+                _ = Unfinished.FinishAsync(key);
             }
 
-            return !_isStopping;
+            return !Unfinished.IsStopping;
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
         {
@@ -224,75 +148,6 @@ internal sealed class SourceWriter(
         throw new DistCacheUnavailableException($"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} attempts. Nothing was written.");
     }
 
-    private async Task RunAsync(string key, Finish finish)
-    {
-        // Leaves the caller's thread. The next write of the same key may come meanwhile.
-        await Task.Delay(Rest, time).ConfigureAwait(false);
-        while (true)
-        {
-            var isDone = false;
-            await _places.WaitAsync().ConfigureAwait(false);
-            lock (_lock)
-            {
-                finish.BeginAttemptLocked();
-            }
-
-            try
-            {
-                isDone = await TryFinishAsync(key, finish).ConfigureAwait(false);
-            }
-            catch (Exception exception)
-            {
-                if (_failures.TryPass())
-                {
-                    Log.SourceFailed(logger, name, Count, exception);
-                }
-            }
-            finally
-            {
-                _places.Release();
-            }
-
-            lock (_lock)
-            {
-                if (isDone && finish.Later is null)
-                {
-                    _unfinished.Remove(key);
-                    break;
-                }
-
-                finish.EndAttemptLocked(isDone);
-            }
-
-            if (!isDone)
-            {
-                await SleepAsync(finish).ConfigureAwait(false);
-            }
-        }
-
-        Metrics.PendingWritesChanged(name, -1);
-        finish.Current?.SetResult();
-    }
-
-    /// <summary>Waits before the next attempt, twice as long each time. <see cref="BeginStop"/> ends the wait.</summary>
-    private async Task SleepAsync(Finish finish)
-    {
-        var woken = new TaskCompletionSource();
-        lock (_lock)
-        {
-            finish.Sleep = time.CreateTimer(_ => woken.TrySetResult(), null, finish.Delay, Timeout.InfiniteTimeSpan);
-            var longest = _isStopping ? LongestDelayAtStop : LongestDelay;
-            finish.Delay = 2 * finish.Delay < longest ? 2 * finish.Delay : longest;
-        }
-
-        await woken.Task.ConfigureAwait(false);
-        lock (_lock)
-        {
-            finish.Sleep.Dispose();
-            finish.Sleep = null;
-        }
-    }
-
     /// <summary>Finishes the recorded write. False if another node does it, or if there is a newer one by now.</summary>
     private async Task<bool> TryFinishAsync(string key, Finish finish)
     {
@@ -306,7 +161,7 @@ internal sealed class SourceWriter(
         if (held is null)
         {
             // If the holder is alive after all, the versions order the two saves.
-            return _isStopping && ++finish.LocksMissed >= LockAttemptsAtStop && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
+            return Unfinished.IsStopping && ++finish.LocksMissed >= LockAttemptsAtStop && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
         }
 
         await using (held.ConfigureAwait(false))
@@ -385,7 +240,7 @@ internal sealed class SourceWriter(
     private async Task ForgetAfterAsync(string key, Task saving)
     {
         await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _ = FinishAsync(key, mustForget: true);
+        _ = Unfinished.FinishAsync(key, mustForget: true);
     }
 
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "It is the application's code; without an answer from it the value is kept.")]
@@ -398,66 +253,6 @@ internal sealed class SourceWriter(
         catch (Exception)
         {
             return false;
-        }
-    }
-
-    private sealed class Finish
-    {
-        private CacheVersion _highest;
-        private CacheVersion _awaited;
-        private bool _mustForgetNext;
-
-        /// <summary>The running attempt begins by removing the value from the cache.</summary>
-        public bool MustForget { get; set; }
-
-        /// <summary>For the writes that began before the running attempt.</summary>
-        public TaskCompletionSource? Current { get; private set; }
-
-        /// <summary>For the writes that need a further attempt.</summary>
-        public TaskCompletionSource? Later { get; private set; }
-
-        public TimeSpan Delay { get; set; } = FirstDelay;
-
-        /// <summary>Ends the wait between two attempts.</summary>
-        public ITimer? Sleep { get; set; }
-
-        /// <summary>How often in a row another node had the lock since the stop began.</summary>
-        public int LocksMissed { get; set; }
-
-        /// <summary>The last attempt succeeded, but there is a newer record by now.</summary>
-        public bool IsOvertaken { get; set; }
-
-        /// <summary>The record that was tried last.</summary>
-        public CacheVersion Version { get; set; }
-
-        /// <summary>How often it was tried.</summary>
-        public int Attempts { get; set; }
-
-        public Task AddWaiterLocked(CacheVersion written, bool mustForget)
-        {
-            _mustForgetNext |= mustForget;
-            _highest = written > _highest ? written : _highest;
-            return (Later ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
-        }
-
-        public void BeginAttemptLocked()
-        {
-            (IsOvertaken, MustForget, _mustForgetNext) = (false, MustForget || _mustForgetNext, false);
-            if (Current is null)
-            {
-                (Current, Later, _awaited) = (Later, null, _highest);
-            }
-        }
-
-        /// <summary>Callers do not wait for writes after their own, which may never end.</summary>
-        public void EndAttemptLocked(bool isDone)
-        {
-            Delay = isDone || IsOvertaken ? FirstDelay : Delay;
-            if (isDone || (IsOvertaken && Version >= _awaited))
-            {
-                Current?.SetResult();
-                Current = null;
-            }
         }
     }
 }

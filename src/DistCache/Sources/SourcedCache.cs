@@ -93,7 +93,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
     /// <summary>Waits until the database has everything that was written on this node before the call. A host does this before its node leaves.</summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
-    public Task FlushAsync(CancellationToken cancellationToken = default) => _writer.FinishAllAsync(cancellationToken);
+    public Task FlushAsync(CancellationToken cancellationToken = default) => _writer.Unfinished.FinishAllAsync(cancellationToken);
 
     private async ValueTask<TValue?> LoadAsync(TKey key, CancellationToken cancellationToken)
     {

@@ -1,0 +1,62 @@
+namespace DistCache.Sources;
+
+/// <summary>The state of one key of <see cref="UnfinishedWrites"/>, whose lock the methods that end in Locked need.</summary>
+internal sealed class Finish
+{
+    private CacheVersion _highest;
+    private CacheVersion _awaited;
+    private bool _mustForgetNext;
+
+    /// <summary>The cache must forget the key, even if there is no record.</summary>
+    public bool MustForget { get; set; }
+
+    /// <summary>For the writes that began before the running attempt.</summary>
+    public TaskCompletionSource? Current { get; private set; }
+
+    /// <summary>For the writes that need a further attempt.</summary>
+    public TaskCompletionSource? Later { get; private set; }
+
+    public TimeSpan Delay { get; set; } = UnfinishedWrites.FirstDelay;
+
+    /// <summary>Ends the wait between two attempts.</summary>
+    public ITimer? Sleep { get; set; }
+
+    /// <summary>How often in a row another node had the lock since the stop began.</summary>
+    public int LocksMissed { get; set; }
+
+    /// <summary>The last attempt succeeded, but there is a newer record by now.</summary>
+    public bool IsOvertaken { get; set; }
+
+    /// <summary>The record that was tried last.</summary>
+    public CacheVersion Version { get; set; }
+
+    /// <summary>How often it was tried.</summary>
+    public int Attempts { get; set; }
+
+    public Task AddWaiterLocked(CacheVersion written, bool mustForget)
+    {
+        _mustForgetNext |= mustForget;
+        _highest = written > _highest ? written : _highest;
+        return (Later ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+    }
+
+    public void BeginAttemptLocked()
+    {
+        (IsOvertaken, MustForget, _mustForgetNext) = (false, MustForget || _mustForgetNext, false);
+        if (Current is null)
+        {
+            (Current, Later, _awaited) = (Later, null, _highest);
+        }
+    }
+
+    /// <summary>Callers do not wait for writes after their own, which may never end.</summary>
+    public void EndAttemptLocked(bool isDone)
+    {
+        Delay = isDone || IsOvertaken ? UnfinishedWrites.FirstDelay : Delay;
+        if (isDone || (IsOvertaken && Version >= _awaited))
+        {
+            Current?.SetResult();
+            Current = null;
+        }
+    }
+}

@@ -1,0 +1,167 @@
+using DistCache.Diagnostics;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Sources;
+
+/// <summary>The keys of a source that this node has to finish in the background. Each key is tried until an attempt succeeds.</summary>
+/// <param name="name">The name of the source.</param>
+/// <param name="attempt">Finishes the recorded write of a key. False if it must be tried again.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">The node's log.</param>
+/// <param name="maximumAtOnce">How many attempts run at the same time.</param>
+internal sealed class UnfinishedWrites(
+    string name, Func<string, Finish, Task<bool>> attempt, TimeProvider time, ILogger logger, int maximumAtOnce)
+{
+    public static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Between a write and its first attempt.</summary>
+    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(1);
+
+    private static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LongestDelayAtStop = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, Finish> _unfinished = [];
+    private readonly SemaphoreSlim _places = new(maximumAtOnce);
+    private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), time);
+    private volatile bool _isStopping;
+
+    public bool IsStopping => _isStopping;
+
+    /// <summary>The keys that wait for the database on this node.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _unfinished.Count;
+            }
+        }
+    }
+
+    /// <summary>Finishes what is recorded for the key. The task completes when that write or a later one is finished.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="written">The version of the record, if it is known.</param>
+    /// <param name="mustForget">The database may have another value than the cache, even if there is no record.</param>
+    public Task FinishAsync(string key, CacheVersion written = default, bool mustForget = false)
+    {
+        Finish finish;
+        Task finished;
+        lock (_lock)
+        {
+            if (_unfinished.TryGetValue(key, out var running))
+            {
+                return running.AddWaiterLocked(written, mustForget);
+            }
+
+            _unfinished[key] = finish = new Finish();
+            finished = finish.AddWaiterLocked(written, mustForget);
+        }
+
+        Metrics.PendingWritesChanged(name, 1);
+
+        // The work does not belong to the caller: do not pass on its execution context.
+        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        {
+            _ = RunAsync(key, finish);
+        }
+
+        return finished;
+    }
+
+    /// <summary>Waits until all writes that this node has begun so far are finished.</summary>
+    public async Task FinishAllAsync(CancellationToken cancellationToken)
+    {
+        Task[] all;
+        lock (_lock)
+        {
+            all = [.. _unfinished.Values.Select(static finish => (finish.Later ?? finish.Current)?.Task ?? Task.CompletedTask)];
+        }
+
+        await Task.WhenAll(all).WaitAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>The node is about to leave. All keys are tried at once, and from now on each caller waits for the database.</summary>
+    public void BeginStop()
+    {
+        lock (_lock)
+        {
+            _isStopping = true;
+            foreach (var finish in _unfinished.Values)
+            {
+                finish.Delay = FirstDelay;
+                finish.Sleep?.Change(Rest, Timeout.InfiniteTimeSpan);
+            }
+        }
+    }
+
+    private async Task RunAsync(string key, Finish finish)
+    {
+        // Leaves the caller's thread. The next write of the same key may come meanwhile.
+        await Task.Delay(Rest, time).ConfigureAwait(false);
+        while (true)
+        {
+            var isDone = false;
+            await _places.WaitAsync().ConfigureAwait(false);
+            lock (_lock)
+            {
+                finish.BeginAttemptLocked();
+            }
+
+            try
+            {
+                isDone = await attempt(key, finish).ConfigureAwait(false);
+            }
+            catch (Exception exception)
+            {
+                if (_failures.TryPass())
+                {
+                    Log.SourceFailed(logger, name, Count, exception);
+                }
+            }
+            finally
+            {
+                _places.Release();
+            }
+
+            lock (_lock)
+            {
+                if (isDone && finish.Later is null)
+                {
+                    _unfinished.Remove(key);
+                    break;
+                }
+
+                finish.EndAttemptLocked(isDone);
+            }
+
+            if (!isDone)
+            {
+                await SleepAsync(finish).ConfigureAwait(false);
+            }
+        }
+
+        Metrics.PendingWritesChanged(name, -1);
+        finish.Current?.SetResult();
+    }
+
+    /// <summary>Waits before the next attempt, twice as long each time. <see cref="BeginStop"/> ends the wait.</summary>
+    private async Task SleepAsync(Finish finish)
+    {
+        var woken = new TaskCompletionSource();
+        lock (_lock)
+        {
+            finish.Sleep = time.CreateTimer(_ => woken.TrySetResult(), null, finish.Delay, Timeout.InfiniteTimeSpan);
+            var longest = _isStopping ? LongestDelayAtStop : LongestDelay;
+            finish.Delay = 2 * finish.Delay < longest ? 2 * finish.Delay : longest;
+        }
+
+        await woken.Task.ConfigureAwait(false);
+        lock (_lock)
+        {
+            finish.Sleep.Dispose();
+            finish.Sleep = null;
+        }
+    }
+}
