@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using DistCache;
 using DistCache.Hosting;
 using DistCache.Serialization;
@@ -165,6 +166,35 @@ public static class DistCacheServiceCollectionExtensions
         var options = new SourceOptions();
         configure?.Invoke(options);
         SourceRegistration.Add(services.AddNodeWithObjects(configure: null), name, load, save, delete, options);
+        return services;
+    }
+
+    /// <summary>
+    /// Puts the cache in front of a database table that a class reads and writes: injected as <see cref="SourcedCache{TKey, TValue}"/>. Call
+    /// it in every process of the cluster, with the same name.
+    /// </summary>
+    /// <typeparam name="TKey">The type of the keys, such as <see cref="int"/>, <see cref="Guid"/> or <see cref="string"/>.</typeparam>
+    /// <typeparam name="TValue">The type of the values.</typeparam>
+    /// <typeparam name="TSource">
+    /// Reads the table, and writes it if this type implements <see cref="IWritableCacheSource{TKey, TValue}"/>. Each call resolves it from a
+    /// scope of its own. A class that the application has not registered is added as a scoped service.
+    /// </typeparam>
+    /// <param name="services">The services of the application. Call <c>AddDistCache</c> as well to set options.</param>
+    /// <param name="name">The name of the source, without a colon. The keys in the cluster begin with it.</param>
+    /// <param name="configure">Sets how the source works.</param>
+    /// <exception cref="ArgumentException">An argument or an option is wrong, or there is a source with this name or these types already.</exception>
+    public static IServiceCollection AddSourcedCache<
+        TKey, TValue, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TSource>(
+        this IServiceCollection services, string name, Action<SourceOptions>? configure = null)
+        where TKey : notnull, ISpanParsable<TKey>
+        where TValue : class
+        where TSource : class, ICacheSource<TKey, TValue>
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        var options = new SourceOptions();
+        configure?.Invoke(options);
+        SourceRegistration.Add<TKey, TValue, TSource>(services.AddNodeWithObjects(configure: null), name, options);
         return services;
     }
 

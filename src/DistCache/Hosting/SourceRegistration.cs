@@ -1,5 +1,10 @@
+using System.Collections.Frozen;
+using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
+using DistCache.Serialization;
 using DistCache.Sources;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 
 namespace DistCache.Hosting;
 
@@ -39,18 +44,50 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         services.AddSingleton<ISource>(static provider => provider.GetRequiredService<SourcedCache<TKey, TValue>>());
     }
 
+    /// <summary>Adds a source whose calls go to a service of each call's scope.</summary>
+    public static void Add<TKey, TValue, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TSource>(
+        IServiceCollection services, string name, SourceOptions options)
+        where TKey : notnull, ISpanParsable<TKey>
+        where TValue : class
+        where TSource : class, ICacheSource<TKey, TValue>
+    {
+        var isWritable = typeof(TSource).IsAssignableTo(typeof(IWritableCacheSource<TKey, TValue>));
+        Add<TKey, TValue>(
+            services,
+            name,
+            static (scope, key, token) => scope.GetRequiredService<TSource>().LoadAsync(key, token),
+            isWritable ? static (scope, key, value, version, token) => Writable(scope).SaveAsync(key, value, version, token) : null,
+            isWritable ? static (scope, key, version, token) => Writable(scope).DeleteAsync(key, version, token) : null,
+            options);
+        if (!typeof(TSource).IsAbstract)
+        {
+            services.TryAddScoped<TSource>();
+        }
+
+        static IWritableCacheSource<TKey, TValue> Writable(IServiceProvider scope) =>
+            (IWritableCacheSource<TKey, TValue>)scope.GetRequiredService<TSource>();
+    }
+
     private static SourcedCache<TKey, TValue> Create<TKey, TValue>(IServiceProvider provider, string name, SourceCalls<TKey, TValue> calls, SourceOptions options)
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
         var node = provider.GetRequiredService<NodeLife>().Use();
         var records = node.Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
+        var mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
+        foreach (var unknown in mayBeLost.Where(static member => !RoundTrip.HasMember(typeof(TValue), member)))
+        {
+            Log.LostMemberUnknown(node.Logger, name, unknown, typeof(TValue));
+        }
+
         var cache = new SourcedCache<TKey, TValue>(
             name,
-            HybridRegistration.CreateForSource(provider, name, new HashSet<string>()),
+            HybridRegistration.CreateForSource(provider, name, mayBeLost),
             HybridRegistration.SerializersOf(provider).Get<TValue>(),
             calls,
             options,
+            TimeProvider.System,
+            node.Logger,
             (save, forget) => new SourceWriter(
                 name, records, records.IsAbsentAsync, save, forget, () => node.AbandonedWrites.Self, options, TimeProvider.System, node.Logger));
         node.Sources.Enqueue(cache);
@@ -63,6 +100,12 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         ArgumentOutOfRangeException.ThrowIfLessThan(options.SaveTimeout, TimeSpan.FromMilliseconds(ShortestSaveMilliseconds), nameof(SourceOptions.SaveTimeout));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(options.SaveTimeout, TimeSpan.FromMinutes(LongestSaveMinutes), nameof(SourceOptions.SaveTimeout));
         ArgumentOutOfRangeException.ThrowIfNegative(options.MaximumPending, nameof(SourceOptions.MaximumPending));
+        if (options.MayBeLost.Any(string.IsNullOrWhiteSpace))
+        {
+            throw new ArgumentException(
+                "MayBeLost has an empty name. Write each member as Member or Type.Member.", nameof(SourceOptions.MayBeLost));
+        }
+
         if (!Enum.IsDefined(options.Write))
         {
             throw new ArgumentOutOfRangeException(nameof(SourceOptions.Write), options.Write, "Use Through, Around or Behind.");

@@ -35,21 +35,21 @@ internal sealed class AbandonedWrites(RoutingManager ownership, EntryStore memor
 
         // Not this node: a record of its own that waits for nothing any more was left by a write that failed.
         var routing = ownership.Current;
-        var writers = routing.LiveMembers.Where(member => !isLeaving && !routing.IsSelf(member)).Select(static member => member.Record.Identity.Origin).ToHashSet();
-        var collector = new Collector(writers, (clock.Current >> HybridClock.CounterBits) - (ulong)oldAge.TotalMilliseconds);
+        var writers = routing.LiveMembers.Where(member => !routing.IsSelf(member)).Select(static member => member.Record.Identity.Origin).ToHashSet();
+        var collector = new Collector(writers, isLeaving, (clock.Current >> HybridClock.CounterBits) - (ulong)oldAge.TotalMilliseconds);
         var cursor = default(ScanCursor);
         memory.Visit(memory.HeldSlots(), ref cursor, collector);
         return collector.Found;
     }
 
-    private sealed class Collector(HashSet<uint> writers, ulong oldTime) : IScanVisitor
+    private sealed class Collector(HashSet<uint> writers, bool isLeaving, ulong oldTime) : IScanVisitor
     {
         public List<(string Source, string Key)> Found { get; } = [];
 
         public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
         {
             if (EntryKey.IsRecord(key) && !info.IsTombstone && value.Length >= SourceRecord.HeadBytes
-                && (info.Version.Clock >> HybridClock.CounterBits < oldTime || !writers.Contains(SourceRecord.Read(value.ToArray()).Writer)))
+                && (info.Version.Clock >> HybridClock.CounterBits < oldTime || IsAbandoned(SourceRecord.Read(value.ToArray()))))
             {
                 var text = Encoding.UTF8.GetString(key[EntryKey.RecordMark.Length..]);
                 var end = text.IndexOf(SourceRecord.EndOfName, StringComparison.Ordinal);
@@ -61,5 +61,8 @@ internal sealed class AbandonedWrites(RoutingManager ownership, EntryStore memor
 
             return true;
         }
+
+        /// <summary>Only its writer knows when an open write ends, so a node that leaves hands that record over.</summary>
+        private bool IsAbandoned(SourceRecord record) => !writers.Contains(record.Writer) || (isLeaving && OpenWrites.KeyOf(record) is null);
     }
 }

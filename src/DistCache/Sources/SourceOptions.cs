@@ -28,6 +28,13 @@ public sealed class SourceOptions
     /// what the database has. Unless set, a value is tried again until it is saved.
     /// </summary>
     public Func<SourceFailure, bool>? GiveUp { get; set; }
+
+    /// <summary>
+    /// The members of a value that need not survive serialization, each as <c>Member</c> or <c>Type.Member</c>; empty unless filled. A value
+    /// that loses any other member is not cached, and <see cref="SourceWrite.Behind"/> refuses it. Reads may lack the members named here,
+    /// and so does the value that <c>save</c> gets with <see cref="SourceWrite.Behind"/>.
+    /// </summary>
+    public ISet<string> MayBeLost { get; } = new HashSet<string>(StringComparer.Ordinal);
 }
 
 /// <summary>A failed attempt to save a value.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Sources;
 
@@ -27,6 +28,9 @@ internal readonly record struct SourceRecord(SourceTask Task, uint Writer, ReadO
     public const char EndOfName = ':';
 
     public const int HeadBytes = 5;
+
+    /// <summary>No expiration, whatever the default of the node is.</summary>
+    public static readonly DistributedCacheEntryOptions Unlimited = new() { AbsoluteExpiration = DateTimeOffset.MaxValue };
 
     public byte[] ToBytes()
     {

@@ -1,9 +1,12 @@
 using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
 using DistCache.Entries;
-using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
+
+/// <summary>Saves one value to the database, or deletes one row, with the version of the write.</summary>
+internal delegate Task DatabaseWrite(CacheVersion version, CancellationToken cancellationToken);
 
 /// <summary>
 /// Writes to the database behind a <see cref="SourcedCache{TKey, TValue}"/>, and finishes what this node or a dead one began.
@@ -17,7 +20,7 @@ namespace DistCache.Sources;
 /// <param name="name">The name of the source.</param>
 /// <param name="records">The records by key.</param>
 /// <param name="isAbsent">Whether a key certainly has no record.</param>
-/// <param name="save">Writes a value to the database, or deletes it if it is null.</param>
+/// <param name="save">Writes the value of a record to the database, or deletes the row if it is null.</param>
 /// <param name="forget">Removes a value from the cache.</param>
 /// <param name="self">This node in the records.</param>
 /// <param name="options">How the source works.</param>
@@ -42,11 +45,22 @@ internal sealed class SourceWriter(
     /// <summary>How often a stopping node asks for a lock, in three quarters of a second. A dead holder's lock lasts longer than the host waits.</summary>
     private const int LockAttemptsAtStop = 5;
 
-    /// <summary>No expiration, whatever the default of the node is.</summary>
-    private static readonly DistributedCacheEntryOptions Unlimited = new() { AbsoluteExpiration = DateTimeOffset.MaxValue };
+    /// <summary>How long a caller waits for a save whose token is cancelled. A driver needs one round trip to cancel a command.</summary>
+    private static readonly TimeSpan TimeToCancel = TimeSpan.FromSeconds(1);
+
+    /// <summary>
+    /// How long a write in a transaction waits for the key's lock, before it goes on without it. The holder may be waiting for a row that
+    /// the transaction has locked, and the database cannot see that deadlock.
+    /// </summary>
+    private static readonly TimeSpan LockWaitInTransaction = TimeSpan.FromSeconds(1);
+
+    private readonly LogThrottle _lateSaves = new(TimeSpan.FromMinutes(1), time);
+    private readonly LogThrottle _uncachedValues = new(TimeSpan.FromMinutes(1), time);
 
     public UnfinishedWrites Unfinished =>
         LazyInitializer.EnsureInitialized(ref field, () => new UnfinishedWrites(name, TryFinishAsync, time, logger, maximumAtOnce));
+
+    public OpenWrites Open => LazyInitializer.EnsureInitialized(ref field, () => new OpenWrites(records, Unfinished, self));
 
     /// <summary>The keys that wait for the database on this node.</summary>
     public int Count => Unfinished.Count;
@@ -60,33 +74,36 @@ internal sealed class SourceWriter(
     /// <summary>Returns when the cluster has the value; the database gets it afterwards. A null value is deleted.</summary>
     public async ValueTask WriteBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
     {
+        var backPressure = await StoreBehindAsync(key, value, cancellationToken).ConfigureAwait(false);
+        await backPressure.WaitAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>The same, without the wait for a database that is behind: it returns the task that the caller should wait for.</summary>
+    public async ValueTask<Task> StoreBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
+    {
         var record = new SourceRecord(value is null ? SourceTask.Delete : SourceTask.Save, self(), value ?? default);
-        Task finished;
         try
         {
-            finished = Unfinished.FinishAsync(key, await records.SetAsync(key, record.ToBytes(), Unlimited, cancellationToken).ConfigureAwait(false));
+            var version = await records.SetAsync(key, record.ToBytes(), SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
+            var finished = Unfinished.FinishAsync(key, version);
+            await forget(key, cancellationToken).ConfigureAwait(false);
+            return Unfinished.IsStopping || Count > options.MaximumPending ? finished : Task.CompletedTask;
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or OperationCanceledException)
         {
             // The record may have been stored all the same.
-            _ = Unfinished.FinishAsync(key);
+            _ = Unfinished.FinishAsync(key, mustForget: true);
             LateRecords.Expect(key);
             throw;
         }
-
-        await forget(key, cancellationToken).ConfigureAwait(false);
-        if (Unfinished.IsStopping || Count > options.MaximumPending)
-        {
-            await finished.WaitAsync(cancellationToken).ConfigureAwait(false);
-        }
     }
 
-    /// <summary>Returns when the database and the cache have the value. A null value is deleted.</summary>
+    /// <summary>Returns when the database and the cache have the value.</summary>
     /// <param name="key">The key.</param>
-    /// <param name="value">The value.</param>
-    /// <param name="update">Gives the cache the new value.</param>
+    /// <param name="write">Writes to the database.</param>
+    /// <param name="update">Gives the cache the new value; null if the cache only forgets the old one.</param>
     /// <param name="cancellationToken">Cancels the wait for another writer, and is passed on to the database.</param>
-    public async ValueTask WriteThroughAsync(string key, ReadOnlyMemory<byte>? value, Func<ValueTask> update, CancellationToken cancellationToken)
+    public async ValueTask WriteThroughAsync(string key, DatabaseWrite write, Func<ValueTask>? update, CancellationToken cancellationToken)
     {
         var held = await records.TryLockAsync(key, options.SaveTimeout, options.SaveTimeout, cancellationToken).ConfigureAwait(false)
             ?? throw new TimeoutException($"Another write of the same key to \"{name}\" has not ended within {options.SaveTimeout} (SaveTimeout). Nothing was written.");
@@ -94,10 +111,8 @@ internal sealed class SourceWriter(
         {
             try
             {
-                // Above a pending value, which a stopping node may save at the same time.
-                var (version, isPending) = await RecordAsync(key, cancellationToken).ConfigureAwait(false);
-                await SaveAsync(key, value, isPending ? new CacheVersion(version.Value.Next()) : version, held, cancellationToken).ConfigureAwait(false);
-                await update().ConfigureAwait(false);
+                var (version, isPending) = await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
+                await UpdateAsync(key, update).ConfigureAwait(false);
                 if (!await records.TryRemoveAsync(key, version, CancellationToken.None).ConfigureAwait(false) || isPending)
                 {
                     // Another node has written since, and its value may have been replaced here. Or a read has found the pending value.
@@ -107,8 +122,82 @@ internal sealed class SourceWriter(
             catch (Exception)
             {
                 // The database may have the value all the same, so the cache must not keep the old one.
-                _ = Unfinished.FinishAsync(key);
+                _ = Unfinished.FinishAsync(key, mustForget: true);
                 throw;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Writes to the database in a transaction, and caches nothing. The key must have an <see cref="OpenWrites">open write</see>, whose end
+    /// removes the record.
+    /// </summary>
+    /// <param name="key">The key.</param>
+    /// <param name="write">Writes to the database.</param>
+    /// <param name="isRepeated">The transaction has written the key before, so it does not wait for other writers of the key.</param>
+    /// <param name="cancellationToken">Cancels the waits, and is passed on to the database.</param>
+    public async ValueTask WriteInTransactionAsync(string key, DatabaseWrite write, bool isRepeated, CancellationToken cancellationToken)
+    {
+        if (!isRepeated && await FindAsync(key, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget })
+        {
+            // Another node has written behind. A rollback must keep that value, and a commit must replace it, so it is saved first.
+            var finished = Unfinished.FinishAsync(key);
+            await finished.WaitAsync(options.SaveTimeout, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (!finished.IsCompleted)
+            {
+                throw new TimeoutException(
+                    $"An earlier value of the key has not reached the database of \"{name}\" within {options.SaveTimeout} (SaveTimeout). Nothing was written.");
+            }
+        }
+
+        var wait = isRepeated ? TimeSpan.Zero : LockWaitInTransaction;
+        var held = await records.TryLockAsync(key, options.SaveTimeout, wait, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
+
+            // Some databases ignore the ambient transaction, and have the value already.
+            await forget(key, CancellationToken.None).ConfigureAwait(false);
+        }
+        finally
+        {
+            await (held?.DisposeAsync() ?? default).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<(CacheVersion Version, bool IsPending)> RecordAndSaveAsync(
+        string key, DatabaseWrite write, CacheLock? held, CancellationToken cancellationToken)
+    {
+        var (version, isPending) = await RecordAsync(key, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            // Above a pending value, which a stopping node may save at the same time.
+            var above = isPending ? new CacheVersion(version.Value.Next()) : version;
+            await SaveAsync(key, token => write(above, token), held, hasCaller: true, cancellationToken).ConfigureAwait(false);
+            return (version, isPending);
+        }
+        catch (Exception)
+        {
+            // The save may have committed, and the caller may read the key next. If this fails, the record makes a node forget it later.
+            await forget(key, CancellationToken.None).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+    }
+
+    /// <summary>The database has the value, so the write succeeds also if the cache cannot take it.</summary>
+    private async Task UpdateAsync(string key, Func<ValueTask>? update)
+    {
+        try
+        {
+            await (update?.Invoke() ?? forget(key, CancellationToken.None)).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (update is not null)
+        {
+            await forget(key, CancellationToken.None).ConfigureAwait(false);
+            if (_uncachedValues.TryPass())
+            {
+                Log.SavedValueNotCached(logger, name, exception);
             }
         }
     }
@@ -137,7 +226,7 @@ internal sealed class SourceWriter(
         for (var attempt = 0; attempt < MaximumRecordAttempts; attempt++)
         {
             var record = found is { } item ? SourceRecord.Read(item.Value) with { Writer = self() } : new SourceRecord(SourceTask.Forget, self(), default);
-            if (await records.TrySetAsync(key, record.ToBytes(), found?.Version ?? CacheVersion.None, Unlimited, cancellationToken).ConfigureAwait(false) is { } version)
+            if (await records.TrySetAsync(key, record.ToBytes(), found?.Version ?? CacheVersion.None, SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false) is { } version)
             {
                 return (version, record.Task != SourceTask.Forget);
             }
@@ -151,10 +240,15 @@ internal sealed class SourceWriter(
     /// <summary>Finishes the recorded write. False if another node does it, or if there is a newer one by now.</summary>
     private async Task<bool> TryFinishAsync(string key, Finish finish)
     {
+        if (Open.IsOpen(key))
+        {
+            return true;
+        }
+
         if (finish.MustForget)
         {
+            // At once, because the lock may be held for long. And again under the lock, because its holder may cache an older value.
             await forget(key, CancellationToken.None).ConfigureAwait(false);
-            finish.MustForget = false;
         }
 
         var held = await records.TryLockAsync(key, options.SaveTimeout).ConfigureAwait(false);
@@ -175,6 +269,12 @@ internal sealed class SourceWriter(
     {
         if (await records.GetForChangeAsync(key).ConfigureAwait(false) is not { } item)
         {
+            if (finish.MustForget)
+            {
+                await forget(key, CancellationToken.None).ConfigureAwait(false);
+                finish.MustForget = false;
+            }
+
             // A write of this node that was cancelled may still be on its way. Unlike the read, this question waits for it.
             return await isAbsent(key).ConfigureAwait(false);
         }
@@ -192,7 +292,9 @@ internal sealed class SourceWriter(
         {
             if (record.Task != SourceTask.Forget)
             {
-                await SaveAsync(key, record.Task == SourceTask.Save ? record.Value : default(ReadOnlyMemory<byte>?), item.Version, held, CancellationToken.None).ConfigureAwait(false);
+                var value = record.Task == SourceTask.Save ? record.Value : default(ReadOnlyMemory<byte>?);
+                await SaveAsync(key, token => save(key, value, item.Version, token), held, hasCaller: false, CancellationToken.None)
+                    .ConfigureAwait(false);
             }
         }
         catch (Exception exception) when (IsGivenUp(key, finish.Attempts, exception))
@@ -200,7 +302,8 @@ internal sealed class SourceWriter(
             isGivenUp = true;
         }
 
-        await forget(key, CancellationToken.None).ConfigureAwait(false);
+        await forget(OpenWrites.KeyOf(record) ?? key, CancellationToken.None).ConfigureAwait(false);
+        finish.MustForget = false;
         var isRemoved = await records.TryRemoveAsync(key, item.Version).ConfigureAwait(false);
         if (isGivenUp)
         {
@@ -212,12 +315,13 @@ internal sealed class SourceWriter(
         return isRemoved;
     }
 
-    private async Task SaveAsync(string key, ReadOnlyMemory<byte>? value, CacheVersion version, CacheLock? held, CancellationToken cancellationToken)
+    private async Task SaveAsync(
+        string key, Func<CancellationToken, Task> write, CacheLock? held, bool hasCaller, CancellationToken cancellationToken)
     {
         using var unlocked = held is null ? new CancellationTokenSource(options.SaveTimeout, time) : null;
         var timeout = held?.Lost ?? unlocked!.Token;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
-        var saving = save(key, value, version, end.Token);
+        var saving = write(end.Token);
         try
         {
             // A call that ignores its token must not keep the others waiting.
@@ -229,18 +333,22 @@ internal sealed class SourceWriter(
         }
         finally
         {
+            if (hasCaller && !saving.IsCompleted)
+            {
+                // The save has the caller's own object, which the caller may change as soon as its call has ended.
+                await saving.WaitAsync(TimeToCancel, time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (!saving.IsCompleted && _lateSaves.TryPass())
+                {
+                    Log.SaveOutlivesItsCall(logger, name);
+                }
+            }
+
             if (!saving.IsCompleted)
             {
-                _ = ForgetAfterAsync(key, saving);
+                // The save may still commit, after a read has brought the old row back into the cache.
+                await Open.BeginAsync(key, saving, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
-    }
-
-    /// <summary>A save that was given up may still commit, after a read has brought the old row back into the cache.</summary>
-    private async Task ForgetAfterAsync(string key, Task saving)
-    {
-        await saving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _ = Unfinished.FinishAsync(key, mustForget: true);
     }
 
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "It is the application's code; without an answer from it the value is kept.")]

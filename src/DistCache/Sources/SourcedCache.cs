@@ -1,12 +1,17 @@
 using System.Buffers;
+using System.Collections.Concurrent;
+using System.Collections.Frozen;
+using System.Transactions;
+using DistCache.Serialization;
 using DistCache.Sources;
 using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache;
 
 /// <summary>
 /// A cache in front of a database. It loads what it does not have, once in the whole cluster, and writes to the database as <see cref="SourceOptions.Write"/> says. Register it
-/// with <c>AddSourcedCache</c>.
+/// with <c>AddSourcedCache</c>. Its calls take part in an ambient <see cref="TransactionScope"/>: other callers see a write after the commit.
 /// </summary>
 /// <typeparam name="TKey">The type of the keys, such as <see cref="int"/>, <see cref="Guid"/> or <see cref="string"/>.</typeparam>
 /// <typeparam name="TValue">The type of the values.</typeparam>
@@ -14,13 +19,21 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     where TKey : notnull, ISpanParsable<TKey>
     where TValue : class
 {
+    // So many keys of one call are read at the same time. Each may need a connection to the database.
+    private const int ManyAtOnce = 16;
+
+    private static readonly HybridCacheEntryOptions OnlyCached = new() { Flags = HybridCacheEntryFlags.DisableUnderlyingData };
+
     private readonly string _name;
     private readonly HybridCache _cache;
     private readonly IHybridCacheSerializer<TValue> _serializer;
     private readonly SourceCalls<TKey, TValue> _calls;
     private readonly SourceWrite _write;
+    private readonly FrozenSet<string> _mayBeLost;
     private readonly HybridCacheEntryOptions _entryOptions;
     private readonly SourceWriter _writer;
+    private readonly Func<Transaction, TransactionWrites> _makeWrites;
+    private readonly ConcurrentDictionary<Transaction, TransactionWrites> _transactions = new();
 
     internal SourcedCache(
         string name,
@@ -28,81 +41,163 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         IHybridCacheSerializer<TValue> serializer,
         SourceCalls<TKey, TValue> calls,
         SourceOptions options,
+        TimeProvider time,
+        ILogger logger,
         Func<Func<string, ReadOnlyMemory<byte>?, CacheVersion, CancellationToken, Task>, Func<string, CancellationToken, ValueTask>, SourceWriter> makeWriter)
     {
         (_name, _cache, _serializer, _calls, _write) = (name, cache, serializer, calls, options.Write);
+        _mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         _entryOptions = new HybridCacheEntryOptions { Expiration = options.Expiration };
-        _writer = makeWriter(SaveAsync, _cache.RemoveAsync);
+        _writer = makeWriter(SaveRecordAsync, ForgetCachedAsync);
+        _makeWrites = transaction => new TransactionWrites(transaction, name, _writer, ForgetCachedAsync, options.SaveTimeout, time, logger);
     }
 
     string ISource.Name => _name;
 
     SourceWriter ISource.Writer => _writer;
 
-    /// <summary>Reads a value, and loads it from the database if the cache does not have it. Null if the database has none either, which the cache remembers too.</summary>
+    /// <summary>
+    /// Reads a value, and loads it from the database if the cache does not have it. Null if the database has none either, which the cache
+    /// remembers too. A caller in a transaction reads that transaction's writes, and what it loads is not cached.
+    /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="ArgumentException">The text of the key does not have the whole key.</exception>
     public ValueTask<TValue?> GetAsync(TKey key, CancellationToken cancellationToken = default) =>
-        _cache.GetOrCreateAsync(SourceKey<TKey>.ToText(key), (this, key), static (state, token) => state.Item1.LoadAsync(state.key, token), _entryOptions, tags: null, cancellationToken);
+        ReadAsync(key, SourceKey<TKey>.ToText(key), FindActiveTransaction(), cancellationToken);
+
+    /// <summary>Reads several values as <see cref="GetAsync"/> does, 16 at a time; in a transaction, one at a time.</summary>
+    /// <param name="keys">The keys. A key may occur more than once.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The values by key, without the keys that have no value. If one read throws, the call throws that exception.</returns>
+    /// <exception cref="ArgumentException">A key is null, or its text does not have the whole key. Nothing was loaded.</exception>
+    public async ValueTask<IReadOnlyDictionary<TKey, TValue>> GetManyAsync(IEnumerable<TKey> keys, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        (TKey Key, string Text)[] all = [.. keys.Distinct().Select(static key => (key, SourceKey<TKey>.ToText(key)))];
+        var transaction = FindActiveTransaction();
+        var found = new ConcurrentDictionary<TKey, TValue>();
+
+        // A second connection at the same time would make the transaction a distributed one.
+        var limits = new ParallelOptions { MaxDegreeOfParallelism = transaction is null ? ManyAtOnce : 1, CancellationToken = cancellationToken };
+        await Parallel.ForEachAsync(all, limits, async (one, token) =>
+        {
+            if (await ReadAsync(one.Key, one.Text, transaction, token).ConfigureAwait(false) is { } value)
+            {
+                found[one.Key] = value;
+            }
+        }).ConfigureAwait(false);
+        return found;
+    }
 
     /// <summary>Writes a value to the database and the cache, in the order of <see cref="SourceOptions.Write"/>.</summary>
     /// <param name="key">The key.</param>
-    /// <param name="value">The value. To remove one, call <see cref="RemoveAsync"/>.</param>
-    /// <param name="cancellationToken">Cancels the wait. The value may still be written.</param>
-    /// <exception cref="InvalidOperationException">The source was added without <c>save</c>.</exception>
+    /// <param name="value">
+    /// The value. Write-through and write-around pass this object to <c>save</c>, so do not change it during the call. To remove a value,
+    /// call <see cref="RemoveAsync"/>.
+    /// </param>
+    /// <param name="cancellationToken">Cancels the call, which then waits at most a second for <c>save</c>. The value may still be written.</param>
+    /// <exception cref="InvalidOperationException">
+    /// The source was added without <c>save</c>. Or it writes behind, and the value does not survive serialization: see
+    /// <see cref="SourceOptions.MayBeLost"/>. Nothing was written.
+    /// </exception>
     /// <exception cref="DistCacheUnavailableException">The nodes that have the key did not answer in time. Whether the value was written is unknown.</exception>
     /// <exception cref="TimeoutException">The database did not answer within <see cref="SourceOptions.SaveTimeout"/>.</exception>
+    /// <exception cref="TransactionException">The ambient transaction has ended.</exception>
     public ValueTask SetAsync(TKey key, TValue value, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(value);
         if (_calls.Save is null)
         {
-            throw new InvalidOperationException($"The source \"{_name}\" can only be read: pass a save function to AddSourcedCache.");
-        }
-
-        var text = SourceKey<TKey>.ToText(key);
-        var bytes = new ArrayBufferWriter<byte>();
-        _serializer.Serialize(value, bytes);
-        return _write switch
-        {
-            SourceWrite.Behind => _writer.WriteBehindAsync(text, bytes.WrittenMemory, cancellationToken),
-            SourceWrite.Around => _writer.WriteThroughAsync(text, bytes.WrittenMemory, () => _cache.RemoveAsync(text, CancellationToken.None), cancellationToken),
-            _ => _writer.WriteThroughAsync(text, bytes.WrittenMemory, () => _cache.SetAsync(text, value, _entryOptions, tags: null, CancellationToken.None), cancellationToken),
-        };
-    }
-
-    /// <summary>Deletes a value from the database and the cache.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="cancellationToken">Cancels the wait. The value may still be deleted.</param>
-    /// <exception cref="InvalidOperationException">The source was added without <c>delete</c>.</exception>
-    /// <exception cref="DistCacheUnavailableException">The nodes that have the key did not answer in time. Whether the value was deleted is unknown.</exception>
-    /// <exception cref="TimeoutException">The database did not answer within <see cref="SourceOptions.SaveTimeout"/>.</exception>
-    public ValueTask RemoveAsync(TKey key, CancellationToken cancellationToken = default)
-    {
-        if (_calls.Delete is null)
-        {
-            throw new InvalidOperationException($"The source \"{_name}\" cannot delete: pass a delete function to AddSourcedCache.");
+            throw new InvalidOperationException(
+                $"The source \"{_name}\" can only be read: pass a save function to AddSourcedCache, or a type that implements IWritableCacheSource.");
         }
 
         var text = SourceKey<TKey>.ToText(key);
         return _write == SourceWrite.Behind
-            ? _writer.WriteBehindAsync(text, value: null, cancellationToken)
-            : _writer.WriteThroughAsync(text, value: null, () => _cache.RemoveAsync(text, CancellationToken.None), cancellationToken);
+            ? WriteBehindAsync(text, SerializeWhole(value), cancellationToken)
+            : WriteThroughAsync(key, text, value, cancellationToken);
     }
+
+    /// <summary>Deletes a value from the database and the cache. To keep it in the database, call <see cref="ForgetAsync"/>.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="cancellationToken">Cancels the call, which then waits at most a second for <c>delete</c>. The value may still be deleted.</param>
+    /// <exception cref="InvalidOperationException">The source was added without <c>delete</c>.</exception>
+    /// <exception cref="DistCacheUnavailableException">The nodes that have the key did not answer in time. Whether the value was deleted is unknown.</exception>
+    /// <exception cref="TimeoutException">The database did not answer within <see cref="SourceOptions.SaveTimeout"/>.</exception>
+    /// <exception cref="TransactionException">The ambient transaction has ended.</exception>
+    public ValueTask RemoveAsync(TKey key, CancellationToken cancellationToken = default)
+    {
+        if (_calls.Delete is null)
+        {
+            throw new InvalidOperationException(
+                $"The source \"{_name}\" cannot delete: pass a delete function to AddSourcedCache, or a type that implements IWritableCacheSource.");
+        }
+
+        var text = SourceKey<TKey>.ToText(key);
+        return _write == SourceWrite.Behind
+            ? WriteBehindAsync(text, value: null, cancellationToken)
+            : WriteThroughAsync(key, text, value: null, cancellationToken);
+    }
+
+    /// <summary>
+    /// Removes a value from the cache of the whole cluster, so that the next read loads it. The database is not touched, and a value that
+    /// waits for write-behind stays. In a transaction the cache forgets the key again after the commit.
+    /// </summary>
+    /// <param name="key">The key.</param>
+    /// <param name="cancellationToken">Cancels the wait. The value may still be forgotten.</param>
+    /// <exception cref="DistCacheUnavailableException">The nodes that have the key did not answer in time.</exception>
+    public ValueTask ForgetAsync(TKey key, CancellationToken cancellationToken = default) =>
+        ForgetNowAndAtCommitAsync(SourceKey<TKey>.ToText(key), cancellationToken);
+
+    /// <summary>Does what <see cref="ForgetAsync"/> does for all keys of this source, with one message to each node.</summary>
+    /// <param name="cancellationToken">Cancels the wait. The values may still be forgotten.</param>
+    public ValueTask ForgetAllAsync(CancellationToken cancellationToken = default) =>
+        ForgetNowAndAtCommitAsync(TransactionWrites.AllKeys, cancellationToken);
 
     /// <summary>Waits until the database has everything that was written on this node before the call. A host does this before its node leaves.</summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     public Task FlushAsync(CancellationToken cancellationToken = default) => _writer.Unfinished.FinishAllAsync(cancellationToken);
 
-    private async ValueTask<TValue?> LoadAsync(TKey key, CancellationToken cancellationToken)
+    // A transaction that has ended has no rows of its own any more.
+    private static Transaction? FindActiveTransaction() =>
+        AmbientTransaction.Find() is { TransactionInformation.Status: TransactionStatus.Active } transaction ? transaction : null;
+
+    private ValueTask<TValue?> ReadAsync(TKey key, string text, Transaction? transaction, CancellationToken cancellationToken) =>
+        transaction is null
+            ? _cache.GetOrCreateAsync(
+                text,
+                (Source: this, Key: key, Text: text),
+                static (state, token) => state.Source.LoadAsync(state.Key, state.Text, transaction: null, token),
+                _entryOptions,
+                tags: null,
+                cancellationToken)
+            : ReadInTransactionAsync(key, text, transaction, cancellationToken);
+
+    // A load in a transaction may see uncommitted rows or an old snapshot, so neither the cache nor another caller gets its value.
+    private async ValueTask<TValue?> ReadInTransactionAsync(TKey key, string text, Transaction transaction, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        var writes = _transactions.GetValueOrDefault(transaction);
+        if (writes is not null && writes.TryGetDeferred(text, out var deferred))
+        {
+            return Deserialize(deferred);
+        }
+
+        var cached = writes?.HasChanged(text) == true
+            ? null
+            : await _cache.GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken).ConfigureAwait(false);
+        return cached ?? await LoadAsync(key, text, transaction, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async ValueTask<TValue?> LoadAsync(TKey key, string text, Transaction? transaction, CancellationToken cancellationToken)
     {
         try
         {
             // With each strategy, because another node may write behind.
-            if (await _writer.FindAsync(SourceKey<TKey>.ToText(key), cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget } record)
+            if (await _writer.FindAsync(text, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget } record)
             {
-                return record.Task == SourceTask.Delete ? null : _serializer.Deserialize(new ReadOnlySequence<byte>(record.Value));
+                return record.Task == SourceTask.Delete ? null : Deserialize(record.Value);
             }
         }
         catch (DistCacheUnavailableException) when (_write != SourceWrite.Behind)
@@ -110,24 +205,111 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             // The database has everything that was written with this strategy.
         }
 
-        return await _calls.RunAsync(services => _calls.Load(services, key, cancellationToken)).ConfigureAwait(false);
+        return transaction is null
+            ? await AmbientTransaction.RunOutsideAsync(Load).ConfigureAwait(false)
+            : await AmbientTransaction.RunAsync(transaction, Load).ConfigureAwait(false);
+
+        ValueTask<TValue?> Load() => _calls.RunAsync(services => _calls.Load(services, key, cancellationToken));
     }
 
-    // Writes what this node or another one has recorded. On another thread, since the application's code may block it.
-    private Task SaveAsync(string text, ReadOnlyMemory<byte>? value, CacheVersion version, CancellationToken cancellationToken) => Task.Run(
-        async () =>
+    // A null value is deleted.
+    private ValueTask WriteThroughAsync(TKey key, string text, TValue? value, CancellationToken cancellationToken)
+    {
+        if (AmbientTransaction.Find() is { } transaction)
         {
-            var key = SourceKey<TKey>.Parse(text);
-            if (value is { } bytes)
-            {
-                var save = _calls.Save ?? throw new InvalidOperationException($"Another node has written to \"{_name}\", but here the source has no save function.");
-                await _calls.RunAsync(services => save(services, key, _serializer.Deserialize(new ReadOnlySequence<byte>(bytes)), version, cancellationToken)).ConfigureAwait(false);
-            }
-            else
-            {
-                var delete = _calls.Delete ?? throw new InvalidOperationException($"Another node has deleted from \"{_name}\", but here the source has no delete function.");
-                await _calls.RunAsync(services => delete(services, key, version, cancellationToken)).ConfigureAwait(false);
-            }
+            return WritesOf(transaction).WriteAsync(text, Write, cancellationToken);
+        }
+
+        // On another thread, since the application's code may block it.
+        var isCached = value is not null && _write == SourceWrite.Through;
+        return _writer.WriteThroughAsync(text, (version, token) => Task.Run(() => Write(version, token), token), isCached ? Update : null, cancellationToken);
+
+        Task Write(CacheVersion version, CancellationToken token) => WriteDatabaseAsync(key, value, version, token);
+
+        ValueTask Update() => _cache.SetAsync(text, value, _entryOptions, tags: null, CancellationToken.None);
+    }
+
+    // A null value is deleted.
+    private ValueTask WriteBehindAsync(string text, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken) =>
+        AmbientTransaction.Find() is { } transaction
+            ? WritesOf(transaction).DeferAsync(text, value, cancellationToken)
+            : _writer.WriteBehindAsync(text, value, cancellationToken);
+
+    private async ValueTask ForgetNowAndAtCommitAsync(string text, CancellationToken cancellationToken)
+    {
+        if (FindActiveTransaction() is { } transaction)
+        {
+            await WritesOf(transaction).ForgetAtEndAsync(text, cancellationToken).ConfigureAwait(false);
+        }
+
+        await ForgetCachedAsync(text, cancellationToken).ConfigureAwait(false);
+    }
+
+    private ValueTask ForgetCachedAsync(string text, CancellationToken cancellationToken) =>
+        text == TransactionWrites.AllKeys ? _cache.RemoveByTagAsync("*", cancellationToken) : _cache.RemoveAsync(text, cancellationToken);
+
+    private TransactionWrites WritesOf(Transaction transaction)
+    {
+        if (_transactions.TryGetValue(transaction, out var writes))
+        {
+            return writes;
+        }
+
+        // A scope disposes its own object for the transaction.
+        var clone = transaction.Clone();
+        writes = _transactions.GetOrAdd(clone, _makeWrites);
+        _ = writes.Ended.ContinueWith(_ => _transactions.TryRemove(clone, out var _), TaskScheduler.Default);
+        return writes;
+    }
+
+    // The database gets a copy that is read from these bytes, so they must hold the whole value.
+    private ReadOnlyMemory<byte> SerializeWhole(TValue value)
+    {
+        var bytes = new ArrayBufferWriter<byte>();
+        DataLoss? loss;
+        try
+        {
+            _serializer.Serialize(value, bytes);
+            loss = RoundTrip.FindLoss(value, bytes.WrittenMemory, _serializer, _mayBeLost);
+        }
+        catch (Exception exception)
+        {
+            loss = DataLoss.OfWriting(typeof(TValue), exception);
+        }
+
+        return loss is null
+            ? bytes.WrittenMemory
+            : throw new InvalidOperationException(
+                $"Nothing was written to \"{_name}\", because write-behind saves a deserialized copy of the value, and {loss} "
+                + "If the database does not need a member, add it to SourceOptions.MayBeLost. SourceWrite.Through saves the object itself.",
+                loss.Exception);
+    }
+
+    private TValue? Deserialize(ReadOnlyMemory<byte>? value) => value is { } bytes ? _serializer.Deserialize(new ReadOnlySequence<byte>(bytes)) : null;
+
+    // Writes what this node or another one has recorded. On another thread, since the application's code may block it.
+    private Task SaveRecordAsync(string text, ReadOnlyMemory<byte>? bytes, CacheVersion version, CancellationToken cancellationToken) => Task.Run(
+        () =>
+        {
+            var value = bytes is null
+                ? null
+                : Deserialize(bytes) ?? throw new InvalidOperationException($"The serializer has read a value of \"{_name}\" as null.");
+            return WriteDatabaseAsync(SourceKey<TKey>.Parse(text), value, version, cancellationToken);
         },
         CancellationToken.None);
+
+    // A null value is deleted.
+    private async Task WriteDatabaseAsync(TKey key, TValue? value, CacheVersion version, CancellationToken cancellationToken)
+    {
+        if (value is not null)
+        {
+            var save = _calls.Save ?? throw new InvalidOperationException($"Another node has written to \"{_name}\", but here the source has no save function.");
+            await _calls.RunAsync(services => save(services, key, value, version, cancellationToken)).ConfigureAwait(false);
+        }
+        else
+        {
+            var delete = _calls.Delete ?? throw new InvalidOperationException($"Another node has deleted from \"{_name}\", but here the source has no delete function.");
+            await _calls.RunAsync(services => delete(services, key, version, cancellationToken)).ConfigureAwait(false);
+        }
+    }
 }

@@ -18,6 +18,7 @@ internal sealed class SimulatedSource : ISource
     private readonly CacheProcess _cache;
     private readonly TimeProvider _time;
     private readonly SourceWrite _write;
+    private readonly Func<string, int?, CacheVersion, Task> _save;
     private readonly SourceRecovery _recovery;
     private readonly CancellationTokenSource _stopping = new();
     private int _calls;
@@ -31,11 +32,12 @@ internal sealed class SimulatedSource : ISource
     {
         var (life, records, abandoned) = (node.Life, new SimulatedRecords(cache.Replicator, seams, $"{Name}:"), new AbandonedWrites(cache.Replicator.Ownership, cache.Memory, cache.Clock, oldAge: TimeSpan.FromMinutes(1)));
         (_cache, _time, _write) = (cache, seams.Time, options.Write);
+        _save = (key, value, version) => database!.WriteAsync(life, key, value, version);
         Writer = new SourceWriter(
             Name,
             records,
             records.IsAbsentAsync,
-            (key, value, version, _) => database!.WriteAsync(life, key, value is { } bytes ? BitConverter.ToInt32(bytes.Span) : null, version),
+            (key, value, version, _) => _save(key, value is { } bytes ? BitConverter.ToInt32(bytes.Span) : null, version),
             (key, _) => UpdateAsync(key, null),
             () => abandoned.Self,
             options,
@@ -65,7 +67,7 @@ internal sealed class SimulatedSource : ISource
             ReadOnlyMemory<byte>? bytes = value is { } number ? BitConverter.GetBytes(number) : default(ReadOnlyMemory<byte>?);
             await (_write == SourceWrite.Behind
                 ? Writer.WriteBehindAsync(key, bytes, CancellationToken.None)
-                : Writer.WriteThroughAsync(key, bytes, () => UpdateAsync(key, value), CancellationToken.None));
+                : Writer.WriteThroughAsync(key, (version, _) => _save(key, value, version), () => UpdateAsync(key, value), CancellationToken.None));
             return true;
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or TimeoutException or InvalidOperationException)

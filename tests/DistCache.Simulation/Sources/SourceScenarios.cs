@@ -40,6 +40,35 @@ public sealed class SourceScenarios
         Assert.That(cluster.Database["k"], Is.EqualTo(2));
     }
 
+    /// <summary>
+    /// A transaction has saved a key and stays open. Meanwhile the key is written and cached by another node, each node looks for abandoned
+    /// records, and a node leaves. Then the transaction's process dies, perhaps after its commit.
+    /// </summary>
+    [Test]
+    public void OpenWrite_WhoseProcessDies_IsForgottenByAnotherNode([Range(0, 3)] int writer, [Range(1, 3)] int distanceOfLeaver)
+    {
+        using var cluster = new SourceCluster(4, seed: 1, SourceWrite.Through).Form();
+        var (dying, leaving) = (cluster.Nodes[writer], cluster.Nodes[(writer + distanceOfLeaver) % 4]);
+        var staying = cluster.Nodes.First(node => node != dying && node != leaving);
+        var begun = cluster.SourceOf(dying).Writer.Open.BeginAsync("k", new TaskCompletionSource().Task, CancellationToken.None);
+        cluster.Simulation.RunUntil(() => begun.IsCompletedSuccessfully, Second, "the record is stored");
+        cluster.Write(staying, "k", 1);
+        leaving.Leave();
+        cluster.Simulation.Run(10 * Second);
+        Assert.That(Cached(), Is.EqualTo(1), cluster.Simulation.Describe);
+
+        dying.Crash();
+        cluster.Check();
+        Assert.That(Cached(), Is.Null, cluster.Simulation.Describe);
+
+        int? Cached()
+        {
+            var read = cluster.SourceOf(staying).ReadAsync("k");
+            cluster.Simulation.RunUntil(() => read.IsCompleted, 10 * Second, "it is read");
+            return read.Result.Value;
+        }
+    }
+
     [Test]
     public void Removal_WhileAValueWaits_Wins()
     {

@@ -64,6 +64,8 @@ internal sealed class InMemoryApplication
             Serializers.Get<string>(),
             new SourceCalls<string, string>(Scopes, (_, _, _) => new(table.Row), (_, _, row, version, _) => table.SaveAsync(row, version), null),
             options,
+            _time,
+            NullLogger.Instance,
             (save, forget) => new SourceWriter(
                 "rows", records, records.IsAbsentAsync, save, forget, () => _store.Self, options, _time, NullLogger.Instance));
     }

@@ -164,7 +164,7 @@ internal sealed class InterruptedCallTests
         var write = rows.SetAsync("k", "new", cancellation.Token).AsTask();
         await committing.Task.WaitAsync(Patience.Time);
         await cancellation.CancelAsync();
-        Assert.CatchAsync<OperationCanceledException>(() => write);
+        Assert.CatchAsync<OperationCanceledException>(() => cluster.RunAsync(write));
         await cluster.RunAsync(rows.FlushAsync());
         Assert.That(await rows.GetAsync("k"), Is.EqualTo("first"));
 

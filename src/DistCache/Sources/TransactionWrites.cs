@@ -1,0 +1,265 @@
+using System.Transactions;
+using DistCache.Diagnostics;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Sources;
+
+/// <summary>
+/// What one transaction has written to one source, and what its end does to the cache.
+/// <list type="bullet">
+/// <item>Write-through and write-around save inside the transaction and cache nothing. Other readers may cache the old row until the
+/// commit, so the cache forgets the key after it.</item>
+/// <item>A write-behind cannot be rolled back, so its value is held here and stored after the commit.</item>
+/// </list>
+/// This type listens for the end and does not enlist. A second participant would turn the database's commit into a two-phase commit, which
+/// PostgreSQL, for one, refuses by default.
+/// </summary>
+/// <param name="transaction">The transaction. Disposing its scope must not dispose this object.</param>
+/// <param name="name">The name of the source.</param>
+/// <param name="writer">Writes to the source.</param>
+/// <param name="forget">Removes a value from the cache, or all values for <see cref="AllKeys"/>.</param>
+/// <param name="timeout">How long the end of the transaction waits for the cluster.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">The node's log.</param>
+internal sealed class TransactionWrites(
+    Transaction transaction,
+    string name,
+    SourceWriter writer,
+    Func<string, CancellationToken, ValueTask> forget,
+    TimeSpan timeout,
+    TimeProvider time,
+    ILogger logger)
+{
+    /// <summary>Stands for all keys of the source. If an application uses this text as a key, the cache only forgets more than needed.</summary>
+    public const string AllKeys = "\0all";
+
+    /// <summary>So many keys are forgotten or stored at the same time.</summary>
+    private const int ManyAtOnce = 128;
+
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
+
+    private readonly Lock _lock = new();
+    private readonly TaskCompletionSource _ended = new();
+
+    /// <summary>The keys that the cache forgets at the end, each with the storing of its open write.</summary>
+    private readonly Dictionary<string, Task?> _changed = [];
+
+    /// <summary>The last write-behind of each key; null deletes the row.</summary>
+    private readonly Dictionary<string, ReadOnlyMemory<byte>?> _deferred = [];
+
+    private bool _hasEnded;
+
+    /// <summary>Completes when the transaction has ended and the cache was told.</summary>
+    public Task Ended => _ended.Task;
+
+    /// <summary>Whether the transaction may see another row than the cache has.</summary>
+    public bool HasChanged(string key)
+    {
+        lock (_lock)
+        {
+            return _changed.ContainsKey(key) || _changed.ContainsKey(AllKeys);
+        }
+    }
+
+    public bool TryGetDeferred(string key, out ReadOnlyMemory<byte>? value)
+    {
+        lock (_lock)
+        {
+            return _deferred.TryGetValue(key, out value);
+        }
+    }
+
+    /// <summary>Writes to the database inside the transaction.</summary>
+    public async ValueTask WriteAsync(string key, DatabaseWrite write, CancellationToken cancellationToken)
+    {
+        var isRepeated = await ForgetAtEndAsync(key, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await writer.WriteInTransactionAsync(key, WriteInside, isRepeated, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            Listen();
+            if (Volatile.Read(ref _hasEnded))
+            {
+                // The transaction has timed out meanwhile, and its end may have come before this write's record.
+                _ = writer.Unfinished.FinishAsync(key, mustForget: true);
+            }
+        }
+
+        Task WriteInside(CacheVersion version, CancellationToken token) => AmbientTransaction.RunAsync(transaction, async () =>
+        {
+            await write(version, token).ConfigureAwait(false);
+            return true;
+        });
+    }
+
+    /// <summary>Holds a write-behind until the commit. What the cluster would refuse now is refused now, while the caller can roll back.</summary>
+    public async ValueTask DeferAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
+    {
+        Listen();
+        await writer.FindAsync(key, cancellationToken).ConfigureAwait(false);
+        await writer.Open.CheckRoomAsync(value?.Length ?? 0, cancellationToken).ConfigureAwait(false);
+        lock (_lock)
+        {
+            ThrowIfEndedLocked();
+            _deferred[key] = value;
+        }
+    }
+
+    /// <summary>Makes the cache forget a key when the transaction ends. True if that was asked for before.</summary>
+    public async ValueTask<bool> ForgetAtEndAsync(string key, CancellationToken cancellationToken)
+    {
+        Listen();
+        lock (_lock)
+        {
+            ThrowIfEndedLocked();
+            if (_changed.GetValueOrDefault(key) is { IsCompletedSuccessfully: true })
+            {
+                return true;
+            }
+        }
+
+        // Refuses a key that is too long, which no later attempt could finish.
+        await writer.FindAsync(key, cancellationToken).ConfigureAwait(false);
+        var stored = writer.Open.BeginAsync(key, Ended, cancellationToken);
+        lock (_lock)
+        {
+            ThrowIfEndedLocked();
+            _changed[key] = stored;
+        }
+
+        await stored.ConfigureAwait(false);
+        return false;
+    }
+
+    /// <summary>Puts this listener last, behind any that a save has added in order to commit. If the transaction has ended, it is called at once.</summary>
+    private void Listen()
+    {
+        transaction.TransactionCompleted -= OnCompleted;
+        transaction.TransactionCompleted += OnCompleted;
+    }
+
+    private void ThrowIfEndedLocked()
+    {
+        if (_hasEnded)
+        {
+            throw new TransactionAbortedException(
+                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{name}\". Begin a new transaction.");
+        }
+    }
+
+    /// <summary>Blocks the thread that commits, because a read after the scope's <c>Dispose</c> must find the new rows on every node.</summary>
+    private void OnCompleted(object? sender, TransactionEventArgs end)
+    {
+        lock (_lock)
+        {
+            if (_hasEnded)
+            {
+                return;
+            }
+
+            // From here on the two dictionaries do not change.
+            _hasEnded = true;
+        }
+
+        var status = end.Transaction!.TransactionInformation.Status;
+        if (status != TransactionStatus.Aborted)
+        {
+            TellClusterAsync(isCommitted: status == TransactionStatus.Committed).GetAwaiter().GetResult();
+        }
+
+        if (status == TransactionStatus.InDoubt)
+        {
+            _ = ForgetWhileInDoubtAsync();
+        }
+        else
+        {
+            _ended.SetResult();
+        }
+    }
+
+    private async Task TellClusterAsync(bool isCommitted)
+    {
+        using var limit = new CancellationTokenSource(timeout, time);
+        try
+        {
+            foreach (var keys in _changed.Keys.Chunk(ManyAtOnce))
+            {
+                await Task.WhenAll(keys.Select(key => forget(key, limit.Token).AsTask())).ConfigureAwait(false);
+            }
+        }
+        catch (Exception exception)
+        {
+            // The open writes try again in the background. An exception from here would hide from the caller that it has committed.
+            Log.CommittedKeysNotForgotten(logger, name, exception);
+        }
+
+        if (isCommitted)
+        {
+            await StoreDeferredAsync().ConfigureAwait(false);
+        }
+        else if (_deferred.Count > 0)
+        {
+            Log.ValuesInDoubtDropped(logger, _deferred.Count, name);
+        }
+    }
+
+    /// <summary>Tries only while the committing caller waits: an attempt after that could replace the caller's next write.</summary>
+    private async Task StoreDeferredAsync()
+    {
+        List<Exception> failures = [];
+        foreach (var writes in _deferred.Chunk(ManyAtOnce))
+        {
+            // After a failure each further group would wait as long.
+            using var limit = new CancellationTokenSource(failures.Count == 0 ? timeout : RetryDelay, time);
+            var outcomes = await Task.WhenAll(writes.Select(write => TryStoreAsync(write.Key, write.Value, limit.Token))).ConfigureAwait(false);
+            failures.AddRange(outcomes.OfType<Exception>());
+        }
+
+        if (failures.Count > 0)
+        {
+            Log.CommittedValuesNotStored(logger, failures.Count, name, failures[0]);
+        }
+    }
+
+    /// <summary>Returns the failure; null if the cluster has the value.</summary>
+    private async Task<Exception?> TryStoreAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken limit)
+    {
+        for (Exception? failure = null; ;)
+        {
+            try
+            {
+                var backPressure = await writer.StoreBehindAsync(key, value, limit).ConfigureAwait(false);
+                await backPressure.WaitAsync(limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                return null;
+            }
+            catch (DistCacheUnavailableException exception) when (!limit.IsCancellationRequested)
+            {
+                failure = exception;
+                await Task.Delay(RetryDelay, time, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            catch (Exception exception)
+            {
+                return failure ?? exception;
+            }
+        }
+    }
+
+    /// <summary>The database may still commit. The cache forgets the keys again at doubling intervals, until the time-out is over.</summary>
+    private async Task ForgetWhileInDoubtAsync()
+    {
+        for (var passed = TimeSpan.Zero; passed < timeout;)
+        {
+            var delay = TimeSpan.FromTicks(Math.Min(Math.Max(passed.Ticks, RetryDelay.Ticks), (timeout - passed).Ticks));
+            await Task.Delay(delay, time).ConfigureAwait(false);
+            passed += delay;
+            foreach (var key in _changed.Keys)
+            {
+                _ = writer.Unfinished.FinishAsync(key, mustForget: true);
+            }
+        }
+
+        _ended.SetResult();
+    }
+}
