@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Sources;
 
+[CancelAfter(Patience.Milliseconds)]
 internal sealed class ForgetAndGetManyTests : TableTest
 {
     [Test]

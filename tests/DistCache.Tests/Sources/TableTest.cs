@@ -7,7 +7,6 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Tests.Sources;
 
 /// <summary>Nodes of one cluster in front of a <see cref="TransactionalTable"/> whose row 1 is "old".</summary>
-[CancelAfter(Patience.Milliseconds)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal abstract class TableTest
 {

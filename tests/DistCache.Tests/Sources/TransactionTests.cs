@@ -7,6 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Tests.Sources;
 
 /// <summary>Cache and database agree however an ambient transaction ends, and no other caller sees its rows before the commit.</summary>
+[CancelAfter(Patience.Milliseconds)]
 internal sealed class TransactionTests : TableTest
 {
     [Test]

@@ -1,6 +1,7 @@
 namespace DistCache.Tests.Sources;
 
 /// <summary>Cache and database agree after a write that fails in any way.</summary>
+[CancelAfter(Patience.Milliseconds)]
 internal sealed class WriteEndTests : TableTest
 {
     [Test]
