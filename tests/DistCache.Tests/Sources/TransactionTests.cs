@@ -120,6 +120,24 @@ internal sealed class TransactionTests : TableTest
     }
 
     [Test]
+    public async Task Commit_OfAStoreThatListensForTheEnd_IsForgottenAfterThatListener()
+    {
+        var cache = await StartNodeAsync(SourceWrite.Through);
+        Table.AfterWrite = (_, _) =>
+        {
+            Transaction.Current!.TransactionCompleted += (_, _) =>
+            {
+                cache.FlushAsync().GetAwaiter().GetResult();
+                OutsideAsync(() => cache.GetAsync(1)).GetAwaiter().GetResult();
+                Table[1] = "from the listener";
+            };
+            return Task.CompletedTask;
+        };
+        await CommitAsync(cache, "new");
+        Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("from the listener"));
+    }
+
+    [Test]
     public async Task GetMany_InATransaction_LoadsOneKeyAtATime()
     {
         var cache = await StartNodeAsync(SourceWrite.Through);
@@ -127,7 +145,7 @@ internal sealed class TransactionTests : TableTest
         Table.AfterRead = async _ =>
         {
             Interlocked.Add(ref overlaps, Interlocked.Increment(ref running) - 1);
-            await OutsideAsync(() => Hosts[0].Services.GetRequiredService<IDistCache>().IncrementAsync("takes a while"));
+            await Task.Yield();
             Interlocked.Decrement(ref running);
         };
         using var scope = NewScope();
