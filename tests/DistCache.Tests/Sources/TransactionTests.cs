@@ -250,7 +250,7 @@ internal sealed class TransactionTests : TableTest
     }
 
     [Test]
-    public async Task Save_ThatOutlivesItsTransaction_DoesNotCommitOnItsOwn()
+    public async Task Save_ThatOutlivesItsTransaction_DoesNotCommitOnItsOwn([Values] bool commits)
     {
         var cache = await StartNodeAsync(SourceWrite.Through);
         using var aborted = new CancellationTokenSource();
@@ -261,11 +261,22 @@ internal sealed class TransactionTests : TableTest
             await goesOn.Task;
             seen.SetResult(Transaction.Current?.TransactionInformation.Status);
         };
-        using (NewScope())
+        Exception? failure = null;
+        try
         {
+            using var scope = NewScope();
             await Assert.ThatAsync(() => cache.SetAsync(1, "new", aborted.Token).AsTask(), Throws.InstanceOf<OperationCanceledException>());
+            if (commits)
+            {
+                scope.Complete();
+            }
+        }
+        catch (TransactionAbortedException exception)
+        {
+            failure = exception;
         }
 
+        Assert.That(failure, commits ? Is.Not.Null : Is.Null);
         goesOn.SetResult();
         Assert.That(await seen.Task.WaitAsync(Token), Is.EqualTo(TransactionStatus.Aborted));
     }
