@@ -81,15 +81,22 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
 
         var filled = type.Properties.Where(property => property.Get is not null && FindSetter(property, seen) is not null).ToList();
         var unfilled = Members.FieldsOf(made).Except(filled.Select(MemberSetter.FieldOf).OfType<FieldInfo>()).ToList();
+
+        // System.Text.Json cannot pass an object whose reference it preserves to a constructor.
+        var fits = HasFittingConstructor(type)
+            && (plain.ReferenceHandler is null
+                || plain.ReferenceHandler == ReferenceHandler.IgnoreCycles
+                || type.Properties.All(static property =>
+                    property.AssociatedParameter is null || property.PropertyType.IsValueType || property.PropertyType == typeof(string)));
         if (made.GetConstructor(Members.Declared, Type.EmptyTypes) is not { } constructor)
         {
             // If the JSON has a value for each field, a constructor has nothing to add.
-            return !HasFittingConstructor(type) && unfilled.Count == 0 ? () => RuntimeHelpers.GetUninitializedObject(made) : null;
+            return !fits && unfilled.Count == 0 ? () => RuntimeHelpers.GetUninitializedObject(made) : null;
         }
 
         // The public constructor of an entity makes a new one, and may raise an event for that. It is used only if the object would
         // otherwise lack a parameter's value, or a value that the constructor may compute.
-        var isNeeded = HasFittingConstructor(type)
+        var isNeeded = fits
             && (type.Properties.Any(property => property.AssociatedParameter is not null && !filled.Contains(property))
                 || unfilled.Exists(static field => ComparedField.IsData(field.FieldType) && Members.ElementOf(field.FieldType) is null));
         return isNeeded ? null : () => constructor.Invoke(null);

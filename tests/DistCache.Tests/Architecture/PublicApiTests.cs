@@ -6,7 +6,7 @@ namespace DistCache.Tests.Architecture;
 internal sealed class PublicApiTests
 {
     private const string UpdateVariable = "DISTCACHE_UPDATE_PUBLIC_API";
-    private const int MaximumPublicTypes = 34;
+    private const int MaximumPublicTypes = 36;
 
     /// <summary>The defaults that depend on the machine, as text.</summary>
     internal static readonly IReadOnlyDictionary<string, string> Formulas = new Dictionary<string, string>

@@ -123,6 +123,8 @@ internal static class Entities
         public override string ToString() => $"{Owner} {string.Join(',', Prices)} {Revision}";
     }
 
+    public sealed record Shipment(Basket Basket, List<Line> Lines);
+
     public sealed record Mixed(
         DateTime At,
         DateTimeOffset Local,

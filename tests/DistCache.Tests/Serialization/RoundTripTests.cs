@@ -98,6 +98,15 @@ internal sealed class RoundTripTests
     }
 
     [Test]
+    public void Json_WithPreservedReferences_ReadsRecordsWhoseParametersAreObjects()
+    {
+        var options = new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve };
+        var serializer = new SerializerTable(static _ => null, _ => options, []).Get<Shipment>();
+        var copy = Copy(new Shipment(new Basket("ann"), [Line.Of("pen", 2)]), serializer);
+        Assert.That($"{copy.Basket.Owner} {copy.Lines.Single()}", Is.EqualTo("ann 2 pen"));
+    }
+
+    [Test]
     public void FindLoss_EachKindOfLoss_NamesTheMember()
     {
         using (Assert.EnterMultipleScope())
