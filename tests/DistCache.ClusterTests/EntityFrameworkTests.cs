@@ -83,7 +83,7 @@ internal sealed class EntityFrameworkTests
         Assert.That(_outcomes.Keys, Does.Contain((Ending.TransactionCommits, Outcome.Written)).And.Contain((Ending.Normally, Outcome.Written)));
 
         // A cache that keeps nothing would agree with the table too.
-        await CacheOf(0).SetAsync(Customers, Customer.Register(Customers, "last", new Address("Street", "Town")), token);
+        await CacheOf(0).SetAsync(Customers, new Customer(Customers, "last", new Address("Street", "Town")), token);
         await CacheOf(0).FlushAsync(token);
         await CacheOf(0).GetAsync(Customers, token);
         await using var scope = _hosts[0].Services.CreateAsyncScope();
@@ -105,7 +105,7 @@ internal sealed class EntityFrameworkTests
 
     private static Customer NewCustomer(int id, string name, Random random)
     {
-        var customer = Customer.Register(id, name, new Address($"Street {random.Next()}", "Town"));
+        var customer = new Customer(id, name, new Address($"Street {random.Next()}", "Town"));
         customer.PasswordHash = random.Next(6) == 0 ? $"hash {name}" : null;
         for (var i = random.Next(3); i > 0; i--)
         {

@@ -82,12 +82,11 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         var filled = type.Properties.Where(property => property.Get is not null && FindSetter(property, seen) is not null).ToList();
         var unfilled = Members.FieldsOf(made).Except(filled.Select(MemberSetter.FieldOf).OfType<FieldInfo>()).ToList();
 
-        // System.Text.Json cannot pass an object whose reference it preserves to a constructor.
+        // System.Text.Json cannot preserve the references of members if it calls a constructor with parameters.
         var fits = HasFittingConstructor(type)
             && (plain.ReferenceHandler is null
                 || plain.ReferenceHandler == ReferenceHandler.IgnoreCycles
-                || type.Properties.All(static property =>
-                    property.AssociatedParameter is null || property.PropertyType.IsValueType || property.PropertyType == typeof(string)));
+                || type.Properties.All(static property => property.PropertyType.IsValueType || property.PropertyType == typeof(string)));
         if (made.GetConstructor(Members.Declared, Type.EmptyTypes) is not { } constructor)
         {
             // If the JSON has a value for each field, a constructor has nothing to add.

@@ -7,6 +7,8 @@ internal sealed class Customer
 {
     private readonly List<Purchase> _purchases = [];
 
+    public Customer(int id, string name, Address address) => (Id, Name, Address) = (id, name, address);
+
     private Customer()
     {
     }
@@ -23,8 +25,6 @@ internal sealed class Customer
 
     [JsonIgnore]
     public string? PasswordHash { get; set; }
-
-    public static Customer Register(int id, string name, Address address) => new() { Id = id, Name = name, Address = address };
 
     public void Buy(string article, decimal price)
     {
