@@ -13,9 +13,13 @@ internal sealed class ObjectMemory(long sizeLimit)
     /// <summary>Skip at most this many recently used objects, then evict regardless.</summary>
     private const int SecondChances = 100;
 
+    /// <summary>A full memory takes one of so many serialized objects that were read from the cluster.</summary>
+    private const int AdmissionInterval = 32;
+
     private readonly Lock _lock = new();
     private readonly LinkedList<KeptObject> _order = new();
     private long _bytes;
+    private uint _refusals;
 
     public long SizeLimit => sizeLimit;
 
@@ -24,6 +28,12 @@ internal sealed class ObjectMemory(long sizeLimit)
 
     /// <summary>Whether an object that the cluster has too is small enough to be kept.</summary>
     public bool MayKeepCopy(long bytes) => bytes <= sizeLimit / LargestPart;
+
+    /// <summary>
+    /// Whether a serialized object that was read from the cluster is worth keeping. It saves its next reader little, and if more objects
+    /// are in use than fit, keeping each would only give the garbage collector work. A popular object still gets in after some reads.
+    /// </summary>
+    public bool Admits(long bytes) => Bytes + bytes <= sizeLimit || ++_refusals % AdmissionInterval == 0;
 
     /// <summary>Puts an object into its table, in the place of whatever the key has.</summary>
     public void Add(KeptObject added)

@@ -90,7 +90,8 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     /// <param name="before">What <see cref="Peek(string)"/> gave before the read.</param>
     public void KeepRead<T>(string key, T value, in HybridEntry entry, long lifetime, double trustMilliseconds, KeptObject? before)
     {
-        if (lifetime > 0 && store.Objects.MayKeepCopy(BytesOf(key, entry)))
+        var bytes = BytesOf(key, entry);
+        if (lifetime > 0 && store.Objects.MayKeepCopy(bytes) && (Demand<T>.IsShared || before is not null || store.Objects.Admits(bytes)))
         {
             var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
             var kept = Describe(key, value, entry, entry, entry.Payload, end) with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(end, trustMilliseconds) };

@@ -44,6 +44,19 @@ internal sealed class ObjectMemoryTests
         Assert.That((memory.Bytes, _table.Count), Is.EqualTo((2 * ObjectBytes, 2)));
     }
 
+    [TestCase(Fitting - 1, 320)]
+    [TestCase(Fitting, 10)]
+    public void Admits_AllWhileThereIsRoom_AndFewAfterThat(int kept, int admitted)
+    {
+        var memory = new ObjectMemory(Fitting * ObjectBytes);
+        for (var i = 0; i < kept; i++)
+        {
+            Keep(memory, $"{i}");
+        }
+
+        Assert.That(Enumerable.Range(0, 320).Count(_ => memory.Admits(ObjectBytes)), Is.EqualTo(admitted));
+    }
+
     [Test]
     public void ReplaceAndRemove_OfAnObjectThatWasReplaced_LeaveItsSuccessor()
     {
