@@ -11,6 +11,8 @@ namespace DistCache.Serialization;
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A member that the trimmer has removed holds no data.")]
 internal sealed class ComparedField
 {
+    private const string LazyLoader = "Microsoft.EntityFrameworkCore.Infrastructure.ILazyLoader";
+
     private static readonly ConcurrentDictionary<Type, ComparedField[]> Known = new();
 
     private readonly string[] _names;
@@ -35,26 +37,28 @@ internal sealed class ComparedField
     /// <summary>JSON shows it: it is public, or has a public property, without <c>[JsonIgnore]</c>.</summary>
     public bool IsVisible { get; }
 
-    /// <summary>The fields of a type that hold data. Of a collection only the automatic properties count, beside its elements.</summary>
+    private bool IsBesideElements =>
+        !Members.IsOfFramework(Field.DeclaringType!) && (IsVisible || Members.IsAutomatic(Field)) && !IsNamed(nameof(ICollection.Count));
+
+    /// <summary>The fields of a type that hold data. Of a collection only those count that the application has added beside its elements.</summary>
     public static ComparedField[] Of(Type type) => Known.GetOrAdd(type, static type =>
     [
         .. Members.FieldsOf(type)
-            .Where(field => IsData(field.FieldType)
-                && (!type.IsAssignableTo(typeof(IEnumerable)) || (Members.IsAutomatic(field) && !Members.IsOfFramework(field.DeclaringType!))))
-            .Select(field => new ComparedField(type, field)),
+            .Where(IsData)
+            .Select(field => new ComparedField(type, field))
+            .Where(field => !type.IsAssignableTo(typeof(IEnumerable)) || field.IsBesideElements),
     ]);
 
     public bool IsNamed(string name) => _names.Contains(name);
 
     public bool IsAmong(IReadOnlySet<string> names) => names.Count > 0 && _names.Any(names.Contains);
 
-    /// <summary>Event handlers, locks, lazily computed values and injected services belong to one object in one process.</summary>
-    public static bool IsData(Type type) =>
-        !type.IsPointer
-        && !type.IsAssignableTo(typeof(Delegate))
+    /// <summary>Event handlers, locks and injected services belong to one object in one process.</summary>
+    public static bool IsData(FieldInfo field) =>
+        field.FieldType is { IsPointer: false, Namespace: not "System.Threading", FullName: not LazyLoader } type
         && !type.IsAssignableTo(typeof(ILogger))
         && type != typeof(IServiceProvider)
-        && type.Namespace != "System.Threading"
-        && !Members.IsMadeOf(type, typeof(Lazy<>))
-        && type.FullName != "Microsoft.EntityFrameworkCore.Infrastructure.ILazyLoader";
+        && !(type.IsAssignableTo(typeof(Delegate)) && (IsEvent(field) || type.Name.Contains("EventHandler", StringComparison.Ordinal)));
+
+    private static bool IsEvent(FieldInfo field) => field.DeclaringType!.GetEvent(field.Name, Members.Declared) is not null;
 }

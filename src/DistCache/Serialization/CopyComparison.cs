@@ -51,10 +51,16 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             return DataLoss.OfValue(member);
         }
 
+        if (original is Delegate || Members.IsMadeOf(original.GetType(), typeof(Lazy<>)))
+        {
+            // What they would compute cannot be compared. It is enough that the copy has one.
+            return null;
+        }
+
         (original, copy) = (Unwrap(original), Unwrap(copy));
         var type = TypeOf(original);
         var isCollection = original is IEnumerable and not (string or JsonNode) && copy is IEnumerable;
-        if (!isCollection && type != TypeOf(copy) && original is not JsonNode)
+        if (type != TypeOf(copy) && original is not JsonNode && (!isCollection || (original is not IEnumerator && ComparedField.Of(type).Length > 0)))
         {
             return DataLoss.OfType(member, type, copy.GetType());
         }

@@ -29,7 +29,7 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         {
             var property = type.Properties[i];
             var isParameter = create is null && property.AssociatedParameter is not null;
-            if (property.Get is not null && !isParameter && FindSetter(property, []) is { } setter)
+            if (property.Get is not null && !isParameter && FindSetter(property, []) is { } setter && setter.Set != property.Set)
             {
                 Apply(type, i, setter);
             }
@@ -60,9 +60,10 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         || (type.ConstructorAttributeProvider is ConstructorInfo chosen
             && chosen.GetParameters().Length == type.Properties.Count(static property => property.AssociatedParameter is { IsMemberInitializer: false }));
 
-    /// <summary>The class has constants of its own type that are compared by identity, as an enumeration class has. A copy would equal none.</summary>
+    /// <summary>An enumeration class: it has only its constants, which are compared by identity. A copy would equal none of them.</summary>
     private static bool HasIdentity(Type type) =>
         type.IsClass
+        && type.GetConstructors().Length == 0
         && type.GetMethod(nameof(Equals), [typeof(object)])?.DeclaringType == typeof(object)
         && Array.Exists(type.GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic), field => field.FieldType == type);
 
@@ -94,10 +95,11 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         }
 
         // The public constructor of an entity makes a new one, and may raise an event for that. It is used only if the object would
-        // otherwise lack a parameter's value, or a value that the constructor may compute.
+        // otherwise lack a parameter's value, or a value that the constructor may compute. A list of an abstract type is
+        // taken for the list of those events.
         var isNeeded = fits
             && (type.Properties.Any(property => property.AssociatedParameter is not null && !filled.Contains(property))
-                || unfilled.Exists(static field => ComparedField.IsData(field.FieldType) && Members.ElementOf(field.FieldType) is null));
+                || unfilled.Exists(static field => ComparedField.IsData(field) && Members.ElementOf(field.FieldType) is not { IsAbstract: true }));
         return isNeeded ? null : () => constructor.Invoke(null);
     }
 

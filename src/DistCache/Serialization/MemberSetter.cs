@@ -87,9 +87,14 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
         {
             try
             {
-                return isCollection && get(owner) is IEnumerable shown && value is IEnumerable read
-                    ? shown.Cast<object?>().Count() == read.Cast<object?>().Count()
-                    : Equals(get(owner), value);
+                if (!isCollection || value is null)
+                {
+                    return Equals(get(owner), value);
+                }
+
+                // Elements that were read are other objects. So only a getter that is empty, or that filters its field, counts as right.
+                var shown = CountOf(get(owner));
+                return shown == CountOf(value) && (shown == 0 || shown != CountOf(field.GetValue(owner)));
             }
             catch (Exception)
             {
@@ -97,6 +102,8 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
                 return false;
             }
         }
+
+        static int? CountOf(object? collection) => (collection as IEnumerable)?.Cast<object?>().Count();
     }
 
     /// <summary>

@@ -282,6 +282,62 @@ internal static class Entities
         public override string ToString() => $"{CustomerId} {Errors.Count} {Events.Count} {Headers.GetValueOrDefault("VIA")}";
     }
 
+    public sealed class Place
+    {
+        public static readonly Place Empty = new();
+
+        public string City { get; set; } = "";
+    }
+
+    public sealed class User
+    {
+        private readonly List<string> _roles = ["user"];
+        private readonly int[] _scores = new int[2];
+
+        public Place Home { get; private set; } = Place.Empty;
+
+        public IReadOnlyList<string> Roles => _roles;
+
+        public IReadOnlyList<int> Scores => _scores;
+
+        public User Promoted()
+        {
+            (Home, _roles[0], _scores[1]) = (new Place { City = "Oslo" }, "admin", 4);
+            return this;
+        }
+
+        public override string ToString() => $"{Home.City} {Roles[0]} {Scores[1]}";
+    }
+
+    public sealed class Offer
+    {
+        private readonly Lazy<int> _gross = null!;
+        private readonly Dictionary<string, int> _byName = [];
+
+        public Offer(int net) => (Net, _gross, _byName["net"]) = (net, new(() => 2 * Net), net);
+
+        private Offer()
+        {
+        }
+
+        public int Net { get; private set; }
+
+        public override string ToString() => $"{_gross.Value} {_byName["net"]}";
+    }
+
+    public sealed class Tally : List<int>
+    {
+        private int _bonus;
+
+        public int Bonus { get => _bonus; set => _bonus = value; }
+    }
+
+    public sealed class Deferred
+    {
+        [JsonIgnore]
+        public Lazy<int>? Total { get; set; }
+    }
+
     public sealed class Cart
     {
         public Cart() => Items.CollectionChanged += (_, _) => Total = Items.Sum();

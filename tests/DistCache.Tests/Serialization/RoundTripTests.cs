@@ -45,6 +45,12 @@ internal sealed class RoundTripTests
     }
 
     [Test]
+    public void Json_MembersThatTheConstructorSeeds_GetTheirLaterValues() => AssertSurvives(new User().Promoted(), "Oslo admin 4");
+
+    [Test]
+    public void Json_PublicConstructorThatComputesPrivateState_IsStillUsed() => AssertSurvives(new Offer(3), "6 3");
+
+    [Test]
     public void Json_ObservableCollection_KeepsItsSubscribers() => AssertSurvives(new Cart { Items = { 2, 3 } }, "5");
 
     [Test]
@@ -125,6 +131,9 @@ internal sealed class RoundTripTests
             Assert.That(LossOf(new SortedSet<int>([1, 2], Comparer<int>.Create(static (x, y) => y - x)))?.Member, Is.EqualTo("SortedSet"));
             Assert.That(LossOf(Ticket.Paid())?.Member, Is.EqualTo("Status.Name"));
             Assert.That(LossOf(new Holder<Status> { Content = Status.Paid })?.Exception, Is.InstanceOf<NotSupportedException>());
+            Assert.That(LossOf(new Tally { Bonus = 1 })?.Member, Is.EqualTo("Tally.Bonus"));
+            Assert.That(LossOf(new Holder<IReadOnlyList<int>> { Content = new Page { Total = 80 } })?.Member, Is.EqualTo("Holder.Content"));
+            Assert.That(LossOf(new Deferred { Total = new(1) })?.Member, Is.EqualTo("Deferred.Total"));
             Assert.That(LossOf(new Drawing(5))?.Member, Is.EqualTo("Drawing.Shape"));
             Assert.That(LossOf(new Holder<IComparable> { Content = 5 })?.Exception, Is.InstanceOf<NotSupportedException>());
         }
