@@ -38,10 +38,14 @@ internal sealed class Claim
     {
         (_store, _key, _lease, _readAt) = (store, key, LeaseOf(store.Options), store.Time.GetTimestamp());
         _version = held?.Version ?? default;
+        Number = StartedAt = store.NextMoment();
         _old = keepsObject ? held : null;
     }
 
-    /// <summary>The moment at which the claim was taken.</summary>
+    /// <summary>The moment at which the claim was taken or borrowed.</summary>
+    public ulong StartedAt { get; }
+
+    /// <summary>No other claim has this number. A borrowed claim has that of the claim or origin which it continues.</summary>
     public ulong Number { get; private init; }
 
     /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
@@ -51,8 +55,8 @@ internal sealed class Claim
     public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
 
     /// <summary>
-    /// The right to replace an entry for as long as it stays the same, or <see cref="HybridEntry.Continues"/> the number; 0 for none.
-    /// Nothing is written for it, so no other caller waits for its holder.
+    /// The right to replace an entry for as long as it stays the same, or <see cref="HybridEntry.Continues"/> the number (0 for none)
+    /// with no object of a factory that started later. Nothing is written for it, so no other caller waits for its holder.
     /// </summary>
     public static Claim Borrow(HybridStore store, byte[] key, HybridEntry? held, ulong number) =>
         new(store, key, held, keepsObject: false) { Number = number, IsBorrowed = true };
@@ -65,7 +69,7 @@ internal sealed class Claim
     /// <returns>The claim, or why there is none: <see cref="ChangeOutcome.NotExpected"/> if the entry is another one by now.</returns>
     public static async ValueTask<(Claim? Claim, ChangeOutcome Outcome)> TakeAsync(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
     {
-        var claim = new Claim(store, key, held, keepsObject) { Number = store.NextMoment() };
+        var claim = new Claim(store, key, held, keepsObject);
         var (value, milliseconds) = claim.Present();
         var reply = await store.ChangeAsync(key, claim._version, value, milliseconds).ConfigureAwait(false);
         if (reply.Outcome == ChangeOutcome.Changed)
@@ -182,7 +186,7 @@ internal sealed class Claim
     private async ValueTask<bool> TryFindAsync()
     {
         var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);
-        if (held.Entry is not { } entry || !(IsBorrowed ? entry.Continues(Number) : entry.Claim == Number))
+        if (held.Entry is not { } entry || !(IsBorrowed ? entry.Continues(Number) && entry.StartedAt < StartedAt : entry.Claim == Number))
         {
             _isLost = held.IsKnown && _wasTaken;
             return false;

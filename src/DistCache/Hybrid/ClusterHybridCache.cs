@@ -132,6 +132,9 @@ internal sealed class ClusterHybridCache : HybridCache
         }
     }
 
+    /// <summary>Whether a factory of the key runs or its object is being stored. Tests wait for a refresh by it.</summary>
+    public bool IsMaking(string key) => _scope.Flights.Of(key).Length > 0;
+
     /// <summary>Answers from the local cache if that needs no look at the entry.</summary>
     private bool TryHit<T>(KeptObject? kept, HybridCacheEntryOptions? options, CancellationToken cancellationToken, [MaybeNullWhen(false)] out T value)
     {

@@ -62,11 +62,13 @@ internal sealed record Demand<T>(
     /// <summary>Serializes an object, and decides what the cluster gets for it. Throws what the serializer throws, unless the loss policy takes that.</summary>
     /// <param name="value">The object.</param>
     /// <param name="startedAt">The moment at which its factory started.</param>
-    public PackedObject Pack(T value, ulong startedAt)
+    /// <param name="origin">See <see cref="HybridEntry.Origin"/>; 0 if the object continues no other.</param>
+    public PackedObject Pack(T value, ulong startedAt, ulong origin = 0)
     {
         var head = new HybridEntry
         {
             StartedAt = startedAt,
+            Origin = origin,
             Lifetime = Settings.Lifetime,
             Staleness = Remaining - Settings.Lifetime,
             Remaining = Remaining,
@@ -107,11 +109,11 @@ internal sealed record Demand<T>(
     }
 
     /// <summary>The same; null if the serializer throws.</summary>
-    public PackedObject? TryPack(T value, ulong startedAt)
+    public PackedObject? TryPack(T value, ulong startedAt, ulong origin = 0)
     {
         try
         {
-            return Pack(value, startedAt);
+            return Pack(value, startedAt, origin);
         }
         catch (Exception exception)
         {

@@ -50,11 +50,11 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
     }
 
     /// <summary>Notes that the factory starts. Returns the moment from which removals of its tags count.</summary>
-    public ulong Start(ulong claimNumber)
+    public ulong Start(Claim? claim)
     {
-        var startedAt = claimNumber != 0 ? claimNumber : Scope.Store.NextMoment();
+        var startedAt = claim?.StartedAt ?? Scope.Store.NextMoment();
         Volatile.Write(ref _startedAt, startedAt);
-        Volatile.Write(ref _claim, claimNumber);
+        Volatile.Write(ref _claim, claim?.Number ?? 0);
         return startedAt;
     }
 

@@ -10,14 +10,14 @@ namespace DistCache.Hybrid;
 /// <code>
 /// 0    1   0xD8, which begins no text
 /// 1    1   the format, 1
-/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder, 8 its writer has asked the loss policy
-/// 3    8   the clock when its factory started, or that of the entry which it continues; compared with the removals of its tags
+/// 2    1   1 there is an object, 2 it is null, 4 it is a placeholder, 8 its writer has asked the loss policy, 16 it has an origin
+/// 3    8   the clock when its factory started, to compare with the removals of its tags
 /// 11   8   for how many milliseconds it is fresh
 /// 19   8   for how many it is kept after that
 /// 27   8   the number of the claim to make it, 0 for none
 /// 35   4   the node that has the claim
 /// 39   2   the number n of tags
-/// 41   8n  their hashes
+/// 41   8n  their hashes. With flag 16 the last one is the origin, which release 0.2 takes for a tag that is never removed
 /// …        the serialized object
 /// </code>
 /// </summary>
@@ -31,6 +31,7 @@ internal readonly record struct HybridEntry
     private const byte NullFlag = 2;
     private const byte PlaceholderFlag = 4;
     private const byte CheckedFlag = 8;
+    private const byte OriginFlag = 16;
     private const int HeadBytes = 41;
 
     /// <summary>The version of the entry, for the next change.</summary>
@@ -57,6 +58,12 @@ internal readonly record struct HybridEntry
 
     public ulong StartedAt { get; init; }
 
+    /// <summary>
+    /// The <see cref="StartedAt"/> of the first object since the key was last set, removed or missing. A factory that replaces a fresh
+    /// object, or runs beside another node's, passes it on.
+    /// </summary>
+    public ulong Origin { get => field == 0 ? StartedAt : field; init; }
+
     public long Lifetime { get; init; }
 
     public long Staleness { get; init; }
@@ -73,11 +80,8 @@ internal readonly record struct HybridEntry
     /// <summary>For how many more milliseconds the object is fresh; negative once it is expired.</summary>
     public long FreshFor => Remaining == Expiration.Never ? Expiration.Never : Remaining - Staleness;
 
-    /// <summary>
-    /// Whether no caller has set or removed the key since a claim or an object with this number was seen. A claim passes its number on to
-    /// the object that is stored under it, as <see cref="StartedAt"/>, and so does an object that a borrowed claim replaces.
-    /// </summary>
-    public bool Continues(ulong number) => number != 0 && (Claim == number || StartedAt == number);
+    /// <summary>Whether no caller has set or removed the key since this claim or origin was seen. A claim becomes the origin of its object.</summary>
+    public bool Continues(ulong number) => number != 0 && (Claim == number || Origin == number);
 
     /// <summary>Reads the value of an entry. One of another format has no object: it is replaced.</summary>
     public static HybridEntry Read(ReadOnlyMemory<byte> value, EntryVersion version, long remaining)
@@ -88,6 +92,8 @@ internal readonly record struct HybridEntry
             return new HybridEntry { Version = version, Remaining = remaining };
         }
 
+        var originBytes = (head[2] & OriginFlag) != 0 ? Math.Min(sizeof(ulong), TagBytesOf(head)) : 0;
+        var tagBytes = TagBytesOf(head) - originBytes;
         return new HybridEntry
         {
             Version = version,
@@ -101,7 +107,8 @@ internal readonly record struct HybridEntry
             Staleness = BinaryPrimitives.ReadInt64LittleEndian(head[19..]),
             Claim = BinaryPrimitives.ReadUInt64LittleEndian(head[27..]),
             Claimant = BinaryPrimitives.ReadUInt32LittleEndian(head[35..]),
-            Tags = value.Slice(HeadBytes, TagBytesOf(head)),
+            Origin = originBytes > 0 ? BinaryPrimitives.ReadUInt64LittleEndian(head[(HeadBytes + tagBytes)..]) : 0,
+            Tags = value.Slice(HeadBytes, tagBytes),
             Payload = value[(HeadBytes + TagBytesOf(head))..],
         };
     }
@@ -109,18 +116,26 @@ internal readonly record struct HybridEntry
     /// <summary>Writes all but the serialized object.</summary>
     public void WriteHead(IBufferWriter<byte> writer)
     {
-        var head = writer.GetSpan(HeadBytes + Tags.Length);
+        var hasOrigin = Origin != StartedAt && Tags.Length < MaximumTags * sizeof(ulong);
+        var listBytes = Tags.Length + (hasOrigin ? sizeof(ulong) : 0);
+        var head = writer.GetSpan(HeadBytes + listBytes);
         head[0] = Mark;
         head[1] = Format;
-        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0) | (IsPlaceholder ? PlaceholderFlag : 0) | (IsChecked ? CheckedFlag : 0));
+        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0) | (IsPlaceholder ? PlaceholderFlag : 0)
+            | (IsChecked ? CheckedFlag : 0) | (hasOrigin ? OriginFlag : 0));
         BinaryPrimitives.WriteUInt64LittleEndian(head[3..], StartedAt);
         BinaryPrimitives.WriteInt64LittleEndian(head[11..], Lifetime);
         BinaryPrimitives.WriteInt64LittleEndian(head[19..], Staleness);
         BinaryPrimitives.WriteUInt64LittleEndian(head[27..], Claim);
         BinaryPrimitives.WriteUInt32LittleEndian(head[35..], Claimant);
-        BinaryPrimitives.WriteUInt16LittleEndian(head[39..], (ushort)(Tags.Length / sizeof(ulong)));
+        BinaryPrimitives.WriteUInt16LittleEndian(head[39..], (ushort)(listBytes / sizeof(ulong)));
         Tags.Span.CopyTo(head[HeadBytes..]);
-        writer.Advance(HeadBytes + Tags.Length);
+        if (hasOrigin)
+        {
+            BinaryPrimitives.WriteUInt64LittleEndian(head[(HeadBytes + Tags.Length)..], Origin);
+        }
+
+        writer.Advance(HeadBytes + listBytes);
     }
 
     /// <summary>The value's bytes.</summary>

@@ -23,6 +23,9 @@ internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Tab
 
     public ulong StartedAt { get; init; }
 
+    /// <inheritdoc cref="HybridEntry.Origin"/>
+    public ulong Origin { get; init; }
+
     public ReadOnlyMemory<byte> Tags { get; init; }
 
     /// <summary>When its local lifetime ends.</summary>

@@ -34,12 +34,12 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
         var (began, poll, readsCluster) = (_store.Time.GetTimestamp(), FirstPoll, demand.Settings.ReadsCluster);
         while (isKnown && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
         {
-            if (held is { } present && NumberToBorrow(present) is not 0 and var number && !_store.IsRemoved(number, demand.Tags.Span, _scope.Everything))
+            if (held is { } present && NumberToBorrow(present) is not 0 and var number)
             {
                 return await MakeAsync(Claim.Borrow(_store, demand.EntryKey, present, number), held).ConfigureAwait(false);
             }
 
-            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)) && !IsOfOtherFlags(claimed))
+            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)))
             {
                 await Task.Delay(poll < left ? poll : left, _store.Time, abandoned).ConfigureAwait(false);
                 poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
@@ -85,10 +85,10 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
     {
         if (!demand.Settings.ReadsCluster)
         {
-            return held.HasObject && _scope.IsFresh(held) ? held.StartedAt : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim : 0;
+            return _scope.IsFresh(held) ? held.Origin : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim : 0;
         }
 
-        return IsOfOtherFlags(held) ? held.Claim : held.IsPlaceholder && _scope.IsFresh(held) ? held.StartedAt : 0;
+        return IsOfOtherFlags(held) ? held.Claim : held.IsPlaceholder && _scope.IsFresh(held) ? held.Origin : 0;
     }
 
     /// <summary>The entry is claimed by a flight of this process whose callers have other flags.</summary>
@@ -101,7 +101,7 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
     /// <param name="held">The present entry.</param>
     private async Task<Made<T>> MakeAsync(Claim? claim, HybridEntry? held)
     {
-        var startedAt = flight.Start(claim?.Number ?? 0);
+        var startedAt = flight.Start(claim);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
         var renewal = claim is { IsBorrowed: false } ? RenewAsync(claim, stop.Token) : Task.CompletedTask;
         T value;
@@ -143,12 +143,12 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
     {
         var settings = final.Settings;
         var needsBytes = settings.WritesCluster || settings.WritesLocally || !Demand<T>.IsShared;
-        var packed = needsBytes ? final.TryPack(value, startedAt) : null;
+        var packed = needsBytes ? final.TryPack(value, startedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0) : null;
         var isStored = false;
         if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
         {
             // Another placeholder would end the objects that other processes keep under the present one.
-            var hasPlaceholder = packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
+            var hasPlaceholder = settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
             packed = hasPlaceholder ? packed with { Stored = held!.Value } : packed;
             isStored = hasPlaceholder || await TryStoreAsync(packed.Bytes, final.Remaining, claim).ConfigureAwait(false);
         }

@@ -61,12 +61,12 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
             return !(readsCluster && fresh?.StartedAt > kept.StartedAt) && MarkUsed(kept);
         }
 
-        if (fresh is not { } entry || entry.StartedAt != kept.StartedAt)
+        if (fresh is not { } entry || entry.Origin != kept.Origin)
         {
             return false;
         }
 
-        if (HashOf(entry) != kept.PayloadHash)
+        if (entry.StartedAt != kept.StartedAt || HashOf(entry) != kept.PayloadHash)
         {
             // Another factory has replaced the object, but no caller has set or removed the key.
             return !readsCluster && MarkUsed(kept);
@@ -160,6 +160,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
             Payload = Demand<T>.IsShared || serialized.IsNull ? default(ReadOnlyMemory<byte>?) : payload,
             PayloadHash = HashOf(stored),
             StartedAt = stored.StartedAt,
+            Origin = stored.Origin,
             Tags = stored.Tags.ToArray(),
             End = end,
         };

@@ -224,6 +224,45 @@ internal sealed class HybridContractTests
     }
 
     [Test]
+    public async Task TwoFactories_ThatReplaceAnObject_LeaveThatOfTheLaterCall(
+        [Values] bool isFirstARefresh, [Values] bool endsFirstFirst, CancellationToken token)
+    {
+        const HybridCacheEntryFlags Force = DisableLocalCache | DisableDistributedCacheRead;
+        var cache = Create(static services => services.AddDistCacheHybridCache(static options => options.RefreshAhead = true));
+        await GetAsync(cache, "price 1");
+        _time.Advance(TimeSpan.FromSeconds(270));
+        TaskCompletionSource<string> older = new(), newer = new();
+        _ = Ask(older, isFirstARefresh ? None : Force | DisableCompression);
+        var second = Ask(newer, Force);
+        if (endsFirstFirst)
+        {
+            older.SetResult("price 2");
+            await WaitForAsync("price 2");
+        }
+
+        newer.SetResult("price 3");
+        await second;
+        older.TrySetResult("price 2");
+        while (((ClusterHybridCache)cache).IsMaking("k"))
+        {
+            await Task.Delay(5, token);
+        }
+
+        Assert.That(await GetAsync(cache, "none", DisableLocalCache | DisableUnderlyingData), Is.EqualTo("price 3"));
+
+        Task<string> Ask(TaskCompletionSource<string> made, HybridCacheEntryFlags flags) =>
+            cache.GetOrCreateAsync("k", _ => new ValueTask<string>(made.Task), new() { Flags = flags }, cancellationToken: CancellationToken.None).AsTask();
+
+        async Task WaitForAsync(string stored)
+        {
+            while (await GetAsync(cache, "none", DisableLocalCache | DisableUnderlyingData) != stored)
+            {
+                await Task.Delay(5, token);
+            }
+        }
+    }
+
+    [Test]
     public async Task Factory_ThatAsksForItsOwnKeyWithOtherFlags_GetsItsAnswer(CancellationToken token)
     {
         var cache = Create();
