@@ -96,6 +96,26 @@ internal sealed class HybridCacheTests : ClusterTest
     }
 
     [Test]
+    public async Task NodeOfRelease02_SharesObjectsReplacementsAndTagsBothWays()
+    {
+        using var released = new ReleasedNode("0.2", hasHybridCache: true);
+        await released.BuildAsync();
+        var cluster = NewCluster(2, NodeHost.ConsoleRole, PatientCalls, PatientWait);
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1, released.Program));
+        await cluster.WaitUntilAgreedAsync();
+        foreach (var (writer, reader) in new[] { (cluster[0], cluster[1]), (cluster[1], cluster[0]) })
+        {
+            Assert.That(await writer.CreateAsync(Keys(20), "made", TimeSpan.Zero), Has.All.EqualTo("made"));
+            Assert.That(await reader.CreateAsync(Keys(20), "missed", TimeSpan.Zero), Has.All.EqualTo("made"));
+            await writer.ReplaceAsync(Keys(20), "replaced");
+            Assert.That(await reader.CreateAsync(Keys(20), "missed", TimeSpan.Zero), Has.All.EqualTo("replaced"));
+            await reader.RemoveTagAsync();
+        }
+
+        Assert.That(await cluster[1].CreateAsync(Keys(20), "last", TimeSpan.Zero), Has.All.EqualTo("last"));
+    }
+
+    [Test]
     public void AddHybridCache_BehindAddDistCache_IsMicrosofts()
     {
         Assert.That(TypeOf(static services => services.AddDistCache(static _ => { }).AddHybridCache()), Does.StartWith("Microsoft."));

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The commands of a node that need this build's HybridCache.</summary>
+/// <summary>The commands of a node that need HybridCache, which release 0.1 lacks.</summary>
 /// <param name="cache">The cache.</param>
 /// <param name="others">Does all other commands.</param>
 internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Task<Reply>> others)
@@ -18,6 +18,10 @@ internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Tas
             case Command.Create:
                 var values = await Task.WhenAll(command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), tags: [Tag]).AsTask()));
                 return reply with { Values = values };
+            case Command.Replace:
+                var forced = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableLocalCache | HybridCacheEntryFlags.DisableDistributedCacheRead };
+                await Task.WhenAll(command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), forced, [Tag]).AsTask()));
+                return reply;
             case Command.RemoveTag:
                 await cache.RemoveByTagAsync(Tag);
                 return reply;

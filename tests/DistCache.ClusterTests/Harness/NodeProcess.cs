@@ -134,6 +134,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>Gets each key from HybridCache by a factory that returns this value after a while.</summary>
     public async Task<string?[]> CreateAsync(string[] keys, string value, TimeSpan duration) => (await AskAsync(Command.Create, keys, value, duration)).Values!;
 
+    /// <summary>Replaces the object of each key in HybridCache by a factory that returns this value.</summary>
+    public Task ReplaceAsync(string[] keys, string value) => AskAsync(Command.Replace, keys, value, TimeSpan.Zero);
+
     public Task RemoveTagAsync() => AskAsync(Command.RemoveTag, []);
 
     public async Task<int> CountFactoriesAsync() => int.Parse((await AskAsync(Command.CountFactories, [])).Values![0]!, CultureInfo.InvariantCulture);

@@ -24,6 +24,9 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
     /// <summary>Gets each key from HybridCache, all at once, by a factory that takes as long as the command's time says and returns its value.</summary>
     public const string Create = "create";
 
+    /// <summary>The same by a factory that replaces the object.</summary>
+    public const string Replace = "replace";
+
     /// <summary>Removes all that this command has ever created.</summary>
     public const string RemoveTag = "remove tag";
 

@@ -7,9 +7,21 @@ namespace DistCache.ClusterTests;
 /// today's <c>Node</c> folder, which therefore uses the released API only.
 /// </summary>
 /// <param name="release">The version of a release, such as "0.1".</param>
-internal sealed class ReleasedNode(string release) : IDisposable
+/// <param name="hasHybridCache">The program also has the <see cref="HybridCommands"/>, which need release 0.2.</param>
+internal sealed class ReleasedNode(string release, bool hasHybridCache = false) : IDisposable
 {
     private const string Name = "ReleasedNode";
+
+    private const string PlainProgram = "await DistCache.ClusterTests.NodeHost.RunAsync(DistCache.ClusterTests.NodeHost.Build(args[1..]));";
+
+    private const string HybridProgram = """
+        using DistCache.ClusterTests;
+        using Microsoft.Extensions.DependencyInjection;
+
+        var host = NodeHost.Build(args[1..], builder => builder.Services.AddDistCacheHybridCache());
+        var cache = host.Services.GetRequiredService<Microsoft.Extensions.Caching.Hybrid.HybridCache>();
+        await NodeHost.RunAsync(host, new HybridCommands(cache, (_, reply) => Task.FromResult(reply)).DoAsync);
+        """;
 
     private static readonly Dictionary<string, string> Commits = new()
     {
@@ -31,10 +43,8 @@ internal sealed class ReleasedNode(string release) : IDisposable
         await ExtractLibraryAsync(root);
         var project = Path.Combine(_folder.FullName, "node", $"{Name}.csproj");
         Directory.CreateDirectory(Path.GetDirectoryName(project)!);
-        await File.WriteAllTextAsync(project, ProjectText(Path.Combine(root, "tests", "DistCache.ClusterTests", "Node")));
-        await File.WriteAllTextAsync(
-            Path.Combine(_folder.FullName, "node", "Program.cs"),
-            "await DistCache.ClusterTests.NodeHost.RunAsync(DistCache.ClusterTests.NodeHost.Build(args[1..]));");
+        await File.WriteAllTextAsync(project, ProjectText(Path.Combine(root, "tests", "DistCache.ClusterTests")));
+        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "node", "Program.cs"), hasHybridCache ? HybridProgram : PlainProgram);
 
         // The released sources passed the analyzers of their time.
         await DotNet.BuildAsync(project, Path.GetDirectoryName(Program)!, "-p:RunAnalyzers=false", "-p:TreatWarningsAsErrors=false");
@@ -55,7 +65,7 @@ internal sealed class ReleasedNode(string release) : IDisposable
         await TarFile.ExtractToDirectoryAsync(archive, _folder.FullName, overwriteFiles: false);
     }
 
-    private static string ProjectText(string nodeSources) =>
+    private string ProjectText(string tests) =>
         $"""
         <Project Sdk="Microsoft.NET.Sdk">
           <PropertyGroup>
@@ -66,7 +76,8 @@ internal sealed class ReleasedNode(string release) : IDisposable
           <ItemGroup>
             <FrameworkReference Include="Microsoft.AspNetCore.App" />
             <ProjectReference Include="../src/DistCache/DistCache.csproj" />
-            <Compile Include="{System.Security.SecurityElement.Escape(nodeSources)}/*.cs" />
+            <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/*.cs" />
+            <Compile Include="{System.Security.SecurityElement.Escape(tests)}/HybridCommands.cs" Condition="{hasHybridCache}" />
           </ItemGroup>
         </Project>
         """;
