@@ -31,9 +31,10 @@ public static class DistCacheExtensions
     public static async ValueTask<CacheItem<T>?> GetAsync<T>(this IDistCache cache, string key, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(cache);
-        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
+        await TypedValuesQuery.AskOnceAsync(cache, cancellationToken).ConfigureAwait(false);
+        using var query = TypedValuesQuery.Begin(cache);
         var item = await cache.GetAsync(key, cancellationToken).ConfigureAwait(false);
-        return item is null ? null : new CacheItem<T>(values.Read<T>(item.Value), item.Version, item.ExpiresIn);
+        return item is null ? null : new CacheItem<T>(TypedValuesQuery.ValuesOf(cache).Read<T>(item.Value), item.Version, item.ExpiresIn);
     }
 
     /// <summary>Stores an object, whatever is there, and returns its version. A type that loses data in its serializer is logged once.</summary>
@@ -49,8 +50,26 @@ public static class DistCacheExtensions
         this IDistCache cache, string key, T value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(cache);
-        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
-        return await cache.SetAsync(key, values.Write(value), options, cancellationToken).ConfigureAwait(false);
+        await TypedValuesQuery.AskOnceAsync(cache, cancellationToken).ConfigureAwait(false);
+        using var query = TypedValuesQuery.Begin(cache);
+        var values = TypedValuesQuery.ValuesOf(cache);
+        CacheVersion version;
+        try
+        {
+            version = await cache.SetAsync(key, values.Write(value), options, cancellationToken).ConfigureAwait(false);
+        }
+        catch when (query is not null)
+        {
+            // If the default serializer cannot write the type, no write would ever reach the node's cache and answer the query.
+            query.AskAgain();
+            throw;
+        }
+
+        // If only the write has answered the query, the entry has the default format.
+        var answer = TypedValuesQuery.ValuesOf(cache);
+        return query is null || answer == values
+            ? version
+            : await cache.SetAsync(key, answer.Write(value), options, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -70,14 +89,21 @@ public static class DistCacheExtensions
     /// <exception cref="DistCacheUnavailableException">
     /// No owner answered the read, also with <see cref="OnReadFailure.Miss"/>; whether the entry was changed is unknown; or other callers were faster 100 times.
     /// </exception>
-    [OverloadResolutionPriority(-1)] // A third argument of null or default fits both overloads.
+    [OverloadResolutionPriority(1)] // A third argument of null, default or new() fits both overloads, and means the options.
     public static async ValueTask<T?> UpdateAsync<T>(
         this IDistCache cache, string key, Func<T?, T?> update, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(cache);
         ArgumentNullException.ThrowIfNull(update);
-        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
-        return await UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken).ConfigureAwait(false);
+        await TypedValuesQuery.AskOnceAsync(cache, cancellationToken).ConfigureAwait(false);
+        using var query = TypedValuesQuery.Begin(cache);
+        return await UpdateUntilStoredAsync(
+            cache,
+            key,
+            update,
+            value => TypedValuesQuery.ValuesOf(cache).Read<T>(value),
+            (updated, expected) => TrySetObjectAsync(cache, key, updated, expected, options, cancellationToken),
+            cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -114,8 +140,7 @@ public static class DistCacheExtensions
             key,
             update,
             value => JsonSerializer.Deserialize(value.Span, type),
-            updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
-            options,
+            (updated, expected) => cache.TrySetAsync(key, JsonSerializer.SerializeToUtf8Bytes(updated, type), expected, options, cancellationToken),
             cancellationToken).ConfigureAwait(false);
     }
 
@@ -128,8 +153,7 @@ public static class DistCacheExtensions
         string key,
         Func<T?, T?> update,
         Func<ReadOnlyMemory<byte>, T?> read,
-        Func<T, ReadOnlyMemory<byte>> write,
-        DistributedCacheEntryOptions? options,
+        Func<T, CacheVersion, ValueTask<CacheVersion?>> trySet,
         CancellationToken cancellationToken)
     {
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
@@ -143,7 +167,7 @@ public static class DistCacheExtensions
             var updated = update(item is null ? default : read(item.Value));
             var isStored = updated is null
                 ? item is null || await cache.TryRemoveAsync(key, item.Version, cancellationToken).ConfigureAwait(false)
-                : await cache.TrySetAsync(key, write(updated), item?.Version ?? CacheVersion.None, options, cancellationToken).ConfigureAwait(false) is not null;
+                : await trySet(updated, item?.Version ?? CacheVersion.None).ConfigureAwait(false) is not null;
             if (isStored)
             {
                 return updated;
@@ -151,5 +175,20 @@ public static class DistCacheExtensions
         }
 
         throw new DistCacheUnavailableException($"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile.");
+    }
+
+    private static async ValueTask<CacheVersion?> TrySetObjectAsync<T>(
+        IDistCache cache, string key, T value, CacheVersion expected, DistributedCacheEntryOptions? options, CancellationToken cancellationToken)
+    {
+        var values = TypedValuesQuery.ValuesOf(cache);
+        var version = await cache.TrySetAsync(key, values.Write(value), expected, options, cancellationToken).ConfigureAwait(false);
+
+        // If only the write has answered the query, the entry has the default format. A newer entry of another caller stays.
+        if (version is { } stored && TypedValuesQuery.ValuesOf(cache) is var answer && answer != values)
+        {
+            return await cache.TrySetAsync(key, answer.Write(value), stored, options, cancellationToken).ConfigureAwait(false) ?? stored;
+        }
+
+        return version;
     }
 }

@@ -4,6 +4,7 @@ using System.Reflection;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Distributed;
@@ -156,6 +157,55 @@ internal sealed class TypedMethodTests : IDisposable
     }
 
     [Test]
+    public async Task Decorator_ThatDroppedItsFirstReads_WritesWithTheApplicationsSerializer([Values(1, 2)] int dropped, [Values] bool isUpdate)
+    {
+        var cache = DroppingReads(dropped);
+
+        await (isUpdate ? cache.UpdateAsync<Code>("k", static _ => new Code("a")).AsTask() : (Task)cache.SetAsync("k", new Code("a")).AsTask());
+
+        Assert.That((await _cache.GetAsync<string>("k"))?.Value, Is.EqualTo("a"));
+    }
+
+    [Test]
+    public async Task Decorator_ThatDroppedItsFirstReads_ReadsWithTheApplicationsSerializer()
+    {
+        await _cache.SetAsync("k", new Code("a"));
+        var cache = DroppingReads(2);
+
+        Assert.That(await cache.GetAsync<Code>("k"), Is.Null);
+        Assert.That((await cache.GetAsync<Code>("k"))?.Value, Is.EqualTo(new Code("a")));
+    }
+
+    [Test]
+    public async Task Decorator_WhoseValueTheDefaultSerializerRefused_IsAskedAgain()
+    {
+        var cache = DroppingReads(1);
+        var value = new Code("a") { Kind = typeof(int) };
+        Assert.That(async () => await cache.SetAsync("k", value), Throws.InstanceOf<NotSupportedException>());
+
+        await cache.SetAsync("k", value);
+
+        Assert.That((await _cache.GetAsync<string>("k"))?.Value, Is.EqualTo("a"));
+    }
+
+    [Test]
+    public async Task OwnImplementation_ThatWrapsNoCache_IsAskedForTheSerializersOnce()
+    {
+        List<string> calls = [];
+        var cache = Proxy.Of((method, arguments) =>
+        {
+            calls.Add($"{method.Name} {arguments[0]}");
+            return method.Name == nameof(IDistCache.GetAsync) ? default(ValueTask<CacheItem?>) : ValueTask.FromResult(CacheVersion.None);
+        });
+
+        await cache.SetAsync("k", 1);
+        await cache.GetAsync<int>("k");
+        await cache.SetAsync("k", 2);
+
+        Assert.That(calls, Is.EqualTo(new[] { "GetAsync distcache-serializers", "SetAsync k", "GetAsync k", "SetAsync k" }));
+    }
+
+    [Test]
     public async Task OwnImplementation_ThatWrapsNoCache_StoresJson()
     {
         CacheItem? held = null;
@@ -189,8 +239,28 @@ internal sealed class TypedMethodTests : IDisposable
     }
 
     [Test]
-    public void Update_WithNullAsItsThirdArgument_TakesItForTheJsonMetadata() => Assert.That(
-        async () => await _cache.UpdateAsync<int>("k", static held => held, null!), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("type"));
+    public async Task Set_OfANullArrayWithoutATypeArgument_StoresAnEmptyValue()
+    {
+        await _cache.SetAsync("k", (byte[]?)null);
+        Assert.That((await _cache.GetAsync("k"))?.Value.Length, Is.Zero);
+    }
+
+    [Test]
+    public async Task Update_WithAThirdArgumentWithoutAType_TakesItForTheOptions()
+    {
+        await _cache.UpdateAsync<int>("k", static held => held + 1, null);
+        await _cache.UpdateAsync<int>("k", static held => held + 1, default);
+        await _cache.UpdateAsync<int>("k", static held => held + 1, new() { SlidingExpiration = TimeSpan.FromMinutes(1) });
+
+        Assert.That(await _cache.GetAsync<int>("k"), Has.Property("Value").EqualTo(3).And.Property("ExpiresIn").EqualTo(TimeSpan.FromMinutes(1)));
+    }
+
+    [Test]
+    public async Task Update_WithJsonMetadata_StoresJson()
+    {
+        await _cache.UpdateAsync("k", static _ => "a", (JsonTypeInfo<string>)JsonSerializerOptions.Default.GetTypeInfo(typeof(string)));
+        Assert.That((await _cache.GetAsync<string>("k"))?.Value, Is.EqualTo("\"a\""));
+    }
 
     private IDistCache CacheOf(Face face) => face switch
     {
@@ -199,7 +269,16 @@ internal sealed class TypedMethodTests : IDisposable
         _ => Proxy.Of((method, arguments) => method.Invoke(_cache, [$"tenant:{arguments[0]}", .. arguments[1..]])),
     };
 
-    internal sealed record Code(string Text);
+    /// <summary>A decorator whose first reads miss without reaching the cache, as with an open circuit breaker.</summary>
+    private IDistCache DroppingReads(int count) => Proxy.Of((method, arguments) =>
+        method.Name == nameof(IDistCache.GetAsync) && count-- > 0 ? default(ValueTask<CacheItem?>) : method.Invoke(_cache, arguments));
+
+    internal sealed record Code(string Text)
+    {
+        /// <summary>JSON cannot write a type.</summary>
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+        public Type? Kind { get; init; }
+    }
 
     internal sealed class Lossy
     {
