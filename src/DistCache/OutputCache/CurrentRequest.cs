@@ -16,6 +16,8 @@ internal sealed record CurrentRequest(ValueStarts Starts, OutputCacheContext? Ca
     /// </summary>
     private const char KeySeparator = '\u001e';
 
+    public static bool IsPageKey(string key) => key.Contains(KeySeparator, StringComparison.Ordinal);
+
     /// <summary>Null outside a request.</summary>
     /// <param name="requests">Gives the request.</param>
     /// <param name="key">The key of the call.</param>
@@ -30,7 +32,7 @@ internal sealed record CurrentRequest(ValueStarts Starts, OutputCacheContext? Ca
         try
         {
             var starts = context.Features.Get<ValueStarts>() ?? ValueStarts.Begin(context, now);
-            var caching = key.Contains(KeySeparator, StringComparison.Ordinal) ? context.Features.Get<IOutputCacheFeature>()?.Context : null;
+            var caching = IsPageKey(key) ? context.Features.Get<IOutputCacheFeature>()?.Context : null;
             return new CurrentRequest(starts, caching, caching is not null && RendersAfterMiss(caching) && IsPageOf(context.Request, key));
         }
         catch (ObjectDisposedException)
@@ -41,10 +43,10 @@ internal sealed record CurrentRequest(ValueStarts Starts, OutputCacheContext? Ca
     }
 
     /// <summary>When the value that is stored now was begun; null if the request has not looked for it.</summary>
-    public ulong? TakeStart(string name)
+    public ulong? TakeStart(string name, ulong now)
     {
-        var missedAt = Starts.TakeMiss(name);
-        return Caching is null ? missedAt : Starts.Page;
+        var lookedUpAt = Starts.TakeLookUp(name, now);
+        return Caching is null ? lookedUpAt : Starts.Page;
     }
 
     /// <summary>The middleware answers a miss of only-if-cached with status 504.</summary>

@@ -22,7 +22,7 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     public async ValueTask<byte[]?> GetAsync(string key, CancellationToken cancellationToken)
     {
         var name = PageEntries.NameOf(key);
-        var value = await entries.ReadAsync(name, cancellationToken).ConfigureAwait(false) ?? await HandleMissAsync(key, name).ConfigureAwait(false);
+        var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false) ?? await HandleMissAsync(key, name).ConfigureAwait(false);
         return value?.ToArray();
     }
 
@@ -30,7 +30,7 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     {
         ArgumentNullException.ThrowIfNull(destination);
         var name = PageEntries.NameOf(key);
-        var value = await entries.ReadAsync(name, cancellationToken).ConfigureAwait(false) ?? await HandleMissAsync(key, name).ConfigureAwait(false);
+        var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false) ?? await HandleMissAsync(key, name).ConfigureAwait(false);
         if (value is null)
         {
             return false;
@@ -56,11 +56,14 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     {
         var name = PageEntries.NameOf(key);
         var now = hybrid.NextMoment();
-        var startedAt = CurrentRequest.Find(requests, key, now)?.TakeStart(name) ?? now;
+        var startedAt = CurrentRequest.Find(requests, key, now)?.TakeStart(name, now) ?? now;
         try
         {
-            await entries.WriteAsync(name, value, tags, startedAt, validFor, cancellationToken).ConfigureAwait(false);
-            renders.End(name, RenderOutcome.Stored);
+            var isValid = await entries.WriteAsync(name, value, tags, startedAt, validFor, cancellationToken).ConfigureAwait(false);
+            if (CurrentRequest.IsPageKey(key))
+            {
+                renders.End(name, isValid ? RenderOutcome.Stored : RenderOutcome.Failed);
+            }
         }
         catch (OperationCanceledException)
         {
@@ -72,20 +75,35 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     /// <summary>The token ends only the wait. The data have changed already, so a client that hangs up must not keep the old pages alive.</summary>
     public ValueTask EvictByTagAsync(string tag, CancellationToken cancellationToken) => new(entries.RemoveTagAsync(tag).WaitAsync(cancellationToken));
 
-    /// <summary>Returns the page if another instance was rendering it. After null the caller begins to make the value.</summary>
-    private async ValueTask<ReadOnlySequence<byte>?> HandleMissAsync(string key, string name)
+    /// <summary>A page begins with its request, so its read notes nothing.</summary>
+    private ValueTask<ReadOnlySequence<byte>?> ReadAsync(string key, string name, CancellationToken cancellationToken) =>
+        CurrentRequest.IsPageKey(key) ? entries.ReadAsync(name, cancellationToken) : ReadFragmentAsync(key, name, cancellationToken);
+
+    /// <summary>The caller may make the value after any look-up: it missed, it threw, or it found a value that is too old.</summary>
+    private async ValueTask<ReadOnlySequence<byte>?> ReadFragmentAsync(string key, string name, CancellationToken cancellationToken)
     {
-        if (CurrentRequest.Find(requests, key, hybrid.NextMoment()) is not { } request)
+        ReadOnlySequence<byte>? value = null;
+        try
         {
-            return null;
+            return value = await entries.ReadAsync(name, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            var now = hybrid.NextMoment();
+            CurrentRequest.Find(requests, key, now)?.Starts.NoteLookUp(name, isHit: value is not null, now);
+        }
+    }
+
+    /// <summary>Returns the page if another instance was rendering it. After null the caller begins to make the value.</summary>
+    private ValueTask<ReadOnlySequence<byte>?> HandleMissAsync(string key, string name)
+    {
+        if (!CurrentRequest.IsPageKey(key) || CurrentRequest.Find(requests, key, hybrid.NextMoment()) is not { } request)
+        {
+            return default;
         }
 
-        var page = request.MayWait ? await renders.WaitOrBeginAsync(name, request).ConfigureAwait(false) : null;
-        if (page is null)
-        {
-            request.Starts.NoteMiss(name, hybrid.NextMoment());
-        }
-
-        return page;
+        // Outside the middleware, a value with the key of a page is a fragment.
+        request.Starts.NoteLookUp(name, isHit: false, hybrid.NextMoment());
+        return request.MayWait ? renders.WaitOrBeginAsync(name, request) : default;
     }
 }

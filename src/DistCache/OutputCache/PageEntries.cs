@@ -49,7 +49,8 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
             : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
     }
 
-    public async ValueTask WriteAsync(
+    /// <summary>Returns false if the value is spoiled already, because one of its tags was removed after it was begun.</summary>
+    public async ValueTask<bool> WriteAsync(
         string name, ReadOnlySequence<byte> value, ReadOnlyMemory<string> tags, ulong startedAt, TimeSpan validFor, CancellationToken cancellationToken)
     {
         var options = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = validFor };
@@ -66,6 +67,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
         }
 
         await cache.SetAsync(name, Segment.Join((header with { FurtherParts = parts }).ToBytes(), first), options, cancellationToken).ConfigureAwait(false);
+        return !hybrid.IsRemoved(startedAt, header.Tags.Span, Everything);
     }
 
     public Task RemoveTagAsync(string tag) => hybrid.RemoveTagsAsync([HybridStore.TagOf(KeyPrefix, tag)], CancellationToken.None);

@@ -11,7 +11,7 @@ internal enum RenderOutcome : byte
     /// <summary>The request was aborted, which says nothing about the page.</summary>
     Aborted = 1,
 
-    /// <summary>The endpoint has thrown an exception before it began its response.</summary>
+    /// <summary>The endpoint has thrown an exception before it began its response, or a tag of the page was removed during the render.</summary>
     Failed = 2,
 
     /// <summary>The response was not stored, or not within the time that other instances wait.</summary>
@@ -24,9 +24,9 @@ internal enum RenderOutcome : byte
 /// <code>
 /// none or failed → claimed      a look-up has missed the page
 /// claimed → none                the page is stored, or the request is aborted
-/// claimed → failed              the endpoint has thrown; one of the waiting instances tries next
-/// claimed → uncacheable         the page was not stored, or two renders in a row have thrown; no instance waits or claims
-/// uncacheable → none            the page is stored after all, or no request has asked for it for some minutes
+/// claimed → failed              the endpoint has thrown, or a removed tag has spoiled the page; one of the waiting instances tries next
+/// claimed → uncacheable         the page was not stored, or two renders in a row have failed; no instance waits or claims
+/// uncacheable → none            the page is stored after all, or the note has expired
 /// </code>
 /// </summary>
 /// <param name="hybrid">Has the claims.</param>
@@ -35,8 +35,11 @@ internal enum RenderOutcome : byte
 /// <param name="claim">Null if other instances do not wait for this render.</param>
 internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, Claim? claim)
 {
-    /// <summary>Requests for the page renew its note, so this only bounds the memory for addresses that are not asked for again.</summary>
+    /// <summary>The life of a note that a further request has found. Requests renew it in the second half of its life.</summary>
     public static readonly TimeSpan NoteLifetime = TimeSpan.FromMinutes(10);
+
+    /// <summary>The life of a new note. It bounds the memory for addresses that are asked for only once, as by a crawler.</summary>
+    private const long FirstNoteMilliseconds = 30_000;
 
     private static readonly long NoteMilliseconds = (long)NoteLifetime.TotalMilliseconds;
 
@@ -44,6 +47,23 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
 
     /// <summary>The outcome that an entry notes; null if it is no note.</summary>
     public static RenderOutcome? OutcomeIn(HybridEntry? entry) => entry is { Claim: 0, Payload: { Length: 1 } payload } ? (RenderOutcome)payload.Span[0] : null;
+
+    /// <summary>Removes the note of a stored page. It reads the note first, because any instance may have written or renewed it.</summary>
+    public static async Task RemoveNoteAsync(HybridStore hybrid, byte[] key)
+    {
+        try
+        {
+            var (_, entry) = await hybrid.TryReadAsync(key, CancellationToken.None).ConfigureAwait(false);
+            if (entry is { } note && OutcomeIn(note) is not null)
+            {
+                await hybrid.ChangeAsync(key, note.Version, value: null, 0).ConfigureAwait(false);
+            }
+        }
+        catch (ObjectDisposedException)
+        {
+            // The node has stopped. The note expires, or ends when another instance stores the page.
+        }
+    }
 
     /// <summary>Follows a request until the render ends. The request waits for none of this.</summary>
     /// <param name="caching">The middleware's state of the request.</param>
@@ -62,22 +82,29 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
         });
     }
 
-    /// <summary>The first outcome counts.</summary>
-    public void End(RenderOutcome outcome) => _outcome.TrySetResult(outcome);
+    /// <summary>The first outcome counts. False if the render had ended already.</summary>
+    public bool End(RenderOutcome outcome) => _outcome.TrySetResult(outcome);
 
     private static ReadOnlyMemory<byte> NoteOf(RenderOutcome outcome) => new HybridEntry { Payload = new[] { (byte)outcome } }.ToBytes();
 
     private async Task RunAsync(Action ended, CancellationToken aborted)
     {
         using var stop = new CancellationTokenSource();
-        var renewal = claim?.RenewAsync(stop.Token) ?? Task.CompletedTask;
+        var renewal = claim?.RenewAsync(stop.Token) ?? RenewNoteAsync();
         var outcome = await WaitForOutcomeAsync(aborted).ConfigureAwait(false);
         ended();
         await stop.CancelAsync().ConfigureAwait(false);
         try
         {
             await renewal.ConfigureAwait(false);
-            await (claim is null ? UpdateNoteAsync(outcome) : EndClaimAsync(claim, outcome)).ConfigureAwait(false);
+            if (claim is not null)
+            {
+                await EndClaimAsync(claim, outcome).ConfigureAwait(false);
+            }
+            else if (outcome == RenderOutcome.Stored)
+            {
+                await RemoveNoteAsync(hybrid, key).ConfigureAwait(false);
+            }
         }
         catch (ObjectDisposedException)
         {
@@ -96,27 +123,19 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
 
     private async Task EndClaimAsync(Claim own, RenderOutcome outcome)
     {
-        // The waiting instances would otherwise try a page that always throws one after another.
+        // The waiting instances would otherwise try a page that always fails one after another.
         var noted = outcome == RenderOutcome.Failed && OutcomeIn(held) == RenderOutcome.Failed ? RenderOutcome.Uncacheable : outcome;
-        if (noted is RenderOutcome.Stored or RenderOutcome.Aborted || !await own.StoreAsync(NoteOf(noted), NoteMilliseconds).ConfigureAwait(false))
+        if (noted is RenderOutcome.Stored or RenderOutcome.Aborted
+            || !await own.StoreAsync(NoteOf(noted), FirstNoteMilliseconds).ConfigureAwait(false))
         {
             await own.ReleaseAsync().ConfigureAwait(false);
         }
     }
 
-    /// <summary>Removes the note "uncacheable" if it has proved wrong, and renews it in the second half of its life otherwise.</summary>
-    private async Task UpdateNoteAsync(RenderOutcome outcome)
+    /// <summary>This is done when a render begins, because a new note may expire before a slow render ends.</summary>
+    private async Task RenewNoteAsync()
     {
-        if (held is not { } note || OutcomeIn(note) != RenderOutcome.Uncacheable)
-        {
-            return;
-        }
-
-        if (outcome == RenderOutcome.Stored)
-        {
-            await hybrid.ChangeAsync(key, note.Version, value: null, 0).ConfigureAwait(false);
-        }
-        else if (note.Remaining < NoteMilliseconds / 2)
+        if (held is { } note && OutcomeIn(note) == RenderOutcome.Uncacheable && note.Remaining < NoteMilliseconds / 2)
         {
             await hybrid.ChangeAsync(key, note.Version, NoteOf(RenderOutcome.Uncacheable), NoteMilliseconds).ConfigureAwait(false);
         }

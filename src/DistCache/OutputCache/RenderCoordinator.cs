@@ -21,6 +21,12 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
     /// <summary>A claim is an entry beside its page, so nodes of release 0.2 store pages without touching it.</summary>
     private const string KeyPrefix = "\u0001render:";
 
+    /// <summary>
+    /// The claims that one look-up waits for: a render, and one more if that render fails. A busy instance may claim the page again sooner than
+    /// the others poll, so they would otherwise wait for the longest time allowed.
+    /// </summary>
+    private const int MaximumWaits = 2;
+
     private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
 
@@ -45,14 +51,15 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
 
         var context = request.Caching!.HttpContext;
         using var limit = new CancellationTokenSource(hybrid.Options.MaximumWait, hybrid.Time);
-        while (true)
+        var (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
+        for (var waits = 0; ;)
         {
-            var (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
-            if (IsClaimed(held))
+            for (; IsClaimed(held) && waits < MaximumWaits && !limit.IsCancellationRequested; waits++)
             {
-                (isKnown, held) = await WaitAsync(key, limit.Token).ConfigureAwait(false);
+                (isKnown, held) = await WaitAsync(key, held!.Value.Claim, limit.Token).ConfigureAwait(false);
 
-                // If a removed tag has spoiled the other instance's page, that removal must not spoil the next page too.
+                // If a removed tag has spoiled the other instance's page, that removal must not spoil the next page too. Requests that share this
+                // look-up keep their starts: the store does not see them, and another request may have read its data before this moment.
                 request.Starts.Page = hybrid.NextMoment();
                 if (await entries.ReadAsync(name, CancellationToken.None).ConfigureAwait(false) is { } page)
                 {
@@ -60,7 +67,8 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
                 }
             }
 
-            if (!isKnown || limit.IsCancellationRequested || context.RequestAborted.IsCancellationRequested || Render.OutcomeIn(held) == RenderOutcome.Uncacheable)
+            var isOver = limit.IsCancellationRequested || context.RequestAborted.IsCancellationRequested;
+            if (!isKnown || isOver || IsClaimed(held) || Render.OutcomeIn(held) == RenderOutcome.Uncacheable)
             {
                 Begin(name, new Render(hybrid, key, held, claim: null), request);
                 return null;
@@ -75,15 +83,17 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
             }
 
             await Task.Delay(FirstPoll, hybrid.Time).ConfigureAwait(false);
+            (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Ends this instance's render of a page, if it has one.</summary>
+    /// <summary>Ends this instance's render of a page. A page is also stored without one: by a slow request, or by one that does not wait.</summary>
     public void End(string name, RenderOutcome outcome)
     {
-        if (_running.TryRemove(name, out var render))
+        var hasEnded = _running.TryRemove(name, out var render) && render.End(outcome);
+        if (!hasEnded && outcome == RenderOutcome.Stored && !isAlone() && hybrid.TryEncode(ClaimNameOf(name)) is { } key)
         {
-            render.End(outcome);
+            _ = Render.RemoveNoteAsync(hybrid, key);
         }
     }
 
@@ -93,8 +103,8 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
 
     private bool IsClaimed(HybridEntry? held) => held is { } entry && hybrid.IsClaimed(entry, Claim.LeaseOf(hybrid.Options));
 
-    /// <summary>Waits until the claim has ended or the time is over, and returns the claim's entry.</summary>
-    private async ValueTask<(bool IsKnown, HybridEntry? Entry)> WaitAsync(byte[] key, CancellationToken limit)
+    /// <summary>Waits until the claim with this number has ended or the time is over, and returns the claim's entry.</summary>
+    private async ValueTask<(bool IsKnown, HybridEntry? Entry)> WaitAsync(byte[] key, ulong number, CancellationToken limit)
     {
         Interlocked.Increment(ref _waiting);
         try
@@ -103,7 +113,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
             {
                 await Task.Delay(poll, hybrid.Time, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 var read = await ReadClaimAsync(key).ConfigureAwait(false);
-                if (!IsClaimed(read.Entry) || limit.IsCancellationRequested)
+                if (!IsClaimed(read.Entry) || read.Entry?.Claim != number || limit.IsCancellationRequested)
                 {
                     return read;
                 }

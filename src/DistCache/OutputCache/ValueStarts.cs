@@ -8,15 +8,22 @@ namespace DistCache.OutputCache;
 
 /// <summary>
 /// When one request began each value that it may store, on the clock of versions. A value that was begun before the removal of its tag may show old
-/// data. The page begins with the request. A fragment begins with the look-up that missed it, because a request may live for hours.
+/// data. The page begins with the request. A fragment begins with its look-up, because a request may live for hours.
 /// </summary>
 internal sealed class ValueStarts
 {
-    /// <summary>A request that misses more keys than this without storing them forgets those misses. They take about 500 KB.</summary>
-    public const int MaximumMisses = 10_000;
+    /// <summary>A request that misses more keys than this without storing them forgets those misses. The same holds for hits.</summary>
+    public const int MaximumKeys = 10_000;
 
-    /// <summary>The moments by the hash of the entry's key. The tasks of a request may use it at once, so it is also its own lock.</summary>
-    private Dictionary<ulong, ulong>? _misses;
+    /// <summary>
+    /// Most hits are not followed by a store. A hit therefore counts only for this long, so that it does not spoil a value that a long request
+    /// makes much later. A miss counts until the value is stored.
+    /// </summary>
+    public const ulong HitLifetime = (10UL * 60_000) << HybridClock.CounterBits;
+
+    /// <summary>Hits are kept apart, so that many of them do not make the request forget its misses.</summary>
+    private LookUps? _hits;
+    private LookUps? _misses;
 
     /// <summary>When the page began: with the request, or after the request has waited for another instance.</summary>
     public ulong Page { get; set; }
@@ -28,34 +35,21 @@ internal sealed class ValueStarts
         return starts;
     }
 
-    /// <summary>The first miss counts until the value is stored: the application may have read its data before a second look-up.</summary>
-    public void NoteMiss(string name, ulong now)
+    /// <summary>A look-up that has thrown counts as a miss.</summary>
+    public void NoteLookUp(string name, bool isHit, ulong now)
     {
-        var misses = LazyInitializer.EnsureInitialized(ref _misses, static () => []);
-        var hash = StableHash.Compute(name);
-        lock (misses)
-        {
-            if (misses.Count == MaximumMisses && !misses.ContainsKey(hash))
-            {
-                misses.Clear();
-            }
-
-            misses.TryAdd(hash, now);
-        }
+        var lookUps = isHit
+            ? LazyInitializer.EnsureInitialized(ref _hits, static () => new LookUps(HitLifetime))
+            : LazyInitializer.EnsureInitialized(ref _misses, static () => new LookUps(ulong.MaxValue));
+        lookUps.Note(StableHash.Compute(name), now);
     }
 
-    /// <summary>Returns and forgets the moment of the miss; null if there was none.</summary>
-    public ulong? TakeMiss(string name)
+    /// <summary>Forgets the look-ups of a key, and returns the moment of the first one that still counts; null if none does.</summary>
+    public ulong? TakeLookUp(string name, ulong now)
     {
-        if (Volatile.Read(ref _misses) is not { } misses)
-        {
-            return null;
-        }
-
-        lock (misses)
-        {
-            return misses.Remove(StableHash.Compute(name), out var missedAt) ? missedAt : null;
-        }
+        var hitAt = Volatile.Read(ref _hits)?.Take(StableHash.Compute(name), now);
+        var missedAt = Volatile.Read(ref _misses)?.Take(StableHash.Compute(name), now);
+        return missedAt is null || hitAt < missedAt ? hitAt : missedAt;
     }
 
     /// <summary>
@@ -70,5 +64,40 @@ internal sealed class ValueStarts
             Begin(context, hybrid.NextMoment());
             return rest(context);
         }));
+    }
+
+    /// <summary>Look-ups by the hash of the entry's key. The tasks of a request may use them at once.</summary>
+    /// <param name="lifetime">How long after the last look-up of a key its look-ups count.</param>
+    private sealed class LookUps(ulong lifetime)
+    {
+        private readonly Lock _gate = new();
+        private readonly Dictionary<ulong, (ulong First, ulong Last)> _moments = [];
+
+        /// <summary>The first look-up stays the start: the application may have read its data before a second one.</summary>
+        public void Note(ulong hash, ulong now)
+        {
+            lock (_gate)
+            {
+                var first = TakeLocked(hash, now) ?? now;
+                if (_moments.Count == MaximumKeys)
+                {
+                    _moments.Clear();
+                }
+
+                _moments[hash] = (first, now);
+            }
+        }
+
+        public ulong? Take(ulong hash, ulong now)
+        {
+            lock (_gate)
+            {
+                return TakeLocked(hash, now);
+            }
+        }
+
+        /// <summary>Another task may have noted a later moment than <paramref name="now"/>.</summary>
+        private ulong? TakeLocked(ulong hash, ulong now) =>
+            _moments.Remove(hash, out var seen) && (now < seen.Last || now - seen.Last <= lifetime) ? seen.First : null;
     }
 }

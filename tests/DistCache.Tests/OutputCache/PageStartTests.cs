@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using DistCache.OutputCache;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -70,6 +71,33 @@ internal sealed class PageStartTests : IAsyncDisposable
     }
 
     [Test]
+    public async Task Fragment_WhoseLookupHitOrThrewBeforeTheEviction_IsNotFound(
+        [Values] bool throws, [Values] bool usesPipe, [Values] bool looksUpAgain, CancellationToken token)
+    {
+        var instance = await StartAsync(async store =>
+        {
+            var cancelled = new CancellationToken(throws);
+            Task lookup = usesPipe
+                ? ((IOutputCacheBufferStore)store).TryGetAsync(Fragment, PipeWriter.Create(Stream.Null), cancelled).AsTask()
+                : store.GetAsync(Fragment, cancelled).AsTask();
+            await lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Assert.That(lookup.IsCanceled, Is.EqualTo(throws));
+            await _pause.WaitAsync();
+            if (looksUpAgain)
+            {
+                await store.GetAsync(Fragment, token);
+            }
+
+            await StoreFragmentAsync(store);
+        }, token);
+        await StoreFragmentAsync(Site.StoreOf(instance));
+
+        await EvictDuringAsync(instance, HttpMethod.Post, token);
+
+        Assert.That(await Site.StoreOf(instance).GetAsync(Fragment, token), Is.Null);
+    }
+
+    [Test]
     public async Task Fragment_ThatALongRequestBeginsAfterTheEviction_IsFound(
         [Values("GET", "POST")] string method, [Values] bool looksUp, CancellationToken token)
     {
@@ -114,15 +142,37 @@ internal sealed class PageStartTests : IAsyncDisposable
     }
 
     [Test]
-    public void Misses_BeyondTheLimit_AreForgotten([Values(0, 1)] int beyond)
+    public void LookUps_BeyondTheLimit_AreForgotten([Values(0, 1)] int beyond, [Values] bool isHit)
     {
         var starts = new ValueStarts();
-        for (var i = 0; i < ValueStarts.MaximumMisses + beyond; i++)
+        starts.NoteLookUp("other kind", !isHit, now: 6);
+        for (var i = 0; i < ValueStarts.MaximumKeys + beyond; i++)
         {
-            starts.NoteMiss($"{i}", now: 7);
+            starts.NoteLookUp($"{i}", isHit, now: 7);
         }
 
-        Assert.That(starts.TakeMiss("0"), beyond == 0 ? Is.EqualTo(7) : Is.Null);
+        Assert.That(starts.TakeLookUp("0", now: 8), beyond == 0 ? Is.EqualTo(7) : Is.Null);
+        Assert.That(starts.TakeLookUp("other kind", now: 8), Is.EqualTo(6));
+    }
+
+    [Test]
+    public void LookUp_LongBeforeTheStore_CountsOnlyIfItMissed([Values] bool isHit)
+    {
+        var starts = new ValueStarts();
+        starts.NoteLookUp(Fragment, isHit, now: 7);
+
+        Assert.That(starts.TakeLookUp(Fragment, now: 8 + ValueStarts.HitLifetime), isHit ? Is.Null : Is.EqualTo(7));
+    }
+
+    [Test]
+    public void Hit_ThatIsRepeated_CountsFromTheFirstUnlessThatHadExpired([Values(0UL, 1UL)] ulong late)
+    {
+        var starts = new ValueStarts();
+        var second = 7 + ValueStarts.HitLifetime + late;
+        starts.NoteLookUp(Fragment, isHit: true, now: 7);
+        starts.NoteLookUp(Fragment, isHit: true, second);
+
+        Assert.That(starts.TakeLookUp(Fragment, second + ValueStarts.HitLifetime), Is.EqualTo(late == 0 ? 7 : second));
     }
 
     private static Task StoreFragmentAsync(IOutputCacheStore store) => store.SetAsync(Fragment, [1], [Site.Tag], Site.Valid, CancellationToken.None).AsTask();

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using DistCache.Hosting;
 using DistCache.Hybrid;
 using DistCache.OutputCache;
+using DistCache.Protocol;
 using DistCache.Tests.Hosting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -64,6 +65,35 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         Assert.That(await first, Is.EqualTo("render 1"));
         Assert.That(await others, Is.All.EqualTo("render 2"));
         Assert.That(await GetAsync(0, token), Is.EqualTo("render 2"));
+    }
+
+    [Test]
+    public async Task Page_WhoseTagIsRemovedDuringTwoRendersInARow_IsNotWaitedFor(CancellationToken token)
+    {
+        _render = (number, _) => number <= 2 ? Site.EvictAsync(_instances[0]) : number == 3 ? PauseOf(3).WaitAsync() : Task.CompletedTask;
+        await StartAsync(token);
+        await GetAsync(0, token);
+        await GetAsync(1, token);
+        await NodeRegistration.WaitAsync(() => !IsClaimed(), token);
+
+        Assert.That(Render.OutcomeIn(ClaimEntry()), Is.EqualTo(RenderOutcome.Uncacheable));
+        await AssertNoRequestWaitsForAsync(3, token);
+    }
+
+    [Test]
+    public async Task Request_BehindClaimsThatFollowEachOtherWithoutAGap_RendersItsOwnPage(CancellationToken token)
+    {
+        _render = static (_, _) => Task.CompletedTask;
+        await StartAsync(token);
+        ClaimAgain();
+
+        var request = GetAsync(1, token);
+        await NodeRegistration.WaitAsync(() => request.IsCompleted || !ClaimAgain(), token);
+
+        Assert.That(await request, Is.EqualTo("render 1"));
+        Assert.That(ClaimEntry()?.Claimant, Is.EqualTo(Hybrid.Self), "the request has left the claim to its holder");
+
+        bool ClaimAgain() => Claim.TakeAsync(Hybrid, ClaimKey, ClaimEntry(), keepsObject: false).AsTask().GetAwaiter().GetResult().Claim is not null;
     }
 
     [Test]
@@ -154,12 +184,58 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     }
 
     [Test]
+    public async Task Note_OfAPageThatIsAskedForOnce_HasAShortLife([Values] bool throws, CancellationToken token)
+    {
+        _render = (_, context) =>
+            throws ? throw new InvalidOperationException("Test.") : Task.FromResult(context.Response.StatusCode = StatusCodes.Status404NotFound);
+        await StartAsync(token);
+
+        await GetAsync(0, token);
+
+        await NodeRegistration.WaitAsync(() => !IsClaimed(), token);
+        Assert.That(ClaimEntry()?.Remaining, Is.LessThan(TimeSpan.FromMinutes(1).TotalMilliseconds));
+    }
+
+    [Test]
+    public async Task Note_ThatAFurtherRequestFinds_IsExtendedBeforeThatRenderEnds(CancellationToken token)
+    {
+        await StartAsync(token);
+        await MarkAsync(TimeSpan.FromMinutes(2));
+
+        _ = GetAsync(1, token);
+
+        await NodeRegistration.WaitAsync(() => ClaimEntry()?.Remaining > Render.NoteLifetime.TotalMilliseconds / 2, token);
+    }
+
+    [Test]
+    public async Task Note_OfASlowRenderThatStoresItsPage_IsRemoved(CancellationToken token)
+    {
+        _site.MaximumWait = TimeSpan.FromMilliseconds(500);
+        await StartAsync(token);
+        _ = GetAsync(0, token);
+        await NodeRegistration.WaitAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable, token);
+
+        await AssertNoteEndsWithTheRenderAsync(token);
+    }
+
+    [Test]
+    public async Task Note_ThatIsRenewedDuringARenderThatStoresItsPage_IsRemoved([Values] bool isLocking, CancellationToken token)
+    {
+        _site.Policy = policy => policy.SetLocking(isLocking);
+        await StartAsync(token);
+        await MarkAsync(Render.NoteLifetime);
+        _ = GetAsync(0, token);
+
+        await AssertNoteEndsWithTheRenderAsync(token);
+    }
+
+    [Test]
     public async Task Note_OfAnUncacheablePageThatIsStillAskedFor_IsRenewed(CancellationToken token)
     {
         _render = static (_, context) => Task.FromResult(context.Response.StatusCode = StatusCodes.Status404NotFound);
         await StartAsync(token);
-        var half = (long)Render.NoteLifetime.TotalMilliseconds / 2;
-        await Hybrid.ChangeAsync(ClaimKey, default, new HybridEntry { Payload = new[] { (byte)RenderOutcome.Uncacheable } }.ToBytes(), half - 1_000);
+        var half = Render.NoteLifetime.TotalMilliseconds / 2;
+        await MarkAsync(TimeSpan.FromMilliseconds(half - 1_000));
 
         await GetAsync(1, token);
 
@@ -272,6 +348,22 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         _ = GetAsync(2, token);
         await PauseOf(render).ReachedAsync(token);
         Assert.That(await GetAsync(0, token), Is.EqualTo($"render {render + 1}"));
+    }
+
+    /// <summary>The note is written again first, so that it cannot end by expiring.</summary>
+    private async Task AssertNoteEndsWithTheRenderAsync(CancellationToken token)
+    {
+        await PauseOf(1).ReachedAsync(token);
+        await MarkAsync(Render.NoteLifetime);
+        PauseOf(1).End();
+        await NodeRegistration.WaitAsync(() => ClaimEntry() is null, token);
+    }
+
+    private async Task MarkAsync(TimeSpan lifetime)
+    {
+        var note = new HybridEntry { Payload = new[] { (byte)RenderOutcome.Uncacheable } }.ToBytes();
+        var reply = await Hybrid.ChangeAsync(ClaimKey, ClaimEntry()?.Version ?? default, note, (long)lifetime.TotalMilliseconds);
+        Assert.That(reply.Outcome, Is.EqualTo(ChangeOutcome.Changed));
     }
 
     private async Task StartAsync(CancellationToken token)
