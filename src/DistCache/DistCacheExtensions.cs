@@ -10,7 +10,8 @@ namespace DistCache;
 /// <remarks>
 /// The methods without a <see cref="JsonTypeInfo{T}"/> use the serializers of <c>HybridCache</c>: those that the application has registered, or else
 /// UTF-8 for a string, the bytes of a byte array, and JSON for other types. So does a decorator of the cache. To find the serializers, its first
-/// typed call reads the key <c>distcache-serializers</c> through it. An implementation that wraps no DistCache gets the default serializers.
+/// typed call reads the key <c>distcache-serializers</c> through it. An implementation that wraps no DistCache gets the default serializers,
+/// and that read before each typed call.
 /// </remarks>
 public static class DistCacheExtensions
 {
@@ -31,10 +32,9 @@ public static class DistCacheExtensions
     public static async ValueTask<CacheItem<T>?> GetAsync<T>(this IDistCache cache, string key, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(cache);
-        await TypedValuesQuery.AskOnceAsync(cache, cancellationToken).ConfigureAwait(false);
-        using var query = TypedValuesQuery.Begin(cache);
+        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
         var item = await cache.GetAsync(key, cancellationToken).ConfigureAwait(false);
-        return item is null ? null : new CacheItem<T>(TypedValuesQuery.ValuesOf(cache).Read<T>(item.Value), item.Version, item.ExpiresIn);
+        return item is null ? null : new CacheItem<T>(values.Read<T>(item.Value), item.Version, item.ExpiresIn);
     }
 
     /// <summary>Stores an object, whatever is there, and returns its version. A type that loses data in its serializer is logged once.</summary>
@@ -50,26 +50,8 @@ public static class DistCacheExtensions
         this IDistCache cache, string key, T value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(cache);
-        await TypedValuesQuery.AskOnceAsync(cache, cancellationToken).ConfigureAwait(false);
-        using var query = TypedValuesQuery.Begin(cache);
-        var values = TypedValuesQuery.ValuesOf(cache);
-        CacheVersion version;
-        try
-        {
-            version = await cache.SetAsync(key, values.Write(value), options, cancellationToken).ConfigureAwait(false);
-        }
-        catch when (query is not null)
-        {
-            // If the default serializer cannot write the type, no write would ever reach the node's cache and answer the query.
-            query.AskAgain();
-            throw;
-        }
-
-        // If only the write has answered the query, the entry has the default format.
-        var answer = TypedValuesQuery.ValuesOf(cache);
-        return query is null || answer == values
-            ? version
-            : await cache.SetAsync(key, answer.Write(value), options, cancellationToken).ConfigureAwait(false);
+        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
+        return await cache.SetAsync(key, values.Write(value), options, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -95,15 +77,8 @@ public static class DistCacheExtensions
     {
         ArgumentNullException.ThrowIfNull(cache);
         ArgumentNullException.ThrowIfNull(update);
-        await TypedValuesQuery.AskOnceAsync(cache, cancellationToken).ConfigureAwait(false);
-        using var query = TypedValuesQuery.Begin(cache);
-        return await UpdateUntilStoredAsync(
-            cache,
-            key,
-            update,
-            value => TypedValuesQuery.ValuesOf(cache).Read<T>(value),
-            (updated, expected) => TrySetObjectAsync(cache, key, updated, expected, options, cancellationToken),
-            cancellationToken).ConfigureAwait(false);
+        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
+        return await UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -140,7 +115,8 @@ public static class DistCacheExtensions
             key,
             update,
             value => JsonSerializer.Deserialize(value.Span, type),
-            (updated, expected) => cache.TrySetAsync(key, JsonSerializer.SerializeToUtf8Bytes(updated, type), expected, options, cancellationToken),
+            updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
+            options,
             cancellationToken).ConfigureAwait(false);
     }
 
@@ -153,7 +129,8 @@ public static class DistCacheExtensions
         string key,
         Func<T?, T?> update,
         Func<ReadOnlyMemory<byte>, T?> read,
-        Func<T, CacheVersion, ValueTask<CacheVersion?>> trySet,
+        Func<T, ReadOnlyMemory<byte>> write,
+        DistributedCacheEntryOptions? options,
         CancellationToken cancellationToken)
     {
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
@@ -167,7 +144,7 @@ public static class DistCacheExtensions
             var updated = update(item is null ? default : read(item.Value));
             var isStored = updated is null
                 ? item is null || await cache.TryRemoveAsync(key, item.Version, cancellationToken).ConfigureAwait(false)
-                : await trySet(updated, item?.Version ?? CacheVersion.None).ConfigureAwait(false) is not null;
+                : await cache.TrySetAsync(key, write(updated), item?.Version ?? CacheVersion.None, options, cancellationToken).ConfigureAwait(false) is not null;
             if (isStored)
             {
                 return updated;
@@ -175,20 +152,5 @@ public static class DistCacheExtensions
         }
 
         throw new DistCacheUnavailableException($"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile.");
-    }
-
-    private static async ValueTask<CacheVersion?> TrySetObjectAsync<T>(
-        IDistCache cache, string key, T value, CacheVersion expected, DistributedCacheEntryOptions? options, CancellationToken cancellationToken)
-    {
-        var values = TypedValuesQuery.ValuesOf(cache);
-        var version = await cache.TrySetAsync(key, values.Write(value), expected, options, cancellationToken).ConfigureAwait(false);
-
-        // If only the write has answered the query, the entry has the default format. A newer entry of another caller stays.
-        if (version is { } stored && TypedValuesQuery.ValuesOf(cache) is var answer && answer != values)
-        {
-            return await cache.TrySetAsync(key, answer.Write(value), stored, options, cancellationToken).ConfigureAwait(false) ?? stored;
-        }
-
-        return version;
     }
 }

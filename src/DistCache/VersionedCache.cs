@@ -49,7 +49,7 @@ internal sealed class VersionedCache(
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         var bytes = Encode(key);
-        if (TypedValuesQuery.TryAnswer(Values) && TypedValuesQuery.IsReserved(key))
+        if (TypedValuesQuery.TryAnswer(key, Values))
         {
             return null;
         }
@@ -73,7 +73,6 @@ internal sealed class VersionedCache(
     public async ValueTask<CacheVersion> SetAsync(
         string key, ReadOnlyMemory<byte> value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
     {
-        TypedValuesQuery.TryAnswer(Values);
         var request = new CompareAndSetRequest(
             Encode(key), ChangeCondition.Always, default, Remove: false, KeepsExpiration: false, RemainingOf(options, value.Length), value.ToArray(), 0);
         return new CacheVersion((await ChangeAsync(Operation.Set, request, value.Length, cancellationToken).ConfigureAwait(false)).Version);
@@ -82,7 +81,6 @@ internal sealed class VersionedCache(
     public async ValueTask<CacheVersion?> TrySetAsync(
         string key, ReadOnlyMemory<byte> value, CacheVersion expected, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
     {
-        TypedValuesQuery.TryAnswer(Values);
         var condition = expected == CacheVersion.None ? ChangeCondition.Nothing : ChangeCondition.Version;
         var request = new CompareAndSetRequest(
             Encode(key), condition, expected.Value, Remove: false, options is null, RemainingOf(options, value.Length), value.ToArray(), 0);

@@ -157,16 +157,6 @@ internal sealed class TypedMethodTests : IDisposable
     }
 
     [Test]
-    public async Task Decorator_ThatDroppedItsFirstReads_WritesWithTheApplicationsSerializer([Values(1, 2)] int dropped, [Values] bool isUpdate)
-    {
-        var cache = DroppingReads(dropped);
-
-        await (isUpdate ? cache.UpdateAsync<Code>("k", static _ => new Code("a")).AsTask() : (Task)cache.SetAsync("k", new Code("a")).AsTask());
-
-        Assert.That((await _cache.GetAsync<string>("k"))?.Value, Is.EqualTo("a"));
-    }
-
-    [Test]
     public async Task Decorator_ThatDroppedItsFirstReads_ReadsWithTheApplicationsSerializer()
     {
         await _cache.SetAsync("k", new Code("a"));
@@ -174,35 +164,6 @@ internal sealed class TypedMethodTests : IDisposable
 
         Assert.That(await cache.GetAsync<Code>("k"), Is.Null);
         Assert.That((await cache.GetAsync<Code>("k"))?.Value, Is.EqualTo(new Code("a")));
-    }
-
-    [Test]
-    public async Task Decorator_WhoseValueTheDefaultSerializerRefused_IsAskedAgain()
-    {
-        var cache = DroppingReads(1);
-        var value = new Code("a") { Kind = typeof(int) };
-        Assert.That(async () => await cache.SetAsync("k", value), Throws.InstanceOf<NotSupportedException>());
-
-        await cache.SetAsync("k", value);
-
-        Assert.That((await _cache.GetAsync<string>("k"))?.Value, Is.EqualTo("a"));
-    }
-
-    [Test]
-    public async Task OwnImplementation_ThatWrapsNoCache_IsAskedForTheSerializersOnce()
-    {
-        List<string> calls = [];
-        var cache = Proxy.Of((method, arguments) =>
-        {
-            calls.Add($"{method.Name} {arguments[0]}");
-            return method.Name == nameof(IDistCache.GetAsync) ? default(ValueTask<CacheItem?>) : ValueTask.FromResult(CacheVersion.None);
-        });
-
-        await cache.SetAsync("k", 1);
-        await cache.GetAsync<int>("k");
-        await cache.SetAsync("k", 2);
-
-        Assert.That(calls, Is.EqualTo(new[] { "GetAsync distcache-serializers", "SetAsync k", "GetAsync k", "SetAsync k" }));
     }
 
     [Test]
@@ -273,12 +234,7 @@ internal sealed class TypedMethodTests : IDisposable
     private IDistCache DroppingReads(int count) => Proxy.Of((method, arguments) =>
         method.Name == nameof(IDistCache.GetAsync) && count-- > 0 ? default(ValueTask<CacheItem?>) : method.Invoke(_cache, arguments));
 
-    internal sealed record Code(string Text)
-    {
-        /// <summary>JSON cannot write a type.</summary>
-        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-        public Type? Kind { get; init; }
-    }
+    internal sealed record Code(string Text);
 
     internal sealed class Lossy
     {
