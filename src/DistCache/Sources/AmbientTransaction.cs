@@ -6,10 +6,24 @@ namespace DistCache.Sources;
 internal static class AmbientTransaction
 {
     /// <summary>
-    /// The caller's transaction; null if there is none, or if its scope was completed. Call it before the first await: a scope without async
-    /// flow belongs to the caller's thread.
+    /// The caller's transaction, also between <c>Complete</c> and <c>Dispose</c> of its scope; null if there is none. Call it before the
+    /// first await: a scope without async flow belongs to the caller's thread.
     /// </summary>
-    public static Transaction? Find() => TryRead(out var current) ? current : null;
+    /// <exception cref="TransactionException">The scope was completed, and its transaction has ended.</exception>
+    public static Transaction? Find() => TryRead(out var current) ? current : FindOfCompletedScope();
+
+    /// <summary>The same, but null also for a transaction that has ended, which has no rows of its own any more.</summary>
+    public static Transaction? FindActive()
+    {
+        try
+        {
+            return Find() is { TransactionInformation.Status: TransactionStatus.Active } transaction ? transaction : null;
+        }
+        catch (TransactionException)
+        {
+            return null;
+        }
+    }
 
     /// <summary>Runs code on another thread, since it may block, with the transaction as the ambient one; with none if it is null.</summary>
     /// <exception cref="TransactionException">The transaction has ended.</exception>
@@ -32,6 +46,20 @@ internal static class AmbientTransaction
     /// <summary>Runs code without an ambient transaction, and on this thread if that has none.</summary>
     public static ValueTask<T> RunOutsideAsync<T>(Func<ValueTask<T>> call) =>
         TryRead(out var current) && current is null ? call() : new(RunAsync(null, call));
+
+    /// <summary>A completed scope hides its transaction from <see cref="Transaction.Current"/>, but a nested scope still joins it.</summary>
+    private static Transaction? FindOfCompletedScope()
+    {
+        Transaction joined;
+        using (var nested = new TransactionScope(TransactionScopeAsyncFlowOption.Enabled))
+        {
+            joined = Transaction.Current!.Clone();
+            nested.Complete();
+        }
+
+        // If the completed scope has no transaction, the nested scope has begun and committed an empty one.
+        return joined.TransactionInformation.Status == TransactionStatus.Committed ? null : joined;
+    }
 
     private static bool TryRead(out Transaction? current)
     {

@@ -54,6 +54,9 @@ internal sealed class SourceWriter(
     /// </summary>
     private static readonly TimeSpan LockWaitInTransaction = TimeSpan.FromSeconds(1);
 
+    /// <summary>When a node first looks for the record of a write-behind that threw.</summary>
+    private static readonly TimeSpan FirstLookForRecord = TimeSpan.FromSeconds(2);
+
     private readonly LogThrottle _lateSaves = new(TimeSpan.FromMinutes(1), time);
     private readonly LogThrottle _uncachedValues = new(TimeSpan.FromMinutes(1), time);
 
@@ -65,7 +68,14 @@ internal sealed class SourceWriter(
     /// <summary>The keys that wait for the database on this node.</summary>
     public int Count => Unfinished.Count;
 
-    private LateRecords LateRecords => LazyInitializer.EnsureInitialized(ref field, () => new LateRecords(LookForRecordAsync, time));
+    public WritesInDoubt InDoubt { get; } = new(forget, options.SaveTimeout, time);
+
+    /// <summary>
+    /// Looks for the record of a write-behind that threw. A leader that was cut off may have stored it, and brings it back when it returns,
+    /// long after the writer has found nothing to save. <see cref="AbandonedWrites"/> finds the records that come later still.
+    /// </summary>
+    private KeyReminders LateRecords => LazyInitializer.EnsureInitialized(
+        ref field, () => new KeyReminders(LookForRecordAsync, FirstLookForRecord, AbandonedWrites.OldAge / 2, time));
 
     /// <summary>The last write of the key that the database may not have yet; null if there is none.</summary>
     public async ValueTask<SourceRecord?> FindAsync(string key, CancellationToken cancellationToken) =>
@@ -93,7 +103,7 @@ internal sealed class SourceWriter(
         {
             // The record may have been stored all the same.
             _ = Unfinished.FinishAsync(key, mustForget: true);
-            LateRecords.Expect(key);
+            LateRecords.TryBegin(key);
             throw;
         }
     }
@@ -134,9 +144,11 @@ internal sealed class SourceWriter(
     /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="write">Writes to the database.</param>
-    /// <param name="isRepeated">The transaction has written the key before, so it does not wait for other writers of the key.</param>
+    /// <param name="isRepeated">The transaction has saved the key before, so other writers of the key may be waiting for it.</param>
     /// <param name="cancellationToken">Cancels the waits, and is passed on to the database.</param>
-    public async ValueTask WriteInTransactionAsync(string key, DatabaseWrite write, bool isRepeated, CancellationToken cancellationToken)
+    /// <returns>The version of the key's record, if that holds an older value which the commit replaces.</returns>
+    public async ValueTask<CacheVersion?> WriteInTransactionAsync(
+        string key, DatabaseWrite write, bool isRepeated, CancellationToken cancellationToken)
     {
         if (!isRepeated && await FindAsync(key, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget })
         {
@@ -155,14 +167,53 @@ internal sealed class SourceWriter(
         var held = await records.TryLockAsync(key, options.SaveTimeout, wait, cancellationToken).ConfigureAwait(false);
         try
         {
-            await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
+            var (version, isPending) = await RecordAndSaveAsync(key, write, held, cancellationToken).ConfigureAwait(false);
 
             // Some databases ignore the ambient transaction, and have the value already.
             await forget(key, CancellationToken.None).ConfigureAwait(false);
+            return isPending ? version : null;
         }
         finally
         {
             await (held?.DisposeAsync() ?? default).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Removes the record of a value that a committed write has replaced, unless the key was written again.</summary>
+    public ValueTask<bool> DropAsync(string key, CacheVersion replaced, CancellationToken cancellationToken) =>
+        records.TryRemoveAsync(key, replaced, cancellationToken);
+
+    /// <summary>
+    /// Forgets a key whose row other code has changed. A running write-through may have saved before that change, and may cache its value
+    /// after this call. So its record gets a new version: the writer then cannot remove the record, and forgets the key again.
+    /// </summary>
+    public async ValueTask ForgetChangedAsync(string key, CancellationToken cancellationToken)
+    {
+        try
+        {
+            // A writer whose record holds a pending value forgets the key in any case.
+            if (await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is { } item
+                && SourceRecord.Read(item.Value) is { Task: SourceTask.Forget } record)
+            {
+                await TakeOverAsync(key, record, item.Version, cancellationToken).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            await forget(key, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private async Task TakeOverAsync(string key, SourceRecord record, CacheVersion version, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var own = record with { Writer = self() };
+            await records.TrySetAsync(key, own.ToBytes(), version, SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            _ = Unfinished.FinishAsync(key, mustForget: true);
         }
     }
 
@@ -213,7 +264,7 @@ internal sealed class SourceWriter(
 
             return !Unfinished.IsStopping;
         }
-        catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
+        catch (Exception exception)
         {
             return exception is DistCacheUnavailableException;
         }
@@ -307,7 +358,8 @@ internal sealed class SourceWriter(
         var isRemoved = await records.TryRemoveAsync(key, item.Version).ConfigureAwait(false);
         if (isGivenUp)
         {
-            // Until now a read could find the value in the record.
+            // Until now a read could find the value in the record. And the last attempt may still commit.
+            InDoubt.Add(key);
             await forget(key, CancellationToken.None).ConfigureAwait(false);
         }
 
@@ -322,6 +374,12 @@ internal sealed class SourceWriter(
         var timeout = held?.Lost ?? unlocked!.Token;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
         var saving = write(end.Token);
+        if (hasCaller)
+        {
+            // Without a caller the record stays, and reads find its value until a later attempt has saved it.
+            _ = InDoubt.AddIfFailsAsync(key, saving);
+        }
+
         try
         {
             // A call that ignores its token must not keep the others waiting.

@@ -26,6 +26,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
     private readonly string _name;
     private readonly HybridCache _cache;
+    private readonly CachedRows _rows;
     private readonly IHybridCacheSerializer<TValue> _serializer;
     private readonly SourceCalls<TKey, TValue> _calls;
     private readonly SourceWrite _write;
@@ -38,6 +39,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     internal SourcedCache(
         string name,
         HybridCache cache,
+        CachedRows rows,
         IHybridCacheSerializer<TValue> serializer,
         SourceCalls<TKey, TValue> calls,
         SourceOptions options,
@@ -45,11 +47,12 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         ILogger logger,
         Func<Func<string, ReadOnlyMemory<byte>?, CacheVersion, CancellationToken, Task>, Func<string, CancellationToken, ValueTask>, SourceWriter> makeWriter)
     {
-        (_name, _cache, _serializer, _calls, _write) = (name, cache, serializer, calls, options.Write);
+        (_name, _cache, _rows, _serializer, _calls, _write) = (name, cache, rows, serializer, calls, options.Write);
         _mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         _entryOptions = new HybridCacheEntryOptions { Expiration = options.Expiration };
         _writer = makeWriter(SaveRecordAsync, ForgetCachedAsync);
-        _makeWrites = transaction => new TransactionWrites(transaction, name, _writer, ForgetCachedAsync, options.SaveTimeout, time, logger);
+        var missedKeys = new MissedKeys(FillAsync, options.SaveTimeout, time);
+        _makeWrites = transaction => new(transaction, name, _writer, ForgetCachedAsync, missedKeys, options.SaveTimeout, time, logger);
     }
 
     string ISource.Name => _name;
@@ -58,13 +61,14 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
     /// <summary>
     /// Reads a value, and loads it from the database if the cache does not have it. Null if the database has none either, which the cache
-    /// remembers too. A caller in a transaction reads that transaction's writes, and what it loads is not cached.
+    /// remembers too. A caller in a transaction reads that transaction's writes. What it loads is not cached: the cache loads that key
+    /// again after the transaction.
     /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="ArgumentException">The text of the key does not have the whole key.</exception>
     public ValueTask<TValue?> GetAsync(TKey key, CancellationToken cancellationToken = default) =>
-        ReadAsync(key, SourceKey<TKey>.ToText(key), FindActiveTransaction(), cancellationToken);
+        ReadAsync(key, SourceKey<TKey>.ToText(key), AmbientTransaction.FindActive(), cancellationToken);
 
     /// <summary>Reads several values as <see cref="GetAsync"/> does, 16 at a time; in a transaction, one at a time.</summary>
     /// <param name="keys">The keys. A key may occur more than once.</param>
@@ -75,7 +79,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     {
         ArgumentNullException.ThrowIfNull(keys);
         (TKey Key, string Text)[] all = [.. keys.Distinct().Select(static key => (key, SourceKey<TKey>.ToText(key)))];
-        var transaction = FindActiveTransaction();
+        var transaction = AmbientTransaction.FindActive();
         var found = new ConcurrentDictionary<TKey, TValue>();
 
         // A second connection at the same time would make the transaction a distributed one.
@@ -150,7 +154,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     public ValueTask ForgetAsync(TKey key, CancellationToken cancellationToken = default) =>
         ForgetNowAndAtCommitAsync(SourceKey<TKey>.ToText(key), cancellationToken);
 
-    /// <summary>Does what <see cref="ForgetAsync"/> does for all keys of this source, with one message to each node.</summary>
+    /// <summary>Does what <see cref="ForgetAsync"/> does for all keys of this source, at a cost that does not depend on their number.</summary>
     /// <param name="cancellationToken">Cancels the wait. The values may still be forgotten.</param>
     public ValueTask ForgetAllAsync(CancellationToken cancellationToken = default) =>
         ForgetNowAndAtCommitAsync(TransactionWrites.AllKeys, cancellationToken);
@@ -158,10 +162,6 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     /// <summary>Waits until the database has everything that was written on this node before the call. A host does this before its node leaves.</summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     public Task FlushAsync(CancellationToken cancellationToken = default) => _writer.Unfinished.FinishAllAsync(cancellationToken);
-
-    // A transaction that has ended has no rows of its own any more.
-    private static Transaction? FindActiveTransaction() =>
-        AmbientTransaction.Find() is { TransactionInformation.Status: TransactionStatus.Active } transaction ? transaction : null;
 
     private ValueTask<TValue?> ReadAsync(TKey key, string text, Transaction? transaction, CancellationToken cancellationToken) =>
         transaction is null
@@ -184,10 +184,31 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             return Deserialize(deferred);
         }
 
-        var cached = writes?.HasChanged(text) == true
-            ? null
-            : await _cache.GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken).ConfigureAwait(false);
-        return cached ?? await LoadAsync(key, text, transaction, cancellationToken).ConfigureAwait(false);
+        if (writes?.HasChanged(text) == true)
+        {
+            // A value that waits for write-behind is older than the transaction's own save.
+            return await (writes.HasSaved(text)
+                ? LoadRowAsync(key, transaction, cancellationToken)
+                : LoadAsync(key, text, transaction, cancellationToken)).ConfigureAwait(false);
+        }
+
+        var cached = await _cache.GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken).ConfigureAwait(false);
+        if (cached is not null || await _rows.IsKnownAbsentAsync(text, cancellationToken).ConfigureAwait(false))
+        {
+            return cached;
+        }
+
+        var loaded = await LoadAsync(key, text, transaction, cancellationToken).ConfigureAwait(false);
+        WritesOf(transaction).LoadAtEnd(text);
+        return loaded;
+    }
+
+    private async Task FillAsync(string text, CancellationToken cancellationToken)
+    {
+        if (!_writer.Unfinished.IsStopping)
+        {
+            await ReadAsync(SourceKey<TKey>.Parse(text), text, transaction: null, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     private async ValueTask<TValue?> LoadAsync(TKey key, string text, Transaction? transaction, CancellationToken cancellationToken)
@@ -205,9 +226,12 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             // The database has everything that was written with this strategy.
         }
 
-        return transaction is null
-            ? await AmbientTransaction.RunOutsideAsync(Load).ConfigureAwait(false)
-            : await AmbientTransaction.RunAsync(transaction, Load).ConfigureAwait(false);
+        return await LoadRowAsync(key, transaction, cancellationToken).ConfigureAwait(false);
+    }
+
+    private ValueTask<TValue?> LoadRowAsync(TKey key, Transaction? transaction, CancellationToken cancellationToken)
+    {
+        return transaction is null ? AmbientTransaction.RunOutsideAsync(Load) : new(AmbientTransaction.RunAsync(transaction, Load));
 
         ValueTask<TValue?> Load() => _calls.RunAsync(services => _calls.Load(services, key, cancellationToken));
     }
@@ -220,13 +244,30 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             return WritesOf(transaction).WriteAsync(text, Write, cancellationToken);
         }
 
-        // On another thread, since the application's code may block it.
         var isCached = value is not null && _write == SourceWrite.Through;
-        return _writer.WriteThroughAsync(text, (version, token) => Task.Run(() => Write(version, token), token), isCached ? Update : null, cancellationToken);
+        var beganAt = _rows.NextMoment();
+        return _writer.WriteThroughAsync(text, WriteOutside, isCached ? Update : null, cancellationToken);
 
         Task Write(CacheVersion version, CancellationToken token) => WriteDatabaseAsync(key, value, version, token);
 
-        ValueTask Update() => _cache.SetAsync(text, value, _entryOptions, tags: null, CancellationToken.None);
+        // On another thread, since the application's code may block it. The caller may be in a completed scope without a transaction.
+        Task WriteOutside(CacheVersion version, CancellationToken token) => Task.Run(
+            () => AmbientTransaction.RunOutsideAsync(async () =>
+            {
+                await Write(version, token).ConfigureAwait(false);
+                return true;
+            }).AsTask(),
+            token);
+
+        async ValueTask Update()
+        {
+            await _cache.SetAsync(text, value, _entryOptions, tags: null, CancellationToken.None).ConfigureAwait(false);
+            if (_rows.AreForgottenSince(beganAt))
+            {
+                // Other code may have changed the row after the save.
+                await ForgetCachedAsync(text, CancellationToken.None).ConfigureAwait(false);
+            }
+        }
     }
 
     // A null value is deleted.
@@ -237,16 +278,25 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
     private async ValueTask ForgetNowAndAtCommitAsync(string text, CancellationToken cancellationToken)
     {
-        if (FindActiveTransaction() is { } transaction)
+        if (AmbientTransaction.FindActive() is { } transaction)
         {
             await WritesOf(transaction).ForgetAtEndAsync(text, cancellationToken).ConfigureAwait(false);
         }
 
-        await ForgetCachedAsync(text, cancellationToken).ConfigureAwait(false);
+        await (text == TransactionWrites.AllKeys ? ForgetAllCachedAsync(cancellationToken) : _writer.ForgetChangedAsync(text, cancellationToken))
+            .ConfigureAwait(false);
     }
 
     private ValueTask ForgetCachedAsync(string text, CancellationToken cancellationToken) =>
-        text == TransactionWrites.AllKeys ? _cache.RemoveByTagAsync("*", cancellationToken) : _cache.RemoveAsync(text, cancellationToken);
+        text == TransactionWrites.AllKeys ? ForgetAllCachedAsync(cancellationToken) : _cache.RemoveAsync(text, cancellationToken);
+
+    // A running write-through forgets its own value if its node has heard of the first removal. If it has not, then the value was cached
+    // before the first removal ended, and the second one removes it.
+    private async ValueTask ForgetAllCachedAsync(CancellationToken cancellationToken)
+    {
+        await _cache.RemoveByTagAsync("*", cancellationToken).ConfigureAwait(false);
+        await _cache.RemoveByTagAsync("*", cancellationToken).ConfigureAwait(false);
+    }
 
     private TransactionWrites WritesOf(Transaction transaction)
     {

@@ -18,6 +18,7 @@ namespace DistCache.Sources;
 /// <param name="name">The name of the source.</param>
 /// <param name="writer">Writes to the source.</param>
 /// <param name="forget">Removes a value from the cache, or all values for <see cref="AllKeys"/>.</param>
+/// <param name="missedKeys">Loads what the transaction has missed.</param>
 /// <param name="timeout">How long the end of the transaction waits for the cluster.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The node's log.</param>
@@ -26,6 +27,7 @@ internal sealed class TransactionWrites(
     string name,
     SourceWriter writer,
     Func<string, CancellationToken, ValueTask> forget,
+    MissedKeys missedKeys,
     TimeSpan timeout,
     TimeProvider time,
     ILogger logger)
@@ -47,6 +49,12 @@ internal sealed class TransactionWrites(
     /// <summary>The last write-behind of each key; null deletes the row.</summary>
     private readonly Dictionary<string, ReadOnlyMemory<byte>?> _deferred = [];
 
+    /// <summary>The keys that were saved in the transaction, each with the record of an older write-behind that the commit replaces.</summary>
+    private readonly Dictionary<string, CacheVersion?> _saved = [];
+
+    /// <summary>The keys that the transaction has loaded because the cache did not have them.</summary>
+    private readonly HashSet<string> _missed = [];
+
     private bool _hasEnded;
 
     /// <summary>Completes when the transaction has ended and the cache was told.</summary>
@@ -61,6 +69,27 @@ internal sealed class TransactionWrites(
         }
     }
 
+    public bool HasSaved(string key)
+    {
+        lock (_lock)
+        {
+            return _saved.ContainsKey(key);
+        }
+    }
+
+    /// <summary>Has the key loaded into the cache when the transaction has ended.</summary>
+    public void LoadAtEnd(string key)
+    {
+        Listen();
+        lock (_lock)
+        {
+            if (!_hasEnded && _missed.Count < MissedKeys.Maximum)
+            {
+                _missed.Add(key);
+            }
+        }
+    }
+
     public bool TryGetDeferred(string key, out ReadOnlyMemory<byte>? value)
     {
         lock (_lock)
@@ -72,10 +101,17 @@ internal sealed class TransactionWrites(
     /// <summary>Writes to the database inside the transaction.</summary>
     public async ValueTask WriteAsync(string key, DatabaseWrite write, CancellationToken cancellationToken)
     {
-        var isRepeated = await ForgetAtEndAsync(key, cancellationToken).ConfigureAwait(false);
+        await ForgetAtEndAsync(key, cancellationToken).ConfigureAwait(false);
         try
         {
-            await writer.WriteInTransactionAsync(key, WriteInside, isRepeated, cancellationToken).ConfigureAwait(false);
+            var replaced = await writer.WriteInTransactionAsync(key, WriteInside, HasSaved(key), cancellationToken).ConfigureAwait(false);
+            lock (_lock)
+            {
+                if (!_hasEnded)
+                {
+                    _saved[key] = replaced;
+                }
+            }
         }
         finally
         {
@@ -107,8 +143,8 @@ internal sealed class TransactionWrites(
         }
     }
 
-    /// <summary>Makes the cache forget a key when the transaction ends. True if that was asked for before.</summary>
-    public async ValueTask<bool> ForgetAtEndAsync(string key, CancellationToken cancellationToken)
+    /// <summary>Makes the cache forget a key when the transaction ends.</summary>
+    public async ValueTask ForgetAtEndAsync(string key, CancellationToken cancellationToken)
     {
         Listen();
         lock (_lock)
@@ -116,7 +152,7 @@ internal sealed class TransactionWrites(
             ThrowIfEndedLocked();
             if (_changed.GetValueOrDefault(key) is { IsCompletedSuccessfully: true })
             {
-                return true;
+                return;
             }
         }
 
@@ -130,7 +166,6 @@ internal sealed class TransactionWrites(
         }
 
         await stored.ConfigureAwait(false);
-        return false;
     }
 
     /// <summary>Puts this listener last, behind any that a save has added in order to commit. If the transaction has ended, it is called at once.</summary>
@@ -159,34 +194,54 @@ internal sealed class TransactionWrites(
                 return;
             }
 
-            // From here on the two dictionaries do not change.
+            // From here on the collections do not change.
             _hasEnded = true;
         }
 
         var status = end.Transaction!.TransactionInformation.Status;
-        if (status != TransactionStatus.Aborted)
+        if (status != TransactionStatus.Aborted && _changed.Count + _deferred.Count > 0)
         {
-            TellClusterAsync(isCommitted: status == TransactionStatus.Committed).GetAwaiter().GetResult();
+            using var limit = new CancellationTokenSource(timeout, time);
+            CommitWait.Wait(TellClusterAsync(isCommitted: status == TransactionStatus.Committed, limit.Token), timeout + BlockingWait.Grace);
+
+            // In a starved pool the timer is late. A value that is stored from now on could replace the caller's next write.
+            limit.Cancel();
         }
 
         if (status == TransactionStatus.InDoubt)
         {
-            _ = ForgetWhileInDoubtAsync();
+            _ = EndAfterDoubtAsync();
         }
         else
         {
             _ended.SetResult();
         }
+
+        // A changed key is forgotten once more in the background, so its load would be wasted.
+        foreach (var key in _missed.Where(key => !HasChanged(key)))
+        {
+            missedKeys.Load(key);
+        }
     }
 
-    private async Task TellClusterAsync(bool isCommitted)
+    private Task TellClusterAsync(bool isCommitted, CancellationToken limit)
     {
-        using var limit = new CancellationTokenSource(timeout, time);
+        if (!isCommitted && _deferred.Count > 0)
+        {
+            Log.ValuesInDoubtDropped(logger, _deferred.Count, name);
+        }
+
+        // At the same time, so that neither uses up the time of the other.
+        return Task.WhenAll(ForgetChangedAsync(isCommitted, limit), isCommitted ? StoreDeferredAsync(limit) : Task.CompletedTask);
+    }
+
+    private async Task ForgetChangedAsync(bool isCommitted, CancellationToken limit)
+    {
         try
         {
             foreach (var keys in _changed.Keys.Chunk(ManyAtOnce))
             {
-                await Task.WhenAll(keys.Select(key => forget(key, limit.Token).AsTask())).ConfigureAwait(false);
+                await Task.WhenAll(keys.Select(ForgetAsync)).ConfigureAwait(false);
             }
         }
         catch (Exception exception)
@@ -195,44 +250,45 @@ internal sealed class TransactionWrites(
             Log.CommittedKeysNotForgotten(logger, name, exception);
         }
 
-        if (isCommitted)
+        async Task ForgetAsync(string key)
         {
-            await StoreDeferredAsync().ConfigureAwait(false);
-        }
-        else if (_deferred.Count > 0)
-        {
-            Log.ValuesInDoubtDropped(logger, _deferred.Count, name);
+            if (isCommitted && _saved.GetValueOrDefault(key) is { } replaced)
+            {
+                await writer.DropAsync(key, replaced, limit).ConfigureAwait(false);
+            }
+
+            await forget(key, limit).ConfigureAwait(false);
         }
     }
 
     /// <summary>Tries only while the committing caller waits: an attempt after that could replace the caller's next write.</summary>
-    private async Task StoreDeferredAsync()
+    private async Task StoreDeferredAsync(CancellationToken limit)
     {
-        List<Exception> failures = [];
+        List<(Task BackPressure, Exception? Failure)> outcomes = [];
         foreach (var writes in _deferred.Chunk(ManyAtOnce))
         {
-            // After a failure each further group would wait as long.
-            using var limit = new CancellationTokenSource(failures.Count == 0 ? timeout : RetryDelay, time);
-            var outcomes = await Task.WhenAll(writes.Select(write => TryStoreAsync(write.Key, write.Value, limit.Token))).ConfigureAwait(false);
-            failures.AddRange(outcomes.OfType<Exception>());
+            outcomes.AddRange(await Task.WhenAll(writes.Select(write => TryStoreAsync(write.Key, write.Value, limit))).ConfigureAwait(false));
         }
 
-        if (failures.Count > 0)
+        if (outcomes.Select(static outcome => outcome.Failure).OfType<Exception>().ToArray() is [var first, ..] failures)
         {
-            Log.CommittedValuesNotStored(logger, failures.Count, name, failures[0]);
+            Log.CommittedValuesNotStored(logger, failures.Length, name, first);
         }
+
+        // Last, so that a slow database costs no value its place in the cluster.
+        await Task.WhenAll(outcomes.Select(static outcome => outcome.BackPressure)).WaitAsync(limit)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Returns the failure; null if the cluster has the value.</summary>
-    private async Task<Exception?> TryStoreAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken limit)
+    /// <summary>The failure is null if the cluster has the value.</summary>
+    private async Task<(Task BackPressure, Exception? Failure)> TryStoreAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken limit)
     {
         for (Exception? failure = null; ;)
         {
             try
             {
-                var backPressure = await writer.StoreBehindAsync(key, value, limit).ConfigureAwait(false);
-                await backPressure.WaitAsync(limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                return null;
+                limit.ThrowIfCancellationRequested();
+                return (await writer.StoreBehindAsync(key, value, limit).ConfigureAwait(false), null);
             }
             catch (DistCacheUnavailableException exception) when (!limit.IsCancellationRequested)
             {
@@ -241,25 +297,20 @@ internal sealed class TransactionWrites(
             }
             catch (Exception exception)
             {
-                return failure ?? exception;
+                return (Task.CompletedTask, failure ?? exception);
             }
         }
     }
 
-    /// <summary>The database may still commit. The cache forgets the keys again at doubling intervals, until the time-out is over.</summary>
-    private async Task ForgetWhileInDoubtAsync()
+    /// <summary>The database may still commit. The writes stay open meanwhile, so that another node forgets their keys if this one dies.</summary>
+    private async Task EndAfterDoubtAsync()
     {
-        for (var passed = TimeSpan.Zero; passed < timeout;)
+        foreach (var key in _changed.Keys)
         {
-            var delay = TimeSpan.FromTicks(Math.Min(Math.Max(passed.Ticks, RetryDelay.Ticks), (timeout - passed).Ticks));
-            await Task.Delay(delay, time).ConfigureAwait(false);
-            passed += delay;
-            foreach (var key in _changed.Keys)
-            {
-                _ = writer.Unfinished.FinishAsync(key, mustForget: true);
-            }
+            writer.InDoubt.Add(key);
         }
 
+        await Task.Delay(writer.InDoubt.Duration, time).ConfigureAwait(false);
         _ended.SetResult();
     }
 }

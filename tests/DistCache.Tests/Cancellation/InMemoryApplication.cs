@@ -54,17 +54,20 @@ internal sealed class InMemoryApplication
     public static InMemoryApplication[] On(InMemoryCluster cluster) => [.. cluster.Nodes.Select(node => new InMemoryApplication(cluster, node))];
 
     /// <summary>Adds the source "rows", as <c>AddSourcedCache</c> does.</summary>
-    public SourcedCache<string, string> AddSource(SourceWrite write, RowTable table)
+    public SourcedCache<string, string> AddSource(
+        SourceWrite write, RowTable table, Action<SourceOptions>? configure = null, TimeProvider? commitTime = null)
     {
         var options = new SourceOptions { Write = write, SaveTimeout = Lease, Expiration = 10 * Lease };
+        configure?.Invoke(options);
         var records = Items.RecordsWithPrefix("rows:");
         return new SourcedCache<string, string>(
             "rows",
             new ClusterHybridCache(_store, Serializers, "source/rows:", new LossRefusal("rows", new HashSet<string>(), NullLogger.Instance)),
+            new CachedRows(_store, "source/rows:"),
             Serializers.Get<string>(),
             new SourceCalls<string, string>(Scopes, (_, _, _) => new(table.Row), (_, _, row, version, _) => table.SaveAsync(row, version), null),
             options,
-            _time,
+            commitTime ?? _time,
             NullLogger.Instance,
             (save, forget) => new SourceWriter(
                 "rows", records, records.IsAbsentAsync, save, forget, () => _store.Self, options, _time, NullLogger.Instance));

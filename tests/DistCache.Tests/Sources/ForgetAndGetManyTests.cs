@@ -36,6 +36,29 @@ internal sealed class ForgetAndGetManyTests : TableTest
     }
 
     [Test]
+    public async Task Forget_BetweenAWritersSaveAndItsCaching_LeavesTheLaterRow([Values] bool all)
+    {
+        var (cache, other) = (await StartNodeAsync(SourceWrite.Through), await StartNodeAsync(SourceWrite.Through));
+        Table.AfterWrite = async (_, _) =>
+        {
+            Table[1] = "later";
+            await (all ? other.ForgetAllAsync(Token) : other.ForgetAsync(1, Token));
+        };
+        await cache.SetAsync(1, "written", Token);
+        Assert.That(new[] { await cache.GetAsync(1, Token), await other.GetAsync(1, Token) }, Is.All.EqualTo("later"));
+        await NodeRegistration.WaitAsync(() => !HasRecords(), Token);
+    }
+
+    [Test]
+    public async Task WriteThrough_AfterAForget_IsCached([Values] bool all)
+    {
+        var cache = await StartNodeAsync(SourceWrite.Through);
+        await (all ? cache.ForgetAllAsync(Token) : cache.ForgetAsync(1, Token));
+        await cache.SetAsync(1, "new", Token);
+        Assert.That((await cache.GetAsync(1, Token), Table.Loads), Is.EqualTo(("new", 0)));
+    }
+
+    [Test]
     public async Task GetMany_WithRepeatedAndMissingKeys_LoadsEachOnceAndLeavesOutTheMissing()
     {
         var cache = await StartNodeAsync(SourceWrite.Through);

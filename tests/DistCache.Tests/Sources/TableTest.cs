@@ -1,4 +1,5 @@
 using System.Transactions;
+using DistCache.Hosting;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.DependencyInjection;
@@ -39,6 +40,9 @@ internal abstract class TableTest
             await Task.Delay(20, Token);
         }
     }
+
+    protected bool HasRecords() =>
+        Hosts.Exists(static host => host.Services.GetRequiredService<NodeLife>().Use().AbandonedWrites.Find(isLeaving: false).Count > 0);
 
     protected async Task<SourcedCache<int, string>> StartNodeAsync(
         SourceWrite write, Action<SourceOptions>? configure = null, Action<DistCacheOptions>? configureNode = null)

@@ -35,7 +35,7 @@ internal sealed class TransactionTests : TableTest
         Assert.That(new[] { await cache.GetAsync(1, Token), await other.GetAsync(1, Token) }, Is.All.EqualTo(expected));
         await cache.FlushAsync(Token);
         Assert.That(Table[1], Is.EqualTo(expected));
-        await NodeRegistration.WaitAsync(() => Hosts.TrueForAll(static host => !HasRecords(host.Services)), Token);
+        await NodeRegistration.WaitAsync(() => !HasRecords(), Token);
     }
 
     [Test]
@@ -84,20 +84,6 @@ internal sealed class TransactionTests : TableTest
         using var scope = NewScope();
         await cache.SetAsync(2, "new", Token);
         Assert.That((await cache.GetAsync(1, Token), Table.Loads), Is.EqualTo(("old", 1)));
-    }
-
-    [Test]
-    public async Task Read_BetweenCompleteAndDispose_GivesTheCommittedRow()
-    {
-        var cache = await StartNodeAsync(SourceWrite.Through);
-        using (var scope = NewScope())
-        {
-            await cache.SetAsync(1, "new", Token);
-            scope.Complete();
-            Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("old"));
-        }
-
-        Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("new"));
     }
 
     [Test]
@@ -337,8 +323,7 @@ internal sealed class TransactionTests : TableTest
     public async Task Write_InATransactionOverAValueThatWaitsForTheDatabase_KeepsItOrReplacesIt([Values] bool commits)
     {
         var cache = await StartNodeAsync(SourceWrite.Through);
-        var records = Hosts[0].Services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("notes:");
-        await records.SetAsync("1", new SourceRecord(SourceTask.Save, Writer: 0, "pending"u8.ToArray()).ToBytes(), cancellationToken: Token);
+        await WriteBehindElsewhereAsync();
         using (var scope = NewScope())
         {
             await cache.SetAsync(1, "new", Token);
@@ -353,10 +338,50 @@ internal sealed class TransactionTests : TableTest
         Assert.That(new[] { Table[1], await cache.GetAsync(1, Token) }, Is.All.EqualTo(commits ? "new" : "pending"));
     }
 
-    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+    [Test]
+    public async Task Write_AfterAForgetOrAFailedWriteOfTheKey_StillFollowsTheValueThatWaits([Values] bool forgets)
+    {
+        var cache = await StartNodeAsync(SourceWrite.Through);
+        using var aborted = new CancellationTokenSource();
+        var isBack = NewSignal();
+        Table.BeforeWrite = (row, _) => row == "pending" && !forgets ? Task.WhenAll(aborted.CancelAsync(), isBack.Task) : Task.CompletedTask;
+        Table.AfterWrite = (row, _) => row == "new" && Table[1] != "pending" ? throw new InvalidOperationException("Too early.") : Task.CompletedTask;
+        await WriteBehindElsewhereAsync();
+        using (var scope = NewScope())
+        {
+            await Assert.ThatAsync(
+                () => (forgets ? cache.ForgetAsync(1, Token) : cache.SetAsync(1, "first", aborted.Token)).AsTask(),
+                forgets ? Throws.Nothing : Throws.InstanceOf<OperationCanceledException>());
+            isBack.SetResult();
+            await cache.SetAsync(1, "new", Token);
+            scope.Complete();
+        }
 
-    private static bool HasRecords(IServiceProvider services) =>
-        services.GetRequiredService<NodeLife>().Use().AbandonedWrites.Find(isLeaving: false).Count > 0;
+        await cache.FlushAsync(Token);
+        Assert.That(new[] { Table[1], await cache.GetAsync(1, Token) }, Is.All.EqualTo("new"));
+    }
+
+    [Test]
+    public async Task Write_OverAValueWrittenBehindSinceTheTransactionsFirstWrite_KeepsItOrReplacesIt([Values] bool commits)
+    {
+        var cache = await StartNodeAsync(SourceWrite.Through);
+        using (var scope = NewScope())
+        {
+            await cache.SetAsync(1, "first", Token);
+            await WriteBehindElsewhereAsync();
+            await cache.SetAsync(1, "new", Token);
+            Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("new"));
+            if (commits)
+            {
+                scope.Complete();
+            }
+        }
+
+        await NodeRegistration.WaitAsync(() => !HasRecords(), Token);
+        Assert.That(new[] { Table[1], await cache.GetAsync(1, Token) }, Is.All.EqualTo(commits ? "new" : "pending"));
+    }
+
+    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private static Task<bool> SetOutsideAsync(SourcedCache<int, string> cache, string row) => OutsideAsync(async () =>
     {
@@ -370,5 +395,11 @@ internal sealed class TransactionTests : TableTest
         await cache.SetAsync(1, row, Token);
         also?.Invoke();
         scope.Complete();
+    }
+
+    private async Task WriteBehindElsewhereAsync()
+    {
+        var records = Hosts[0].Services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("notes:");
+        await records.SetAsync("1", new SourceRecord(SourceTask.Save, Writer: 0, "pending"u8.ToArray()).ToBytes(), cancellationToken: Token);
     }
 }

@@ -53,6 +53,36 @@ internal sealed class WriteEndTests : TableTest
     }
 
     [Test]
+    public async Task Commit_ThatLandsAfterItsSaveHasThrown_LeavesNoOldRowInTheCache([Values("cancelled", "timed out", "broken")] string end)
+    {
+        var timeout = TimeSpan.FromSeconds(end == "timed out" ? 3 : 600);
+        var cache = await StartNodeAsync(SourceWrite.Through, options => options.SaveTimeout = timeout);
+        using var aborted = new CancellationTokenSource();
+        Table.BeforeWrite = async (_, token) =>
+        {
+            await (end == "broken" ? throw new IOException() : end == "cancelled" ? aborted.CancelAsync() : Task.CompletedTask);
+            await new TaskCompletionSource().Task.WaitAsync(token);
+        };
+        await Assert.ThatAsync(() => cache.SetAsync(1, "new", aborted.Token).AsTask(), Throws.Exception);
+        await cache.FlushAsync(Token);
+        Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("old"));
+        Table[1] = "new";
+        await WaitForAsync(cache, "new");
+    }
+
+    [Test]
+    public async Task Commit_ThatLandsAfterWriteBehindHasGivenUp_LeavesNoOldRowInTheCache()
+    {
+        var cache = await StartNodeAsync(SourceWrite.Behind, static options => options.GiveUp = static _ => true);
+        Table.BeforeWrite = static (_, _) => throw new IOException();
+        await cache.SetAsync(1, "new", Token);
+        await cache.FlushAsync(Token);
+        Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("old"));
+        Table[1] = "new";
+        await WaitForAsync(cache, "new");
+    }
+
+    [Test]
     public async Task WriteThrough_OfAValueThatIsTooLargeForTheCache_SucceedsAndEndsTheOldValue()
     {
         var cache = await StartNodeAsync(

@@ -1,0 +1,86 @@
+namespace DistCache.Sources;
+
+/// <summary>Repeats a call for a key at doubling intervals, for a time after something has left the key in doubt. No caller waits for it.</summary>
+/// <param name="remind">The call, which must not throw. False if no further one is wanted.</param>
+/// <param name="firstDelay">Before the first call. Each later delay is as long as the time that has passed.</param>
+/// <param name="duration">When the last call is made.</param>
+/// <param name="time">The clock.</param>
+internal sealed class KeyReminders(Func<string, Task<bool>> remind, TimeSpan firstDelay, TimeSpan duration, TimeProvider time)
+{
+    /// <summary>Bounds the memory and the messages in a long outage.</summary>
+    public const int MaximumKeys = 10_000;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, Reminder> _reminders = [];
+
+    /// <summary>Begins the calls for a key, or begins them again from the first delay. False if there are too many keys.</summary>
+    public bool TryBegin(string key)
+    {
+        lock (_lock)
+        {
+            if (!_reminders.TryGetValue(key, out var reminder))
+            {
+                if (_reminders.Count == MaximumKeys)
+                {
+                    return false;
+                }
+
+                // The calls do not belong to the caller: do not pass on its execution context.
+                using var flow = ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow();
+                _reminders[key] = reminder = new(time.CreateTimer(_ => _ = RemindAsync(key), null, firstDelay, Timeout.InfiniteTimeSpan));
+            }
+            else if (reminder.IsInLongDelay)
+            {
+                // A first delay is not begun again, or a key that keeps failing would never get its call.
+                reminder.IsInLongDelay = false;
+                reminder.Timer.Change(firstDelay, Timeout.InfiniteTimeSpan);
+            }
+
+            reminder.BeganAt = time.GetTimestamp();
+            return true;
+        }
+    }
+
+    private async Task RemindAsync(string key)
+    {
+        Reminder? reminder;
+        long calledAt;
+        lock (_lock)
+        {
+            // A timer that was changed just as it fired fires twice.
+            if (!_reminders.TryGetValue(key, out reminder) || reminder.IsCalling)
+            {
+                return;
+            }
+
+            (reminder.IsCalling, reminder.IsInLongDelay, calledAt) = (true, false, time.GetTimestamp());
+        }
+
+        var isWanted = await remind(key).ConfigureAwait(false);
+        lock (_lock)
+        {
+            var passed = time.GetElapsedTime(reminder.BeganAt, calledAt);
+            if (!isWanted || passed >= duration)
+            {
+                reminder.Timer.Dispose();
+                _reminders.Remove(key);
+                return;
+            }
+
+            var delay = passed < duration - passed ? passed : duration - passed;
+            (reminder.IsCalling, reminder.IsInLongDelay) = (false, delay > firstDelay);
+            reminder.Timer.Change(reminder.IsInLongDelay ? delay : firstDelay, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    private sealed class Reminder(ITimer timer)
+    {
+        public ITimer Timer => timer;
+
+        public long BeganAt { get; set; }
+
+        public bool IsCalling { get; set; }
+
+        public bool IsInLongDelay { get; set; }
+    }
+}

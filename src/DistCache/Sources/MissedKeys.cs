@@ -1,0 +1,73 @@
+namespace DistCache.Sources;
+
+/// <summary>
+/// Loads in the background what transactions have missed. A load in a transaction is not cached, so without this an application that runs
+/// each request in a transaction would never fill the cache.
+/// </summary>
+/// <param name="read">Reads a key outside of any transaction, which caches it.</param>
+/// <param name="timeout">How long one read may take.</param>
+/// <param name="time">The clock.</param>
+internal sealed class MissedKeys(Func<string, CancellationToken, Task> read, TimeSpan timeout, TimeProvider time)
+{
+    /// <summary>So many keys wait at most, here and in each transaction. A further key is loaded after its next miss.</summary>
+    public const int Maximum = 10_000;
+
+    /// <summary>Each load needs a connection to the database, and the application's callers come first.</summary>
+    private const int MaximumAtOnce = 4;
+
+    private readonly Lock _lock = new();
+    private readonly Queue<string> _order = new();
+    private readonly HashSet<string> _waiting = [];
+    private int _loaders;
+
+    public void Load(string key)
+    {
+        lock (_lock)
+        {
+            if (_waiting.Count == Maximum || !_waiting.Add(key))
+            {
+                return;
+            }
+
+            _order.Enqueue(key);
+            if (_loaders == MaximumAtOnce)
+            {
+                return;
+            }
+
+            _loaders++;
+        }
+
+        // The loads do not belong to the caller: do not pass on its execution context.
+        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        {
+            _ = Task.Run(LoadWaitingAsync);
+        }
+    }
+
+    private async Task LoadWaitingAsync()
+    {
+        while (TakeNext() is { } key)
+        {
+            // The next caller that needs the key runs the load itself, and gets its exception.
+            using var limit = new CancellationTokenSource(timeout, time);
+            await read(key, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Null ends the calling loader.</summary>
+    private string? TakeNext()
+    {
+        lock (_lock)
+        {
+            if (_order.TryDequeue(out var key))
+            {
+                _waiting.Remove(key);
+                return key;
+            }
+
+            _loaders--;
+            return null;
+        }
+    }
+}
