@@ -1,6 +1,6 @@
 namespace DistCache.Sources;
 
-/// <summary>Repeats a call for a key at doubling intervals, for a time after something has left the key in doubt. No caller waits for it.</summary>
+/// <summary>Repeats a call for a key at doubling intervals, for a limited time. No caller waits for it.</summary>
 /// <param name="remind">The call, which must not throw. False if no further one is wanted.</param>
 /// <param name="firstDelay">Before the first call. Each later delay is as long as the time that has passed.</param>
 /// <param name="duration">When the last call is made.</param>

@@ -353,7 +353,14 @@ internal sealed class SourceWriter(
             isGivenUp = true;
         }
 
-        await forget(OpenWrites.KeyOf(record) ?? key, CancellationToken.None).ConfigureAwait(false);
+        var openKey = OpenWrites.KeyOf(record);
+        if (openKey is not null && record.Writer != self())
+        {
+            // The writer has gone before its write ended, and the database may still commit that.
+            InDoubt.Add(openKey);
+        }
+
+        await forget(openKey ?? key, CancellationToken.None).ConfigureAwait(false);
         finish.MustForget = false;
         var isRemoved = await records.TryRemoveAsync(key, item.Version).ConfigureAwait(false);
         if (isGivenUp)
@@ -374,12 +381,6 @@ internal sealed class SourceWriter(
         var timeout = held?.Lost ?? unlocked!.Token;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
         var saving = write(end.Token);
-        if (hasCaller)
-        {
-            // Without a caller the record stays, and reads find its value until a later attempt has saved it.
-            _ = InDoubt.AddIfFailsAsync(key, saving);
-        }
-
         try
         {
             // A call that ignores its token must not keep the others waiting.
@@ -401,10 +402,12 @@ internal sealed class SourceWriter(
                 }
             }
 
-            if (!saving.IsCompleted)
+            // Without a caller the record stays, and reads find its value until a later attempt has saved it.
+            var ended = hasCaller ? InDoubt.AddIfFailsAsync(key, saving) : saving;
+            if (!ended.IsCompleted)
             {
                 // The save may still commit, after a read has brought the old row back into the cache.
-                await Open.BeginAsync(key, saving, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Open.BeginAsync(key, ended, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

@@ -192,7 +192,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
                 : LoadAsync(key, text, transaction, cancellationToken)).ConfigureAwait(false);
         }
 
-        var cached = await _cache.GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken).ConfigureAwait(false);
+        var cached = await _cache.GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken)
+            .ConfigureAwait(false);
         if (cached is not null || await _rows.IsKnownAbsentAsync(text, cancellationToken).ConfigureAwait(false))
         {
             return cached;

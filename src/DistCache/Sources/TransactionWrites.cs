@@ -302,7 +302,7 @@ internal sealed class TransactionWrites(
         }
     }
 
-    /// <summary>The database may still commit. The writes stay open meanwhile, so that another node forgets their keys if this one dies.</summary>
+    /// <summary>The database may still commit. The writes stay open, so that another node takes over if this one dies.</summary>
     private async Task EndAfterDoubtAsync()
     {
         foreach (var key in _changed.Keys)

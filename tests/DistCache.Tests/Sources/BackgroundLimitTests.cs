@@ -17,7 +17,8 @@ internal sealed class BackgroundLimitTests
     {
         NewWritesInDoubt().Add("k");
         _time.Advance(TimeSpan.FromHours(1));
-        Assert.That(_forgotten.Select(static one => one.Milliseconds), Is.EqualTo([100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 30_000]));
+        Assert.That(
+            _forgotten.Select(static one => one.Milliseconds), Is.EqualTo([100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 30_000]));
         Assert.That(_time.ActiveTimers, Is.Zero);
     }
 

@@ -187,6 +187,21 @@ internal sealed class TransactionTests : TableTest
     }
 
     [Test]
+    public async Task Transaction_InDoubtThatCommitsAfterItsNodeHasStopped_LeavesNoOldRowInTheCache()
+    {
+        var (other, cache) = (await StartNodeAsync(SourceWrite.Through), await StartNodeAsync(SourceWrite.Through));
+        Table.IsInDoubt = true;
+        await Assert.ThatAsync(() => CommitAsync(cache, "new"), Throws.InstanceOf<TransactionInDoubtException>());
+        await Hosts[1].StopAsync(Token);
+        var survivor = Hosts[0].Services.GetRequiredService<NodeLife>().Use().AbandonedWrites;
+        await NodeRegistration.WaitAsync(() => survivor.IsLast && survivor.Find(isLeaving: false).Count == 0, Token);
+        await other.FlushAsync(Token);
+        Assert.That(await other.GetAsync(1, Token), Is.EqualTo("old"));
+        Table.CommitLate();
+        await WaitForAsync(other, "new");
+    }
+
+    [Test]
     public async Task WriteBehind_InATransactionInDoubt_IsDroppedWithAWarning()
     {
         var cache = await StartNodeAsync(SourceWrite.Behind);
@@ -345,7 +360,7 @@ internal sealed class TransactionTests : TableTest
         using var aborted = new CancellationTokenSource();
         var isBack = NewSignal();
         Table.BeforeWrite = (row, _) => row == "pending" && !forgets ? Task.WhenAll(aborted.CancelAsync(), isBack.Task) : Task.CompletedTask;
-        Table.AfterWrite = (row, _) => row == "new" && Table[1] != "pending" ? throw new InvalidOperationException("Too early.") : Task.CompletedTask;
+        Table.AfterWrite = (row, _) => row == "new" && Table[1] != "pending" ? throw new FormatException("Too early.") : Task.CompletedTask;
         await WriteBehindElsewhereAsync();
         using (var scope = NewScope())
         {
