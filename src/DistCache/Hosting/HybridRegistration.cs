@@ -34,8 +34,10 @@ internal static class HybridRegistration
     public static ClusterHybridCache CreateForSource(IServiceProvider provider, string name, IReadOnlySet<string> mayBeLost)
     {
         var node = provider.GetRequiredService<NodeLife>().Use();
-        return new(node.SourceStore, SerializersOf(provider), $"{SourcePrefix}/{name}{End}", new LossRefusal(name, mayBeLost, node.Logger));
+        return new(node.SourceStore, SerializersOf(provider), PrefixOfSource(name), new LossRefusal(name, mayBeLost, node.Logger));
     }
+
+    public static string PrefixOfSource(string name) => $"{SourcePrefix}/{name}{End}";
 
     public static SerializerTable SerializersOf(IServiceProvider provider) => provider.GetRequiredService<SerializerTable>();
 

@@ -83,7 +83,7 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         var cache = new SourcedCache<TKey, TValue>(
             name,
             HybridRegistration.CreateForSource(provider, name, mayBeLost),
-            new CachedRows(node.SourceStore, $"source/{name}{HybridRegistration.End}"),
+            new CachedRows(node.SourceStore, HybridRegistration.PrefixOfSource(name)),
             HybridRegistration.SerializersOf(provider).Get<TValue>(),
             calls,
             options,

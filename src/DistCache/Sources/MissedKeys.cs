@@ -4,10 +4,10 @@ namespace DistCache.Sources;
 /// Loads in the background what transactions have missed. A load in a transaction is not cached, so without this an application that runs
 /// each request in a transaction would never fill the cache.
 /// </summary>
-/// <param name="read">Reads a key outside of any transaction, which caches it.</param>
+/// <param name="read">Reads a key outside of any transaction, and caches it if its value has the given digest.</param>
 /// <param name="timeout">How long one read may take.</param>
 /// <param name="time">The clock.</param>
-internal sealed class MissedKeys(Func<string, CancellationToken, Task> read, TimeSpan timeout, TimeProvider time)
+internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> read, TimeSpan timeout, TimeProvider time)
 {
     /// <summary>So many keys wait at most, here and in each transaction. A further key is loaded after its next miss.</summary>
     public const int Maximum = 10_000;
@@ -16,11 +16,11 @@ internal sealed class MissedKeys(Func<string, CancellationToken, Task> read, Tim
     private const int MaximumAtOnce = 4;
 
     private readonly Lock _lock = new();
-    private readonly Queue<string> _order = new();
+    private readonly Queue<(string Key, ulong Digest)> _order = new();
     private readonly HashSet<string> _waiting = [];
     private int _loaders;
 
-    public void Load(string key)
+    public void Load(string key, ulong digest)
     {
         lock (_lock)
         {
@@ -29,7 +29,7 @@ internal sealed class MissedKeys(Func<string, CancellationToken, Task> read, Tim
                 return;
             }
 
-            _order.Enqueue(key);
+            _order.Enqueue((key, digest));
             if (_loaders == MaximumAtOnce)
             {
                 return;
@@ -47,23 +47,23 @@ internal sealed class MissedKeys(Func<string, CancellationToken, Task> read, Tim
 
     private async Task LoadWaitingAsync()
     {
-        while (TakeNext() is { } key)
+        while (TakeNext() is var (key, digest))
         {
             // The next caller that needs the key runs the load itself, and gets its exception.
             using var limit = new CancellationTokenSource(timeout, time);
-            await read(key, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await read(key, digest, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     /// <summary>Null ends the calling loader.</summary>
-    private string? TakeNext()
+    private (string Key, ulong Digest)? TakeNext()
     {
         lock (_lock)
         {
-            if (_order.TryDequeue(out var key))
+            if (_order.TryDequeue(out var next))
             {
-                _waiting.Remove(key);
-                return key;
+                _waiting.Remove(next.Key);
+                return next;
             }
 
             _loaders--;

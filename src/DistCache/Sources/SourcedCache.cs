@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using System.Collections.Frozen;
 using System.Transactions;
+using DistCache.Entries;
 using DistCache.Serialization;
 using DistCache.Sources;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -200,15 +201,57 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         }
 
         var loaded = await LoadAsync(key, text, transaction, cancellationToken).ConfigureAwait(false);
-        WritesOf(transaction).LoadAtEnd(text);
+        if (DigestOf(loaded) is { } digest)
+        {
+            WritesOf(transaction).LoadAtEnd(text, digest);
+        }
+
         return loaded;
     }
 
-    private async Task FillAsync(string text, CancellationToken cancellationToken)
+    // This load lacks its caller's context, such as a tenant. So its value counts only if it is what that caller has loaded.
+    private async Task FillAsync(string text, ulong digest, CancellationToken cancellationToken)
     {
+        // Not disposed, because the load may outlive this call. Disposing the source of the outer token releases it.
+        var withdrawal = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         if (!_writer.Unfinished.IsStopping)
         {
-            await ReadAsync(SourceKey<TKey>.Parse(text), text, transaction: null, cancellationToken).ConfigureAwait(false);
+            await _cache.GetOrCreateAsync(text, LoadAgainAsync, _entryOptions, tags: null, withdrawal.Token).ConfigureAwait(false);
+        }
+
+        async ValueTask<TValue?> LoadAgainAsync(CancellationToken token)
+        {
+            try
+            {
+                var value = await LoadAsync(SourceKey<TKey>.Parse(text), text, transaction: null, token).ConfigureAwait(false);
+                return DigestOf(value) == digest ? value : throw new OperationCanceledException();
+            }
+            catch (Exception)
+            {
+                // If the caller of a failed factory is cancelled, the callers who have joined it run their own.
+                await withdrawal.CancelAsync().ConfigureAwait(false);
+                throw;
+            }
+        }
+    }
+
+    // Null if the value cannot be serialized, and so could not be cached.
+    private ulong? DigestOf(TValue? value)
+    {
+        if (value is null)
+        {
+            return 0;
+        }
+
+        try
+        {
+            var bytes = new ArrayBufferWriter<byte>();
+            _serializer.Serialize(value, bytes);
+            return StableHash.Compute(bytes.WrittenSpan, 1);
+        }
+        catch (Exception)
+        {
+            return null;
         }
     }
 

@@ -53,7 +53,7 @@ internal sealed class TransactionWrites(
     private readonly Dictionary<string, CacheVersion?> _saved = [];
 
     /// <summary>The keys that the transaction has loaded because the cache did not have them.</summary>
-    private readonly HashSet<string> _missed = [];
+    private readonly Dictionary<string, ulong> _missed = [];
 
     private bool _hasEnded;
 
@@ -78,14 +78,14 @@ internal sealed class TransactionWrites(
     }
 
     /// <summary>Has the key loaded into the cache when the transaction has ended.</summary>
-    public void LoadAtEnd(string key)
+    public void LoadAtEnd(string key, ulong digest)
     {
         Listen();
         lock (_lock)
         {
             if (!_hasEnded && _missed.Count < MissedKeys.Maximum)
             {
-                _missed.Add(key);
+                _missed[key] = digest;
             }
         }
     }
@@ -218,9 +218,9 @@ internal sealed class TransactionWrites(
         }
 
         // A changed key is forgotten once more in the background, so its load would be wasted.
-        foreach (var key in _missed.Where(key => !HasChanged(key)))
+        foreach (var (key, digest) in _missed.Where(miss => !HasChanged(miss.Key)))
         {
-            missedKeys.Load(key);
+            missedKeys.Load(key, digest);
         }
     }
 

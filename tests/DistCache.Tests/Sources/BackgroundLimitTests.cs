@@ -56,18 +56,18 @@ internal sealed class BackgroundLimitTests
         var token = TestContext.CurrentContext.CancellationToken;
         var (loads, answers) = (new ConcurrentQueue<string>(), new TaskCompletionSource());
         var missed = new MissedKeys(
-            (key, _) =>
+            (key, _, _) =>
             {
                 loads.Enqueue(key);
                 return answers.Task;
             },
             Patience.Time,
             _time);
-        Array.ForEach(["a", "b", "c", "d"], missed.Load);
+        Array.ForEach(["a", "b", "c", "d"], key => missed.Load(key, 0));
         await NodeRegistration.WaitAsync(() => loads.Count == 4, token);
         for (var i = 0; i < 2 * (MissedKeys.Maximum + 100); i++)
         {
-            missed.Load($"{i / 2}");
+            missed.Load($"{i / 2}", 0);
         }
 
         answers.SetResult();

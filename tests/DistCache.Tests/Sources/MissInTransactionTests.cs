@@ -1,4 +1,5 @@
 using DistCache.Tests.Hosting;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Sources;
 
@@ -50,6 +51,34 @@ internal sealed class MissInTransactionTests : TableTest
         }
 
         await NodeRegistration.WaitAsync(() => Table.Loads == 100, Token);
+    }
+
+    [Test]
+    public async Task Load_ThatNeedsItsCallersContext_NeitherFillsTheCacheNorFailsACallerWhoJoins([Values] bool throws)
+    {
+        var tenant = new AsyncLocal<string?> { Value = "shop" };
+        TaskCompletionSource runsWithoutTenant = new(), mayEnd = new();
+        var services = new ServiceCollection().AddSourcedCache<int, string>("rows", async (_, _, _) =>
+        {
+            if (tenant.Value is null)
+            {
+                runsWithoutTenant.SetResult();
+                await mayEnd.Task;
+            }
+
+            return tenant.Value ?? (throws ? throw new InvalidOperationException("There is no request.") : null);
+        });
+        await using var provider = services.BuildServiceProvider();
+        var cache = provider.GetRequiredService<SourcedCache<int, string>>();
+        using (NewScope())
+        {
+            await cache.GetAsync(1, Token);
+        }
+
+        await runsWithoutTenant.Task.WaitAsync(Token);
+        var joined = cache.GetAsync(1, Token);
+        mayEnd.SetResult();
+        Assert.That((await joined, await cache.GetAsync(1, Token)), Is.EqualTo(("shop", "shop")));
     }
 
     private async Task JoinSecondLoadAsync(SourcedCache<int, string> cache)
