@@ -1,14 +1,21 @@
+using System.Transactions;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Samples;
 
 /// <summary>The samples of docs/database.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
-internal static class DatabaseSample
+public static class DatabaseSample
 {
-    public static void AddProducts(WebApplicationBuilder builder)
+    public static void AddClass(WebApplicationBuilder builder)
     {
         builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
+        builder.Services.AddSourcedCache<int, Product, ProductSource>("products", options => options.Expiration = TimeSpan.FromMinutes(10));
+    }
+
+    public static void AddFunctions(WebApplicationBuilder builder)
+    {
         builder.Services.AddSourcedCache<int, Product>(
             "products",
             load: async (services, id, token) => await services.GetRequiredService<Shop>().FindAsync(id, token),
@@ -16,21 +23,69 @@ internal static class DatabaseSample
             delete: async (services, id, version, token) => await services.GetRequiredService<Shop>().DeleteAsync(id, version.ToString(), token),
             options => options.Write = SourceWrite.Behind);
     }
-}
 
-public sealed class Products(SourcedCache<int, Product> products)
-{
-    public ValueTask<Product?> Find(int id) => products.GetAsync(id);
+    public static void AddOrders(WebApplicationBuilder builder)
+    {
+        builder.Services.AddSourcedCache<int, Order, OrderSource>("orders", options => options.MayBeLost.Add("OrderLine.Order"));
+    }
 
-    public ValueTask Reprice(int id, Product product) => products.SetAsync(id, product);
-}
+    public static async Task TransferAsync(SourcedCache<int, Account> accounts, Account from, Account to)
+    {
+        using (var scope = new TransactionScope(TransactionScopeAsyncFlowOption.Enabled))
+        {
+            await accounts.SetAsync(from.Id, from);
+            await accounts.SetAsync(to.Id, to);
+            scope.Complete();
+        }
+        // From here on each node reads both new rows.
+    }
 
-/// <summary>The application's access to its database.</summary>
-public abstract class Shop
-{
-    public abstract Task<Product?> FindAsync(int id, CancellationToken token);
+    public sealed class ProductSource(ShopContext shop) : IWritableCacheSource<int, Product>
+    {
+        public async ValueTask<Product?> LoadAsync(int key, CancellationToken cancellationToken) =>
+            await shop.Products.AsNoTracking().SingleOrDefaultAsync(product => product.Id == key, cancellationToken);
 
-    public abstract Task SaveAsync(int id, Product product, string version, CancellationToken token);
+        public async ValueTask SaveAsync(int key, Product value, CacheVersion version, CancellationToken cancellationToken)
+        {
+            var exists = await shop.Products.AnyAsync(product => product.Id == key, cancellationToken);
+            shop.Entry(value).State = exists ? EntityState.Modified : EntityState.Added;
+            await shop.SaveChangesAsync(cancellationToken);
+        }
 
-    public abstract Task DeleteAsync(int id, string version, CancellationToken token);
+        public async ValueTask DeleteAsync(int key, CacheVersion version, CancellationToken cancellationToken) =>
+            await shop.Products.Where(product => product.Id == key).ExecuteDeleteAsync(cancellationToken);
+    }
+
+    public sealed class Products(SourcedCache<int, Product> products)
+    {
+        public ValueTask<Product?> Find(int id) => products.GetAsync(id);
+
+        public ValueTask Reprice(int id, Product product) => products.SetAsync(id, product);
+    }
+
+    public sealed record Product(int Id, string Name);
+
+    public sealed record Account(int Id);
+
+    public sealed record Order(int Id);
+
+    public sealed class OrderSource : ICacheSource<int, Order>
+    {
+        public ValueTask<Order?> LoadAsync(int key, CancellationToken cancellationToken) => new(new Order(key));
+    }
+
+    public sealed class ShopContext : DbContext
+    {
+        public DbSet<Product> Products => Set<Product>();
+    }
+
+    /// <summary>The application's access to its database.</summary>
+    public abstract class Shop
+    {
+        public abstract Task<Product?> FindAsync(int id, CancellationToken token);
+
+        public abstract Task SaveAsync(int id, Product product, string version, CancellationToken token);
+
+        public abstract Task DeleteAsync(int id, string version, CancellationToken token);
+    }
 }

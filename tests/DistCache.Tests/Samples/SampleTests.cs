@@ -7,7 +7,8 @@ namespace DistCache.Tests.Samples;
 internal sealed class SampleTests
 {
     [TestCase("AtomicOperations.cs", "atomic-operations.md", 5)]
-    [TestCase("DatabaseSample.cs", "database.md", 2)]
+    [TestCase("DatabaseSample.cs", "database.md", 6)]
+    [TestCase("SerializationSample.cs", "serialization.md", 1)]
     public void Samples_OnThePage_AreThoseThatCompile(string file, string page, int count)
     {
         var code = LinesOf(File.ReadAllText(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Samples", file)));
