@@ -221,10 +221,10 @@ internal static partial class Log
     [LoggerMessage(620, LogLevel.Warning, "A factory of HybridCache failed, and its callers got the old object (Hybrid.StaleIfError). Reported at most once a minute.")]
     public static partial void FactoryFailed(ILogger logger, Exception exception);
 
-    [LoggerMessage(621, LogLevel.Warning, "An object of type {Type} was not stored, because its serializer threw an exception: its factory runs at each call. Reported at most once a minute.")]
+    [LoggerMessage(621, LogLevel.Warning, "An object of type {Type} was not stored, because its serializer threw an exception: its factory runs at each call. Reported at most once a minute for each type.")]
     public static partial void SerializerFailed(ILogger logger, Type type, Exception exception);
 
-    [LoggerMessage(622, LogLevel.Warning, "A stored object could not be read as type {Type}, perhaps because the type has changed. It is made again. Reported at most once a minute.")]
+    [LoggerMessage(622, LogLevel.Warning, "A stored object could not be read as type {Type}, perhaps because the type has changed. It is made again. Reported at most once a minute for each type.")]
     public static partial void DeserializerFailed(ILogger logger, Type type, Exception exception);
 
     [LoggerMessage(623, LogLevel.Warning, "HybridCache stores no object whose key is empty, too long (Memory.MaximumKeyBytes, HybridCacheOptions.MaximumKeyLength) or not well-formed: its factory runs at each call. This key has {Length} characters. Reported at most once a minute.")]
@@ -236,8 +236,8 @@ internal static partial class Log
     [LoggerMessage(625, LogLevel.Warning, "Objects of type {Type} lose data in the cache: {Member} {Reason}. {Remedy} Reported once for each type.")]
     public static partial void TypeLosesData(ILogger logger, Type type, string member, string reason, string remedy, Exception? exception);
 
-    [LoggerMessage(626, LogLevel.Warning, "An object of HybridCache stays in the process that made it, because it takes {Bytes} bytes; at most {Maximum} are allowed (HybridCacheOptions.MaximumPayloadBytes). Each process runs its own factory. Reported at most once a minute.")]
-    public static partial void PayloadTooLarge(ILogger logger, int bytes, long maximum);
+    [LoggerMessage(626, LogLevel.Warning, "An object of type {Type} stays in the process that made it, because it takes {Bytes} bytes; at most {Maximum} are allowed (HybridCacheOptions.MaximumPayloadBytes). Each process runs its own factory. Reported at most once a minute.")]
+    public static partial void PayloadTooLarge(ILogger logger, Type type, int bytes, long maximum);
 
     [LoggerMessage(627, LogLevel.Warning, "An object of HybridCache that is not stored in the cluster was not kept in this process either, because it takes {Bytes} bytes; all objects together may take {Maximum}, an eighth of Memory.SizeLimit. Raise that limit. Reported at most once a minute.")]
     public static partial void LocalObjectTooLarge(ILogger logger, long bytes, long maximum);
@@ -256,10 +256,10 @@ internal static partial class Log
 
     // Databases
 
-    [LoggerMessage(700, LogLevel.Warning, "Writing to the database of {Source} fails and is repeated. {Count} keys wait on this node. Reported at most once a minute.")]
+    [LoggerMessage(700, LogLevel.Warning, "Writing to the database of {Source} fails and is repeated. {Count} keys wait on this node. If the exception cannot pass, as a conflict of row versions cannot, mend the save function or set SourceOptions.GiveUp: the values are lost when the last node stops. Reported at most once a minute.")]
     public static partial void SourceFailed(ILogger logger, string source, int count, Exception exception);
 
-    [LoggerMessage(701, LogLevel.Warning, "{Count} keys of {Source} were not saved before the host's shutdown timeout. The other nodes save them, unless this was the last one.")]
+    [LoggerMessage(701, LogLevel.Warning, "{Count} keys of {Source} were not saved before the host's shutdown timeout. The other nodes save them. If this was the last node, the writes are lost, unless Persistence.Folder keeps them.")]
     public static partial void SourceLeftUnfinished(ILogger logger, int count, string source);
 
     [LoggerMessage(702, LogLevel.Warning, "Values wait for the database of {Source}, which this application does not have. Call AddSourcedCache with this name in every process of the cluster.")]

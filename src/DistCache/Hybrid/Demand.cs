@@ -49,7 +49,7 @@ internal sealed record Demand<T>(
         }
         catch (Exception exception)
         {
-            if (store.SerializerFailures.TryPass())
+            if (store.SerializerFailuresOf(typeof(T)).TryPass())
             {
                 Log.DeserializerFailed(store.Logger, typeof(T), exception);
             }
@@ -99,7 +99,7 @@ internal sealed record Demand<T>(
         {
             if (Scope.Store.LargeObjects.TryPass())
             {
-                Log.PayloadTooLarge(Scope.Store.Logger, entry.Payload.Length, Scope.Settings.MaximumPayloadBytes);
+                Log.PayloadTooLarge(Scope.Store.Logger, typeof(T), entry.Payload.Length, Scope.Settings.MaximumPayloadBytes);
             }
 
             return PackedObject.WithPlaceholder(head, entry);
@@ -117,7 +117,7 @@ internal sealed record Demand<T>(
         }
         catch (Exception exception)
         {
-            if (Scope.Store.SerializerFailures.TryPass())
+            if (Scope.Store.SerializerFailuresOf(typeof(T)).TryPass())
             {
                 Log.SerializerFailed(Scope.Store.Logger, typeof(T), exception);
             }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Collections.Concurrent;
 using System.Text;
 using DistCache.Diagnostics;
 using DistCache.Entries;
@@ -43,6 +44,8 @@ internal sealed class HybridStore(
 
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMinutes(1);
 
+    private readonly ConcurrentDictionary<Type, LogThrottle> _serializerFailures = new();
+
     public HybridOptions Options => options;
 
     public TimeProvider Time => time;
@@ -55,8 +58,6 @@ internal sealed class HybridStore(
 
     public LogThrottle FactoryFailures { get; } = new(ReportInterval, time);
 
-    public LogThrottle SerializerFailures { get; } = new(ReportInterval, time);
-
     public LogThrottle BadKeys { get; } = new(ReportInterval, time);
 
     public LogThrottle LargeObjects { get; } = new(ReportInterval, time);
@@ -65,6 +66,9 @@ internal sealed class HybridStore(
 
     /// <summary>This node, in the claims that it has.</summary>
     public uint Self => replicator.Ownership.Current.Origin;
+
+    /// <summary>One for each type, so that a type that keeps failing does not hide the others.</summary>
+    public LogThrottle SerializerFailuresOf(Type type) => _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
 
     /// <summary>A moment that is above each one that this node has heard of.</summary>
     public ulong NextMoment() => clock.Next();

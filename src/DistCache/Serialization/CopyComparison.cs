@@ -18,7 +18,7 @@ namespace DistCache.Serialization;
 internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQueries = true)
 {
     /// <summary>Instead of recursion, which a long chain of objects would overflow.</summary>
-    private readonly Stack<(object? Original, object? Copy, string Member)> _open = new();
+    private readonly Stack<(object? Original, object? Copy, string Member, bool IsHidden)> _open = new();
 
     /// <summary>Objects may refer to each other.</summary>
     private readonly HashSet<Pair> _seen = [];
@@ -26,12 +26,12 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
     /// <summary>The first difference; null if there is none.</summary>
     public DataLoss? FindLoss(object? original, object? copy, string member)
     {
-        _open.Push((original, copy, member));
+        _open.Push((original, copy, member, IsHidden: false));
         while (_open.TryPop(out var next))
         {
             if (Compare(next.Original, next.Copy, next.Member) is { } loss)
             {
-                return loss;
+                return next.IsHidden ? DataLoss.OfHiddenValue(next.Member) : loss;
             }
         }
 
@@ -79,7 +79,8 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         {
             if (!field.IsAmong(mayBeLost))
             {
-                _open.Push((field.Field.GetValue(original), field.Field.GetValue(copy), Members.IsOfFramework(type) ? member : field.Member));
+                var (name, isHidden) = Members.IsOfFramework(type) ? (member, false) : (field.Member, !field.IsVisible);
+                _open.Push((field.Field.GetValue(original), field.Field.GetValue(copy), name, isHidden));
             }
         }
 
@@ -135,7 +136,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         {
             foreach (var key in first.Keys)
             {
-                _open.Push((first[key], second[key], member));
+                _open.Push((first[key], second[key], member, IsHidden: false));
             }
 
             return true;
@@ -148,7 +149,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
 
         for (var i = originals.Count - 1; i >= 0; i--)
         {
-            _open.Push((originals[i], copies[i], member));
+            _open.Push((originals[i], copies[i], member, IsHidden: false));
         }
 
         return true;

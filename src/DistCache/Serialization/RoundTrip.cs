@@ -4,41 +4,6 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Serialization;
 
-/// <summary>What a value loses when it is serialized and read again. It names types and members, never their values.</summary>
-/// <param name="Member">The member, as <c>Account.PasswordHash</c>; the name of the type if the value as a whole is lost.</param>
-/// <param name="Reason">What happens to it, to follow its name in a sentence.</param>
-/// <param name="Remedy">What makes it survive, as whole sentences.</param>
-/// <param name="Exception">What the serializer threw; null if it did not throw.</param>
-internal sealed record DataLoss(string Member, string Reason, string Remedy, Exception? Exception = null)
-{
-    private const string OwnSerializer = "or register an IHybridCacheSerializer<T> for the type.";
-
-    public static DataLoss OfValue(string member) => new(
-        member, "has another value after serialization", $"Give it a public property without [JsonIgnore] that returns it unchanged, or mark it with [JsonInclude], {OwnSerializer}");
-
-    public static DataLoss OfType(string member, Type written, Type read) => new(
-        member,
-        $"has the type {Members.NameOf(written)} and would be read as {Members.NameOf(read)}",
-        $"Declare it with its own type, or name the derived types with [JsonDerivedType], {OwnSerializer}");
-
-    public static DataLoss OfComparer(string member) => new(
-        member, "loses its StringComparer", $"Make it a property that is initialized with a collection with that comparer, {OwnSerializer}");
-
-    public static DataLoss OfWriting(Type type, Exception exception) => new(
-        Members.NameOf(type),
-        "cannot be serialized",
-        $"If objects refer to each other, register JsonSerializerOptions with ReferenceHandler.Preserve under the service key typeof(IHybridCacheSerializer<>), {OwnSerializer}",
-        exception);
-
-    public static DataLoss OfReading(Type type, Exception exception) => new(
-        Members.NameOf(type),
-        "cannot be read again after serialization",
-        $"Give it and the types of its members a constructor without parameters, which may be private, {OwnSerializer}",
-        exception);
-
-    public override string ToString() => $"{Member} {Reason}. {Remedy}";
-}
-
 /// <summary>Finds out whether a value survives its serializer, by reading it again and comparing the copy.</summary>
 internal static class RoundTrip
 {

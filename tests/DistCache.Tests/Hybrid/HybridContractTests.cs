@@ -136,6 +136,16 @@ internal sealed class HybridContractTests
     }
 
     [Test]
+    public async Task Types_ThatCannotBeSerialized_AreEachNamed()
+    {
+        var cache = Create();
+        await GetAsync(cache, Team.WithOneMember());
+        await GetAsync(cache, Team.WithOneMember());
+        await GetAsync(cache, double.NaN);
+        Assert.That(_log.Lines, Has.One.Contains("Team was not stored").And.One.Contains("Double was not stored"));
+    }
+
+    [Test]
     public async Task Hit_OnAMutableObject_OnlyDeserializesIt()
     {
         var serializer = new Fixed<Animal>(new());

@@ -121,7 +121,7 @@ internal sealed class RoundTripTests
             Assert.That(LossOf(new List<Account> { new(), new() { PasswordHash = "" } })?.Member, Is.EqualTo("Account.PasswordHash"));
             Assert.That(LossOf((1, new Account { PasswordHash = "" }))?.Member, Is.EqualTo("Account.PasswordHash"));
             Assert.That(LossOf(new Dictionary<int, Hidden> { [1] = new(5) })?.Member, Is.EqualTo("Hidden.secret"));
-            Assert.That(LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(), Does.StartWith("Holder.Content has the type Dog and would be read as Animal"));
+            Assert.That(LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(), Does.StartWith("Holder.Content holds a value of the type Dog, which would be read as Animal"));
             Assert.That(LossOf<Animal>(new Dog())?.Member, Is.EqualTo("Animal"));
             Assert.That(LossOf(new Holder<object> { Content = 5 })?.Member, Is.EqualTo("Holder.Content"));
             Assert.That(LossOf(new Holder<Stack<int>> { Content = new([1, 2]) })?.Member, Is.EqualTo("Holder.Content"));
@@ -137,6 +137,13 @@ internal sealed class RoundTripTests
             Assert.That(LossOf(new Drawing(5))?.Member, Is.EqualTo("Drawing.Shape"));
             Assert.That(LossOf(new Holder<IComparable> { Content = 5 })?.Exception, Is.InstanceOf<NotSupportedException>());
         }
+    }
+
+    [Test]
+    public void DataLoss_OfACycle_NamesItsMembers()
+    {
+        var exception = Assert.Catch(static () => Write(Team.WithOneMember(), SerializerTable.Default.Get<Team>()));
+        Assert.That(DataLoss.OfWriting(typeof(Team), exception!).Member, Is.EqualTo("Team.Members.Parent.Members"));
     }
 
     [Test]

@@ -51,7 +51,7 @@ internal sealed class WholeValueTests
     }
 
     [TestCase(false, "Account.PasswordHash", "[JsonIgnore]")]
-    [TestCase(true, "Account cannot be serialized", "ReferenceHandler.Preserve")]
+    [TestCase(true, "Account.Partner", "ReferenceHandler.Preserve")]
     public async Task WriteBehind_OfAValueThatLosesData_IsRefusedWithMemberAndRemedy(bool isCyclic, string member, string remedy, CancellationToken token)
     {
         var cache = Build(SourceWrite.Behind);
