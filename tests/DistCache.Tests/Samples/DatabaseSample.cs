@@ -47,8 +47,15 @@ public static class DatabaseSample
 
         public async ValueTask SaveAsync(int key, Product value, CacheVersion version, CancellationToken cancellationToken)
         {
-            var exists = await shop.Products.AnyAsync(product => product.Id == key, cancellationToken);
-            shop.Entry(value).State = exists ? EntityState.Modified : EntityState.Added;
+            if (await shop.Products.FindAsync([key], cancellationToken) is { } stored)
+            {
+                shop.Entry(stored).CurrentValues.SetValues(value);
+            }
+            else
+            {
+                shop.Products.Add(value);
+            }
+
             await shop.SaveChangesAsync(cancellationToken);
         }
 
