@@ -61,12 +61,16 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
         return await records.SetAsync(recordKey, record.ToBytes(), SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
     }
 
-    private async Task EndAsync(string key, string recordKey, Task<CacheVersion> stored, Task ended)
+    private async Task EndAsync(string key, string recordKey, Task stored, Task ended)
     {
         await ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await unfinished.FinishAsync(key, mustForget: true).ConfigureAwait(false);
+        _ = unfinished.FinishAsync(key, mustForget: true);
+        await stored.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _open.TryRemove(recordKey, out _);
-        await RemoveAsync(recordKey, stored).ConfigureAwait(false);
+
+        // Finishing the record forgets the key before it removes the record. Neither task is awaited: they continue on the thread pool,
+        // which a simulation cannot replay.
+        _ = unfinished.FinishAsync(recordKey);
     }
 
     private async Task RemoveAsync(string recordKey, Task<CacheVersion> stored)
