@@ -35,13 +35,18 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
     /// <param name="key">The key that is written.</param>
     /// <param name="ended">Completes, in any way, when the database can no longer commit the write.</param>
     /// <param name="cancellationToken">Cancels the wait for the record.</param>
-    public Task BeginAsync(string key, Task ended, CancellationToken cancellationToken)
+    public async Task BeginAsync(string key, Task ended, CancellationToken cancellationToken)
     {
         var recordKey = NextRecordKey();
         _open[recordKey] = true;
-        var stored = StoreAsync(recordKey, [KeyMark, .. Encoding.UTF8.GetBytes(key)], cancellationToken);
-        _ = EndAsync(key, recordKey, stored, ended);
-        return stored;
+        try
+        {
+            await StoreAsync(recordKey, [KeyMark, .. Encoding.UTF8.GetBytes(key)], cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            _ = EndAsync(key, recordKey, ended);
+        }
     }
 
     /// <summary>Throws what a write-behind of a value of this size would throw now, by storing and removing a record that means nothing.</summary>
@@ -61,11 +66,10 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
         return await records.SetAsync(recordKey, record.ToBytes(), SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false);
     }
 
-    private async Task EndAsync(string key, string recordKey, Task stored, Task ended)
+    private async Task EndAsync(string key, string recordKey, Task ended)
     {
         await ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _ = unfinished.FinishAsync(key, mustForget: true);
-        await stored.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _open.TryRemove(recordKey, out _);
 
         // Finishing the record forgets the key before it removes the record. Neither task is awaited: they continue on the thread pool,
