@@ -18,6 +18,10 @@ public sealed class SourceSwarm
     [Test]
     public void Writes_UnderFaultsOfEveryKindButCuts_ReachTheDatabaseInOrder([Range(0, Batches - 1)] int batch) => Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 12);
 
+    /// <summary>In these seeds a pause makes a save outlive its lock, which few of the first seeds do.</summary>
+    [Test]
+    public void Save_ThatOutlivesItsLock_IsFinished([Values(67, 169, 221)] int seed) => Run(seed);
+
     private static void Run(int seed)
     {
         var shape = new Random(seed);
