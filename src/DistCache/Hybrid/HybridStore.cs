@@ -115,6 +115,20 @@ internal sealed class HybridStore(
         }
     }
 
+    /// <summary>Whether the key was removed since a moment, which the release of a claim does too. False if no node has answered.</summary>
+    public async ValueTask<bool> HasRemovalSinceAsync(byte[] key, ulong since, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return (await replicator.Entries.FindRemovalAsync(key, cancellationToken).ConfigureAwait(false))?.Clock > since;
+        }
+        catch (Exception) when (!cancellationToken.IsCancellationRequested)
+        {
+            // As after a read without an answer, the caller goes on without the cluster.
+            return false;
+        }
+    }
+
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => replicator.Entries.IsCurrent(ticket, now, ref reportedRound);
 

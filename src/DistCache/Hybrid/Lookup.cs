@@ -37,6 +37,13 @@ internal sealed class Lookup<T>(
             var (isKnown, held) = settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false }
                 ? await _store.TryReadAsync(entryKey, cancellationToken).ConfigureAwait(false)
                 : default;
+            if (kept is { IsLocalOnly: true } && settings.ReadsCluster && isKnown && held is null
+                && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false))
+            {
+                _store.Objects.Remove(kept);
+                (kept, before) = (null, null);
+            }
+
             if (TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found) || !settings.RunsFactory)
             {
                 return found!;

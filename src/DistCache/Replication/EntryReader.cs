@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Protocol;
 using DistCache.Storage;
 
 namespace DistCache.Replication;
@@ -36,6 +37,21 @@ internal sealed class EntryReader(RoutingManager ownership, ReadCoordinator read
 
         var reply = await reads.ReadAsync(key.Span, slot, renew: true, withValue: true, cancellationToken).ConfigureAwait(false);
         return ReadCoordinator.ToArray(reply) is { } value ? new ReadEntry(value, reply!.Version, reply.Remaining, TicketOf(key, slot, reply.Version)) : null;
+    }
+
+    /// <summary>The version of the key's tombstone; null if the key has an entry, or if no removal of it is remembered.</summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async ValueTask<EntryVersion?> FindRemovalAsync(ReadOnlyMemory<byte> key, CancellationToken cancellationToken)
+    {
+        if (reads.CanReadLocally(key.Span, out var slot))
+        {
+            return reads.ReadLocal(key.Span, [], renew: false, out var info, out _) == LookupOutcome.Tombstone ? info.Version : null;
+        }
+
+        var reply = await reads.ReadAsync(key.Span, slot, renew: false, withValue: false, cancellationToken).ConfigureAwait(false);
+        EntryVersion? removal = reply?.Outcome == ReadOutcome.Tombstone ? reply.Version : null;
+        reply?.Release();
+        return removal;
     }
 
     /// <summary>

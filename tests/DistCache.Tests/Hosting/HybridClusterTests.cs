@@ -110,8 +110,8 @@ internal sealed class HybridClusterTests
             var ours = _hosts[seed % 2].Services.GetRequiredKeyedService<HybridCache>($"{seed}");
             DifferentialTests.AssertEqual(
                 seed,
-                await new CallSequence(seed, theirTime) { Cache = microsoft.Cache, Microsoft = microsoft, HasOverlaps = false }.RunAsync().WaitAsync(token),
-                await new CallSequence(seed, time) { Cache = ours, HasOverlaps = false }.RunAsync().WaitAsync(token));
+                await new CallSequence(seed, theirTime) { Cache = microsoft.Cache, Microsoft = microsoft, IsForCluster = true }.RunAsync().WaitAsync(token),
+                await new CallSequence(seed, time) { Cache = ours, IsForCluster = true }.RunAsync().WaitAsync(token));
         }
     }
 
@@ -132,6 +132,29 @@ internal sealed class HybridClusterTests
 
         ValueTask<string> GetAsync(HybridCacheEntryOptions? options) =>
             caches[0].GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), options, cancellationToken: token);
+    }
+
+    [Test]
+    public async Task LocalOnlyObject_AfterAnotherNodeRemovesTheKey_IsGoneForCallersWhoReadTheCluster(CancellationToken token)
+    {
+        var caches = await StartTwoAsync(token);
+        var noWrite = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCacheWrite };
+
+        // Enough keys that each node is the primary of some.
+        foreach (var key in Enumerable.Range(0, 20).Select(static i => $"k{i}"))
+        {
+            await caches[1].RemoveAsync(key, token);
+            await caches[0].SetAsync(key, "local", noWrite, cancellationToken: token);
+            Assert.That(await GetAsync(key, noWrite), Is.EqualTo("local"), "An earlier removal does not count.");
+
+            // A message from the first node, so that the second one's clock is not behind.
+            await caches[0].RemoveByTagAsync("other", token);
+            await caches[1].RemoveAsync(key, token);
+            Assert.That(await GetAsync(key, null), Is.EqualTo("made"));
+        }
+
+        ValueTask<string> GetAsync(string key, HybridCacheEntryOptions? options) =>
+            caches[0].GetOrCreateAsync(key, static _ => new ValueTask<string>("made"), options, cancellationToken: token);
     }
 
     [Test]

@@ -22,8 +22,8 @@ internal class CallSequence(int seed, ManualTime time)
     private readonly HybridCacheOptions _defaults = OptionsOf(seed);
     private int _runs;
 
-    /// <summary>Whether a second call may begin while a factory runs. That needs a cache whose callers join without a delay.</summary>
-    public bool HasOverlaps { get; init; } = true;
+    /// <summary>Our cache is a node of a cluster. No calls overlap then, because a test cannot tell when the second one has joined the first.</summary>
+    public bool IsForCluster { get; init; }
 
     /// <summary>Null if the cache is ours.</summary>
     public MicrosoftCache? Microsoft { get; init; }
@@ -109,10 +109,17 @@ internal class CallSequence(int seed, ManualTime time)
                 AfterWrite(key, FlagsOf(options));
                 return $"set {call} {Print(value)}";
             case 7:
-                return $"failing {call} {await GetAsync<T>(key, options, static _ => throw new IOException())}";
+                var failed = await GetAsync<T>(key, options, static _ => throw new IOException());
+                if (IsForCluster && FlagsOf(options).HasFlag(DisableLocalCacheRead))
+                {
+                    // Row "a factory fails beside a local-only object".
+                    await Cache.RemoveAsync(key);
+                }
+
+                return $"failing {call} {failed}";
             case 8:
                 return $"cancelled {call} {await GetAsync(key, options, _ => new ValueTask<T>(value), new CancellationToken(canceled: true))}";
-            case 9 or 10 or 11 when HasOverlaps:
+            case 9 or 10 or 11 when !IsForCluster:
                 return $"overlap {call} {await OverlapAsync(key, options, value, make(_random.Next(1, 60_000)))}";
             default:
                 using (var never = new CancellationTokenSource())
