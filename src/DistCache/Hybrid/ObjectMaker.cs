@@ -78,8 +78,9 @@ internal sealed class ObjectMaker<T>(Flight flight, Demand<T> demand, Factory<T>
     }
 
     /// <summary>
-    /// The number under which the factory runs beside others, without a claim of its own; 0 if it waits or takes a claim. It runs beside
-    /// others if the caller must not read what they store, if they are of calls with other flags, or if their objects stay out of the cluster.
+    /// The claim or origin that this factory borrows, so that it runs at once beside other factories of the key. 0 if it must wait or take
+    /// a claim of its own. It borrows in three cases: its caller must not read the cluster, the claim belongs to a call with other flags
+    /// in this process, or the entry is a placeholder.
     /// </summary>
     private ulong NumberToBorrow(in HybridEntry held)
     {
