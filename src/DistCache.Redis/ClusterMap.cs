@@ -2,11 +2,12 @@ using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
 using System.Text;
+using DistCache.Caches;
 using DistCache.Entries;
 using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Protocol;
-using DistCache.Replication;
+using DistCache.Routing;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Redis;
@@ -42,7 +43,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
 
     public void Start(string? advertised, IPAddress bound, int port)
     {
-        var host = bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any) ? node.Replicator.Ownership.Current.View.Self.Address.Host : bound.ToString();
+        var host = bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any) ? node.Engine.Routing.Current.View.Self.Address.Host : bound.ToString();
         _address = advertised ?? string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
         _isLocal = advertised is null && IPAddress.IsLoopback(bound);
         _loop = Task.Run(RunAsync);
@@ -51,9 +52,9 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     /// <summary>Another node that leads the slot, answers and has a Redis port; null if this node should serve the command.</summary>
     public RedisNode? FindOther(Slot slot)
     {
-        var routing = node.Replicator.Ownership.Current;
-        var primary = routing[routing.Table.Owners(slot)[0]];
-        return routing.IsSelf(primary) || !node.Replicator.Calls.IsUsable(primary) || !_known.TryGetValue(primary.Record.Identity, out var address)
+        var routing = node.Engine.Routing.Current;
+        var primary = routing[routing.SlotMap.Owners(slot)[0]];
+        return routing.IsSelf(primary) || !node.Engine.PeerClient.IsUsable(primary) || !_known.TryGetValue(primary.Record.Identity, out var address)
             ? null
             : new RedisNode("", address.Host, address.Port, IsSelf: false, []);
     }
@@ -71,7 +72,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     public async ValueTask<IReadOnlyList<RedisNode>> ReadAsync()
     {
         await LearnAsync().ConfigureAwait(false);
-        var (routing, known) = (node.Replicator.Ownership.Current, _known);
+        var (routing, known) = (node.Engine.Routing.Current, _known);
         if (_rendered is { } rendered && rendered.Routing == routing && rendered.Known == known)
         {
             return rendered.Nodes;
@@ -81,7 +82,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
         var self = routing.View.Self;
         for (var number = 0; number < Slot.Count; number++)
         {
-            var primary = routing[routing.Table.Owners(new Slot(number))[0]];
+            var primary = routing[routing.SlotMap.Owners(new Slot(number))[0]];
             var led = ranges.TryGetValue(known.ContainsKey(primary.Record.Identity) ? primary : self, out var list) ? list : ranges[known.ContainsKey(primary.Record.Identity) ? primary : self] = [];
             if (led.Count > 0 && led[^1].Last == number - 1)
             {
@@ -111,9 +112,9 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
         await _loop.ConfigureAwait(false);
         try
         {
-            if (await _ports.GetAsync(KeyOf(node.Replicator.Ownership.Current.View.Self)).ConfigureAwait(false) is { } item)
+            if (await _ports.GetAsync(KeyOf(node.Engine.Routing.Current.View.Self)).ConfigureAwait(false) is { } item)
             {
-                await _ports.TryRemoveAsync(KeyOf(node.Replicator.Ownership.Current.View.Self), item.Version).ConfigureAwait(false);
+                await _ports.TryRemoveAsync(KeyOf(node.Engine.Routing.Current.View.Self), item.Version).ConfigureAwait(false);
                 await Task.Delay(hasClients ? 2 * Interval : TimeSpan.Zero, time).ConfigureAwait(false);
             }
         }
@@ -142,7 +143,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
                 if (round % (int)(Lifetime / Interval / 3) == 0)
                 {
                     var lifetime = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = Lifetime };
-                    await _ports.SetAsync(KeyOf(node.Replicator.Ownership.Current.View.Self), Encoding.UTF8.GetBytes(_isLocal ? LocalMark + _address : _address), lifetime).ConfigureAwait(false);
+                    await _ports.SetAsync(KeyOf(node.Engine.Routing.Current.View.Self), Encoding.UTF8.GetBytes(_isLocal ? LocalMark + _address : _address), lifetime).ConfigureAwait(false);
                 }
 
                 await LearnAsync().ConfigureAwait(false);
@@ -159,7 +160,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     /// <summary>Reads all addresses again: near copies make that cheap.</summary>
     private async Task LearnAsync()
     {
-        var routing = node.Replicator.Ownership.Current;
+        var routing = node.Engine.Routing.Current;
         var next = new Dictionary<NodeIdentity, (string Host, int Port)>();
         foreach (var member in routing.LiveMembers.Where(member => !routing.IsSelf(member)))
         {

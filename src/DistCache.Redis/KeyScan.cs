@@ -2,7 +2,7 @@ using DistCache.Entries;
 using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Redis.Values;
-using DistCache.Replication;
+using DistCache.Routing;
 using DistCache.Storage;
 
 namespace DistCache.Redis;
@@ -36,9 +36,9 @@ internal static class KeyScan
     /// <returns>The next cursor, 0 at the end, and the keys.</returns>
     public static async ValueTask<(ulong Cursor, List<ReadOnlyMemory<byte>> Keys)> RunAsync(Node node, ulong cursor, int count, GlobPattern? pattern, string? type, ClusterMap? ports)
     {
-        var routing = node.Replicator.Ownership.Current;
+        var routing = node.Engine.Routing.Current;
         var owners = ports?.ScannedHere(routing) ?? [.. Enumerable.Range(0, routing.Owners.Length)];
-        var firstTag = owners.Aggregate(routing.Table.Hash, (hash, owner) => StableHash.Mix(hash ^ routing.Owners[owner].Record.Identity.Origin)) % Tags;
+        var firstTag = owners.Aggregate(routing.SlotMap.Hash, (hash, owner) => StableHash.Mix(hash ^ routing.Owners[owner].Record.Identity.Origin)) % Tags;
         var turn = cursor == 0 ? 0 : (int)(((cursor >> TagShift) + Tags - 1 - firstTag) % Tags);
         if (turn >= owners.Length)
         {
@@ -62,9 +62,9 @@ internal static class KeyScan
     /// <summary>The entries that this node leads.</summary>
     public static long CountOwn(Node node)
     {
-        var routing = node.Replicator.Ownership.Current;
+        var routing = node.Engine.Routing.Current;
         var (counter, cursor) = (new Filter(int.MaxValue, null, null) { IsCountOnly = true }, default(ScanCursor));
-        node.Memory.Visit(LedBy(routing, routing.SelfIndex), ref cursor, counter);
+        node.Store.Visit(LedBy(routing, routing.SelfIndex), ref cursor, counter);
         return counter.Count;
     }
 
@@ -73,12 +73,12 @@ internal static class KeyScan
         if (owner == routing.SelfIndex)
         {
             var scan = new ScanCursor(position);
-            var isEnd = node.Memory.Visit(LedBy(routing, owner), ref scan, filter);
+            var isEnd = node.Store.Visit(LedBy(routing, owner), ref scan, filter);
             return (scan.Position, isEnd);
         }
 
         var request = new TransferRequest(LedBy(routing, owner), position, TransferBytes);
-        var reply = await node.Replicator.Calls.SendAsync(routing.Owners[owner], request, routing, node.Options.Replication.Timeout, CancellationToken.None).ConfigureAwait(false);
+        var reply = await node.Engine.PeerClient.SendAsync(routing.Owners[owner], request, routing, node.Options.Replication.Timeout, CancellationToken.None).ConfigureAwait(false);
         if (reply is not TransferReply part || (!part.IsEnd && part.Cursor == position))
         {
             reply.Release();
@@ -99,7 +99,7 @@ internal static class KeyScan
         var slots = new SlotSet();
         for (var number = 0; number < Slot.Count; number++)
         {
-            if (routing.Table.Owners(new Slot(number))[0] == index)
+            if (routing.SlotMap.Owners(new Slot(number))[0] == index)
             {
                 slots.Add(new Slot(number));
             }

@@ -110,7 +110,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     /// <summary>Replicas and near copies outlive an entry that its primary has evicted. Not for a watched key: another transaction may just have written it.</summary>
     public override async ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key)
     {
-        if (node.Replicator.Ownership.Current is not { IsAlone: true, Owners.Length: 1 } && !TryGetWatched(key, out _))
+        if (node.Engine.Routing.Current is not { IsAlone: true, Owners.Length: 1 } && !TryGetWatched(key, out _))
         {
             await TryWriteAsync(key, ChangeCondition.Always, default, value: null, remaining: null).ConfigureAwait(false);
         }
@@ -151,7 +151,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
         for (var isRepeated = false; ; isRepeated = true)
         {
             var held = await ReadAsync(key, isUse, withValue, isForChange: true).ConfigureAwait(false);
-            if (held.Exists || !node.Replicator.Changes.HasSilentOwners(key.Span)
+            if (held.Exists || !node.Engine.Changes.HasSilentOwners(key.Span)
                 || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed)
             {
                 return held;
@@ -174,7 +174,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
             return isForChange ? throw Unanswered : default;
         }
 
-        var reads = node.Replicator.Reads;
+        var reads = node.Engine.Reads;
         if (reads.CanReadLocally(key.Span, out var slot))
         {
             return ReadLocal(key.Span, isUse, withValue, isForChange);
@@ -209,13 +209,13 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     {
         // Most values fit, and need one look-up.
         Span<byte> room = withValue ? _room ??= new byte[LargeValueBytes] : [];
-        var outcome = node.Replicator.Reads.ReadLocal(key, room, isUse, out var info, out var length);
+        var outcome = node.Engine.Reads.ReadLocal(key, room, isUse, out var info, out var length);
         var value = outcome == LookupOutcome.Hit ? room[..length].ToArray() : [];
         while (outcome == LookupOutcome.TooSmall && withValue)
         {
             CountUnsent(length, isForChange);
             value = GC.AllocateUninitializedArray<byte>(length);
-            outcome = node.Replicator.Reads.ReadLocal(key, value, isUse, out info, out length);
+            outcome = node.Engine.Reads.ReadLocal(key, value, isUse, out info, out length);
         }
 
         return outcome is LookupOutcome.Hit or LookupOutcome.TooSmall
@@ -231,7 +231,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     {
         try
         {
-            return node.Replicator.Ownership.Current.Owners.Length == 1
+            return node.Engine.Routing.Current.Owners.Length == 1
                 && node.Cache.TryWriteLocal(key, new ReadOnlySequence<byte>(value), remaining == RemainingTime.Unlimited ? Expiration.None : remaining.ToExpiration(Now));
         }
         catch (Exception exception) when (exception is ArgumentException or DistCacheUnavailableException)
@@ -244,7 +244,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
         await node.Cache.Gate.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
-        var reply = await node.Replicator.Changes.ChangeAsync(request, CancellationToken.None).ConfigureAwait(false);
+        var reply = await node.Engine.Changes.ChangeAsync(request, CancellationToken.None).ConfigureAwait(false);
         return reply.Outcome switch
         {
             ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using DistCache.Entries;
 using DistCache.Membership;
-using DistCache.Replication;
+using DistCache.Routing;
 
 namespace DistCache;
 
@@ -20,7 +20,7 @@ public sealed class ClusterView
     public ImmutableArray<ClusterMember> Members { get; }
 
     /// <summary>A hash of the slot map, which assigns the keys to their owners. Two nodes with the same hash have the same slot map.</summary>
-    public ulong TableHash => _routing.Table.Hash;
+    public ulong TableHash => _routing.SlotMap.Hash;
 
     /// <summary>Gets the names of the nodes that own a key, the primary first.</summary>
     /// <param name="key">The key of an entry, which need not exist.</param>
@@ -30,9 +30,9 @@ public sealed class ClusterView
         ArgumentNullException.ThrowIfNull(key);
         var slot = Slot.Of(EntryKey.Encode(key, stackalloc byte[EntryKey.MaximumBytes], EntryKey.MaximumBytes));
         var names = ImmutableArray.CreateBuilder<string>();
-        foreach (var owner in _routing.Table.Owners(slot))
+        foreach (var owner in _routing.SlotMap.Owners(slot))
         {
-            names.Add(_routing.Table.Nodes[owner].Name.ToString());
+            names.Add(_routing.SlotMap.Nodes[owner].Name.ToString());
         }
 
         return names.ToImmutable();
@@ -40,14 +40,14 @@ public sealed class ClusterView
 
     private ClusterMember MemberOf(Member member)
     {
-        var index = _routing.Table.IndexOf(member.Name);
+        var index = _routing.SlotMap.IndexOf(member.Name);
         return new ClusterMember(
             member.Name.ToString(),
             member.Record.Identity.Incarnation,
             member.Address.ToString(),
             member.Record.Zone,
             member.State,
-            index < 0 ? 0 : _routing.Table.ShareOf(index),
+            index < 0 ? 0 : _routing.SlotMap.ShareOf(index),
             _routing.IsSelf(member));
     }
 }

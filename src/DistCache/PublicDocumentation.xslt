@@ -7,13 +7,27 @@
   <xsl:template match="member">
     <xsl:variable name="name" select="concat(translate(substring(@name, 3), '(', '.'), '.')" />
     <xsl:if test="not(
-        starts-with($name, 'DistCache.Diagnostics.') or starts-with($name, 'DistCache.Entries.') or starts-with($name, 'DistCache.Hosting.')
-        or starts-with($name, 'DistCache.Dashboard.') or starts-with($name, 'DistCache.Hybrid.') or starts-with($name, 'DistCache.Membership.') or starts-with($name, 'DistCache.Near.') or starts-with($name, 'DistCache.Persistence.') or starts-with($name, 'DistCache.Sources.') or starts-with($name, 'DistCache.Storage.') or starts-with($name, 'DistCache.Protocol.')
-        or starts-with($name, 'DistCache.Replication.') or starts-with($name, 'DistCache.Partitioning.') or starts-with($name, 'DistCache.Transport.')
-        or starts-with($name, 'DistCache.Serialization.') or starts-with($name, 'DistCache.OutputCache.') or starts-with($name, 'DistCache.TypedValues')
-        or starts-with($name, 'DistCache.BlockingWait.') or starts-with($name, 'DistCache.DistributedCache.')
-        or starts-with($name, 'DistCache.InstrumentedCache.') or starts-with($name, 'DistCache.IgnoredWrites.') or starts-with($name, 'DistCache.StartGate.')
-        or starts-with($name, 'DistCache.VersionedCache.')
+        starts-with($name, 'DistCache.Caches.')
+        or starts-with($name, 'DistCache.Dashboard.')
+        or starts-with($name, 'DistCache.Diagnostics.')
+        or starts-with($name, 'DistCache.Engine.')
+        or starts-with($name, 'DistCache.Entries.')
+        or starts-with($name, 'DistCache.Hosting.')
+        or starts-with($name, 'DistCache.Hybrid.')
+        or starts-with($name, 'DistCache.Membership.')
+        or starts-with($name, 'DistCache.Messaging.')
+        or starts-with($name, 'DistCache.Near.')
+        or starts-with($name, 'DistCache.OutputCache.')
+        or starts-with($name, 'DistCache.Partitioning.')
+        or starts-with($name, 'DistCache.Persistence.')
+        or starts-with($name, 'DistCache.Protocol.')
+        or starts-with($name, 'DistCache.Replication.')
+        or starts-with($name, 'DistCache.Restart.')
+        or starts-with($name, 'DistCache.Routing.')
+        or starts-with($name, 'DistCache.Serialization.')
+        or starts-with($name, 'DistCache.Sources.')
+        or starts-with($name, 'DistCache.Storage.')
+        or starts-with($name, 'DistCache.Transport.')
         or starts-with($name, 'Microsoft.Extensions.Configuration.Binder.'))">
       <xsl:copy-of select="." />
     </xsl:if>

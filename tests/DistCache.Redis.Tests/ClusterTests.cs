@@ -23,7 +23,7 @@ internal sealed class ClusterTests
         var (key, primary, other) = (LedBy(nodes, 0), nodes.NodeOf(0), nodes.NodeOf(1));
         var version = await primary.Items.SetAsync(key, "old"u8.ToArray());
         await RedisNodes.UntilAsync(async () => await other.Cache.GetStringAsync(key) == "old" && other.NearStatistics!.Value.Hits > 5);
-        Assert.That(primary.Memory.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
+        Assert.That(primary.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
         Assert.That(await client.AskAsync("DEL", key), Does.StartWith(":"));
         Assert.That(await other.Cache.GetStringAsync(key), Is.Null);
     }
@@ -34,7 +34,7 @@ internal sealed class ClusterTests
         await using var nodes = await RedisNodes.StartAsync(2, register: static (_, services) => services.Configure<DistCacheOptions>(static options => options.Replication.OnReadFailure = OnReadFailure.Miss));
         using var client = await nodes.ConnectAsync();
         await client.AskAsync("SET", "k", "v");
-        nodes.NodeOf(0).Replicator.Reads.Close();
+        nodes.NodeOf(0).Engine.Reads.Close();
         Assert.That(await client.AskAsync("GET", "k"), Is.EqualTo("$-1"));
         foreach (var command in new[] { "DEL k", "GETDEL k", "DELEX k IFEQ v", "EXPIRE k 0", "SREM k m", "WATCH k" })
         {
@@ -51,10 +51,10 @@ internal sealed class ClusterTests
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
         var address = new PeerAddress("127.0.0.1", ((IPEndPoint)silent.LocalEndpoint).Port);
-        var ownership = nodes.NodeOf(1).Replicator.Ownership;
-        ownership.Silent.Hear([new SilentOwner(new NodeIdentity(NodeName.Parse("silent"), 1), address, SlotSet.All(), 0, 300_000)], ownership.Current);
+        var routingManager = nodes.NodeOf(1).Engine.Routing;
+        routingManager.Silent.Merge([new SilentOwner(new NodeIdentity(NodeName.Parse("silent"), 1), address, SlotSet.All(), 0, 300_000)], routingManager.Current);
 
-        var key = Keys.First(key => nodes.NodeOf(1).Replicator.Reads.CanReadLocally(Slot.Of(Encoding.UTF8.GetBytes(key))));
+        var key = Keys.First(key => nodes.NodeOf(1).Engine.Reads.CanReadLocally(Slot.Of(Encoding.UTF8.GetBytes(key))));
         Assert.That(await client.AskAsync("SREM", key, "member"), Does.StartWith("-ERR nothing was changed"));
     }
 
@@ -82,7 +82,7 @@ internal sealed class ClusterTests
     public async Task Map_OfPortsOnLoopback_HasOnlyThoseOfTheSameMachine()
     {
         await using var nodes = await RedisNodes.StartAsync(2, register: static (i, services) => services.Configure<DistCacheOptions>(options => options.Cluster.Listen = $"127.0.0.{i + 2}:0"));
-        var other = nodes.NodeOf(1).Replicator.Ownership.Current.View.Self.Record.Identity;
+        var other = nodes.NodeOf(1).Engine.Routing.Current.View.Self.Record.Identity;
         await RedisNodes.UntilAsync(async () => await nodes.NodeOf(0).Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null);
         using var client = await nodes.ConnectAsync();
         Assert.That(await client.AskAsync("CLUSTER", "SLOTS"), Does.StartWith($"*[*[:0, :16383, *[\"127.0.0.1\", :{nodes.PortOf(0)},"));
@@ -135,7 +135,7 @@ internal sealed class ClusterTests
 
     private static string LedBy(RedisNodes nodes, int index)
     {
-        var routing = nodes.NodeOf(index).Replicator.Ownership.Current;
-        return Keys.First(key => routing.Table.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))[0] == routing.SelfIndex);
+        var routing = nodes.NodeOf(index).Engine.Routing.Current;
+        return Keys.First(key => routing.SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))[0] == routing.SelfIndex);
     }
 }

@@ -121,7 +121,7 @@ internal static class ConnectionCommands
             redis_version:{Version}
             redis_mode:cluster
             server_name:distcache
-            run_id:{call.Client.Port.Map.IdOf(call.Node.Replicator.Ownership.Current.View.Self)}
+            run_id:{call.Client.Port.Map.IdOf(call.Node.Engine.Routing.Current.View.Self)}
 
             # Clients
             connected_clients:{call.Client.Port.Connections}

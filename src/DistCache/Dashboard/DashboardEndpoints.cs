@@ -100,7 +100,7 @@ internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, Dashboar
 
     private async ValueTask<(EntryVersion Version, RemainingTime Remaining, byte[] Value)?> ReadAsync(byte[] key)
     {
-        var reads = node.Replicator.Reads;
+        var reads = node.Engine.Reads;
         var reply = reads.CanReadLocally(key, out var slot)
             ? (ReadReply)reads.Handle(new ReadRequest(key, SlotMapHash: 0, Renew: false, WithValue: true, AsHolder: true))
             : await reads.ReadAsync(key, slot, renew: false, withValue: true, CancellationToken.None).ConfigureAwait(false);

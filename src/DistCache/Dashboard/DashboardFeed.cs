@@ -99,7 +99,7 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
     /// <summary>The cluster as this node sees it, and what each member says of itself.</summary>
     private async Task<byte[]> DrawAsync()
     {
-        var routing = node.Replicator.Ownership.Current;
+        var routing = node.Engine.Routing.Current;
         var members = routing.View.Members;
         var statuses = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
         foreach (var (member, status) in members.Zip(statuses))
@@ -113,7 +113,7 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
             static pair => pair.First.Record.Identity, pair => pair.Second?.EventCount ?? _eventCounts.GetValueOrDefault(pair.First.Record.Identity));
 
         var picture = new ClusterPicture(
-            node.Options.Cluster.Name, routing.View.Self.Name.ToString(), routing.Table.OwnerCount, [.. members.Zip(statuses, Draw)], _events);
+            node.Options.Cluster.Name, routing.View.Self.Name.ToString(), routing.SlotMap.OwnerCount, [.. members.Zip(statuses, Draw)], _events);
         return JsonSerializer.SerializeToUtf8Bytes(picture, DashboardJson.Default.ClusterPicture);
 
         async Task<NodeStatus?> AskAsync(Member member)
@@ -121,12 +121,12 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
             var known = _eventCounts.GetValueOrDefault(member.Record.Identity);
             return routing.IsSelf(member) ? NodeStatus.Read(node, known)
                 : member.State is MemberState.Dead or MemberState.Left ? null
-                : await NodeStatus.AskAsync(node.Replicator.Calls, member, known).ConfigureAwait(false);
+                : await NodeStatus.AskAsync(node.Engine.PeerClient, member, known).ConfigureAwait(false);
         }
 
         MemberPicture Draw(Member member, NodeStatus? status)
         {
-            var share = routing.Table.IndexOf(member.Name) is >= 0 and var index ? Math.Round(routing.Table.ShareOf(index), 4) : 0;
+            var share = routing.SlotMap.IndexOf(member.Name) is >= 0 and var index ? Math.Round(routing.SlotMap.ShareOf(index), 4) : 0;
             return new MemberPicture(
                 member.Name.ToString(), member.Address.ToString(), member.Record.Zone, member.State.ToString(), member.Record.Identity.Incarnation, share, status is null ? null : status with { Events = null });
         }

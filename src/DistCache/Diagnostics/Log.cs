@@ -86,8 +86,8 @@ internal static partial class Log
     [LoggerMessage(205, LogLevel.Information, "Seed {Seed} does not respond ({Kind}). Will retry until it does. Reason: {Reason}")]
     public static partial void SeedDoesNotAnswer(ILogger logger, PeerAddressRange seed, FaultKind kind, string reason);
 
-    [LoggerMessage(206, LogLevel.Warning, "Seed {Seed} rejects this node: {Reason}")]
-    public static partial void SeedRefusesUs(ILogger logger, PeerAddress seed, string reason);
+    [LoggerMessage(206, LogLevel.Warning, "Seed {Seed} rejects this node: {Reason}", EventName = "SeedRefusesUs")]
+    public static partial void SeedRejectsNode(ILogger logger, PeerAddress seed, string reason);
 
     [LoggerMessage(207, LogLevel.Warning, "Cannot read seeds from {Source}. Will retry. Reason: {Reason}")]
     public static partial void SeedSourceFails(ILogger logger, string source, string reason);
@@ -98,8 +98,8 @@ internal static partial class Log
     [LoggerMessage(209, LogLevel.Warning, "A new member was rejected: the cluster already has {Maximum} members, the maximum.")]
     public static partial void TooManyMembers(ILogger logger, int maximum);
 
-    [LoggerMessage(210, LogLevel.Error, "A handler of a membership change threw an exception.")]
-    public static partial void ViewSubscriberFailed(ILogger logger, Exception exception);
+    [LoggerMessage(210, LogLevel.Error, "A handler of a membership change threw an exception.", EventName = "ViewSubscriberFailed")]
+    public static partial void ViewHandlerFailed(ILogger logger, Exception exception);
 
     [LoggerMessage(211, LogLevel.Error, "The membership loop met an unexpected exception and continues.")]
     public static partial void MembershipFailed(ILogger logger, Exception exception);
@@ -118,11 +118,11 @@ internal static partial class Log
 
     // Replication
 
-    [LoggerMessage(300, LogLevel.Information, "The slot map {Hash:x16} has {Nodes} nodes. This node must import {Slots} slots.")]
-    public static partial void TableChanged(ILogger logger, int nodes, ulong hash, int slots);
+    [LoggerMessage(300, LogLevel.Information, "The slot map {Hash:x16} has {Nodes} nodes. This node must import {Slots} slots.", EventName = "TableChanged")]
+    public static partial void SlotMapChanged(ILogger logger, int nodes, ulong hash, int slots);
 
-    [LoggerMessage(301, LogLevel.Information, "This node has imported all its slots under the slot map {Hash:x16}, after {Milliseconds:F0} ms.")]
-    public static partial void TakeoverComplete(ILogger logger, ulong hash, double milliseconds);
+    [LoggerMessage(301, LogLevel.Information, "This node has imported all its slots under the slot map {Hash:x16}, after {Milliseconds:F0} ms.", EventName = "TakeoverComplete")]
+    public static partial void ImportComplete(ILogger logger, ulong hash, double milliseconds);
 
     [LoggerMessage(302, LogLevel.Debug, "This node dropped {Count} entries that it does not own: all their owners have stored them.")]
     public static partial void EntriesReleased(ILogger logger, int count);
@@ -130,20 +130,20 @@ internal static partial class Log
     [LoggerMessage(303, LogLevel.Debug, "{Slots} slots differed from those of {Member}. This node has sent the entries that were missing there.")]
     public static partial void SlotsCompared(ILogger logger, NodeIdentity member, int slots);
 
-    [LoggerMessage(304, LogLevel.Error, "The import of slots failed with an unexpected exception. Will retry.")]
-    public static partial void TakeoverFailed(ILogger logger, Exception exception);
+    [LoggerMessage(304, LogLevel.Error, "The import of slots failed with an unexpected exception. Will retry.", EventName = "TakeoverFailed")]
+    public static partial void ImportFailed(ILogger logger, Exception exception);
 
     [LoggerMessage(305, LogLevel.Error, "{Part} failed with an unexpected exception. Will run again in its next round.")]
     public static partial void BackgroundFailed(ILogger logger, string part, Exception exception);
 
-    [LoggerMessage(306, LogLevel.Warning, "Members {Strangers} returned after a partition of at least 7/8 of TombstoneLifetime. They stay excluded until the smaller side has cleared its data and rejoined.")]
-    public static partial void StrangersMet(ILogger logger, string strangers);
+    [LoggerMessage(306, LogLevel.Warning, "Members {Strangers} returned after a partition of at least 7/8 of TombstoneLifetime. They stay excluded until the smaller side has cleared its data and rejoined.", EventName = "StrangersMet")]
+    public static partial void StaleMembersReturned(ILogger logger, string strangers);
 
-    [LoggerMessage(307, LogLevel.Warning, "This node has cleared its data and rejoined as {Identity}, because it was partitioned or paused for at least 7/8 of TombstoneLifetime.")]
-    public static partial void BegunAnew(ILogger logger, NodeIdentity identity);
+    [LoggerMessage(307, LogLevel.Warning, "This node has cleared its data and rejoined as {Identity}, because it was partitioned or paused for at least 7/8 of TombstoneLifetime.", EventName = "BegunAnew")]
+    public static partial void ResetAndRejoined(ILogger logger, NodeIdentity identity);
 
-    [LoggerMessage(308, LogLevel.Warning, "This node was paused for {Duration}. Its entries may be stale; they are not served until each other member has answered or is declared dead.")]
-    public static partial void BecameUnsure(ILogger logger, TimeSpan duration);
+    [LoggerMessage(308, LogLevel.Warning, "This node was paused for {Duration}. Its entries may be stale; they are not served until each other member has answered or is declared dead.", EventName = "BecameUnsure")]
+    public static partial void DataPossiblyStale(ILogger logger, TimeSpan duration);
 
     [LoggerMessage(309, LogLevel.Warning, "This node's clock was more than a day ahead and has been set back. Other nodes reject what it stamped in the future, so it dropped its {Count} entries and rejoins as {Identity}.")]
     public static partial void ClockCorrected(ILogger logger, long count, NodeIdentity identity);
@@ -151,8 +151,8 @@ internal static partial class Log
     [LoggerMessage(320, LogLevel.Warning, "Member {Member} is silent, and may have the only copies of {Slots} slots. Counters, locks and compare-and-set of their keys are refused until an owner is back, for {Seconds} s at most. After that the keys count as absent. If its process has ended for good, start it again to end the wait.")]
     public static partial void WaitsForSilentOwner(ILogger logger, NodeIdentity member, int slots, long seconds);
 
-    [LoggerMessage(321, LogLevel.Warning, "Member {Member} is silent, and may have the only copies of {Slots} slots. Their keys count as absent: counters begin again at zero, and locks can get a second holder. To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.")]
-    public static partial void GoesOnWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);
+    [LoggerMessage(321, LogLevel.Warning, "Member {Member} is silent, and may have the only copies of {Slots} slots. Their keys count as absent: counters begin again at zero, and locks can get a second holder. To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.", EventName = "GoesOnWithoutSilentOwner")]
+    public static partial void ContinuesWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);
 
     // Storage
 
@@ -174,26 +174,26 @@ internal static partial class Log
     public static partial void ConnectionRefused(ILogger logger, string peer, string reason);
 
     // A "lane" is a channel. The names of events and of their properties stay as they were released, since queries of logs use them.
-    [LoggerMessage(501, LogLevel.Warning, "Rejected a peer connection from {Peer}: {Reason}")]
-    public static partial void LaneRefused(ILogger logger, string peer, string reason);
+    [LoggerMessage(501, LogLevel.Warning, "Rejected a peer connection from {Peer}: {Reason}", EventName = "LaneRefused")]
+    public static partial void ChannelRefused(ILogger logger, string peer, string reason);
 
     [LoggerMessage(502, LogLevel.Warning, "Closed the {Lane} connection to {Peer}, because the peer violated the protocol: {Reason}")]
     public static partial void PeerMisbehaved(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
-    [LoggerMessage(EventId = 503, Message = "Cannot open the {Lane} connection to {Peer}: {Reason}")]
-    public static partial void DialFailed(ILogger logger, LogLevel level, PeerAddress peer, PeerChannel lane, string reason);
+    [LoggerMessage(EventId = 503, Message = "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
+    public static partial void ConnectFailed(ILogger logger, LogLevel level, PeerAddress peer, PeerChannel lane, string reason);
 
-    [LoggerMessage(504, LogLevel.Debug, "The {Lane} connection to {Peer} is open. The node there is {Identity}.")]
-    public static partial void DialSucceeded(ILogger logger, PeerAddress peer, PeerChannel lane, NodeIdentity identity);
+    [LoggerMessage(504, LogLevel.Debug, "The {Lane} connection to {Peer} is open. The node there is {Identity}.", EventName = "DialSucceeded")]
+    public static partial void Connected(ILogger logger, PeerAddress peer, PeerChannel lane, NodeIdentity identity);
 
-    [LoggerMessage(505, LogLevel.Information, "Lost the {Lane} connection to {Peer}: {Reason}")]
-    public static partial void LaneBroken(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
+    [LoggerMessage(505, LogLevel.Information, "Lost the {Lane} connection to {Peer}: {Reason}", EventName = "LaneBroken")]
+    public static partial void ChannelBroken(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
     [LoggerMessage(506, LogLevel.Error, "Handling a request of kind {Kind} from {Peer} failed with an unexpected exception.")]
     public static partial void HandlerFailed(ILogger logger, uint kind, NodeIdentity peer, Exception exception);
 
-    [LoggerMessage(507, LogLevel.Error, "A handler failed when it was notified that {Peer} cannot be reached.")]
-    public static partial void BrokenSubscriberFailed(ILogger logger, PeerAddress peer, Exception exception);
+    [LoggerMessage(507, LogLevel.Error, "A handler failed when it was notified that {Peer} cannot be reached.", EventName = "BrokenSubscriberFailed")]
+    public static partial void BrokenConnectionHandlerFailed(ILogger logger, PeerAddress peer, Exception exception);
 
     [LoggerMessage(508, LogLevel.Warning, "The applications {Application} and {Other} share one cluster and its entries, because neither sets Cluster.Name. If that is intended, set the same Cluster.Name in both; otherwise give each its own.")]
     public static partial void ApplicationsShareCluster(ILogger logger, string application, string other);

@@ -71,8 +71,8 @@ internal sealed class ClusterHybridCache : HybridCache
             return;
         }
 
-        var demand = new Demand<T>(_scope, key, entryKey, _serializers.Get<T>(), hashes, settings);
-        if ((settings.WritesCluster ? demand.Pack(value, _store.NextMoment()) : demand.TryPack(value, _store.NextMoment())) is not { } packed)
+        var request = new FactoryRequest<T>(_scope, key, entryKey, _serializers.Get<T>(), hashes, settings);
+        if ((settings.WritesCluster ? request.Pack(value, _store.NextMoment()) : request.TryPack(value, _store.NextMoment())) is not { } packed)
         {
             _scope.Overwrite(key);
             return;
@@ -84,8 +84,8 @@ internal sealed class ClusterHybridCache : HybridCache
             {
                 // An object that expires at once takes the place of the present one, too.
                 await (settings.Lifetime > 0
-                    ? _store.SetAsync(demand.Name, packed.Bytes, demand.Remaining, cancellationToken)
-                    : new ValueTask(_store.RemoveAsync(demand.Name, cancellationToken))).ConfigureAwait(false);
+                    ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, cancellationToken)
+                    : new ValueTask(_store.RemoveAsync(request.Name, cancellationToken))).ConfigureAwait(false);
             }
         }
         finally
@@ -94,7 +94,7 @@ internal sealed class ClusterHybridCache : HybridCache
             _scope.Overwrite(key);
         }
 
-        demand.Keep(value, packed);
+        request.Keep(value, packed);
     }
 
     public override async ValueTask RemoveAsync(string key, CancellationToken cancellationToken = default)
@@ -155,7 +155,7 @@ internal sealed class ClusterHybridCache : HybridCache
         }
 
         value = typed.Value!;
-        if (typed.Payload is { } payload && !Demand<T>.TryRead(_store, _serializers.Get<T>(), payload, out value))
+        if (typed.Payload is { } payload && !FactoryRequest<T>.TryRead(_store, _serializers.Get<T>(), payload, out value))
         {
             return false;
         }

@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using DistCache.Entries;
-using DistCache.Replication;
+using DistCache.Near;
 
 namespace DistCache.Hybrid;
 

@@ -3,9 +3,10 @@ using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.Text;
 using DistCache.Diagnostics;
+using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Near;
 using DistCache.Protocol;
-using DistCache.Replication;
 using DistCache.Storage;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging;
@@ -14,7 +15,7 @@ namespace DistCache.Hybrid;
 
 /// <summary>What all <see cref="ClusterHybridCache"/>s of a node share: its entries, the removed tags and the clocks.</summary>
 /// <param name="plain">The node's cache, for writes that need no condition.</param>
-/// <param name="replicator">Reads and changes entries.</param>
+/// <param name="engine">Reads and changes entries.</param>
 /// <param name="removed">The removed tags.</param>
 /// <param name="clock">The clock of versions.</param>
 /// <param name="isReady">Waits until the node has joined; false if it cannot start.</param>
@@ -27,7 +28,7 @@ namespace DistCache.Hybrid;
 /// <param name="logger">The node's log.</param>
 internal sealed class HybridStore(
     IBufferDistributedCache plain,
-    Replicator replicator,
+    CacheEngine engine,
     RemovedTags removed,
     HybridClock clock,
     Func<CancellationToken, ValueTask<bool>> isReady,
@@ -65,7 +66,7 @@ internal sealed class HybridStore(
     public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);
 
     /// <summary>This node, in the claims that it has.</summary>
-    public uint Self => replicator.Ownership.Current.Origin;
+    public uint Self => engine.Routing.Current.Origin;
 
     /// <summary>One for each type, so that a type that keeps failing does not hide the others.</summary>
     public LogThrottle SerializerFailuresOf(Type type) => _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
@@ -102,7 +103,7 @@ internal sealed class HybridStore(
                 return (false, null);
             }
 
-            HybridEntry? entry = await replicator.Entries.ReadAfterOwnWritesAsync(key, cancellationToken).ConfigureAwait(false) is { } read
+            HybridEntry? entry = await engine.Entries.ReadAfterOwnWritesAsync(key, cancellationToken).ConfigureAwait(false) is { } read
                 ? HybridEntry.Read(read.Value, read.Version, read.Remaining.Absolute) with { Ticket = read.Ticket }
                 : null;
             operation?.Found(entry is { HasObject: true });
@@ -120,7 +121,7 @@ internal sealed class HybridStore(
     {
         try
         {
-            return (await replicator.Entries.FindRemovalAsync(key, cancellationToken).ConfigureAwait(false))?.Clock > since;
+            return (await engine.Entries.FindRemovalAsync(key, cancellationToken).ConfigureAwait(false))?.Clock > since;
         }
         catch (Exception) when (!cancellationToken.IsCancellationRequested)
         {
@@ -130,10 +131,10 @@ internal sealed class HybridStore(
     }
 
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
-    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => replicator.Entries.IsCurrent(ticket, now, ref reportedRound);
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => engine.Entries.IsCurrent(ticket, now, ref reportedRound);
 
     /// <summary>Another number after each removal of a tag.</summary>
-    public int TagRemovals => removed.Changes;
+    public int TagRemovals => removed.RemovalCount;
 
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
     public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything)
@@ -160,7 +161,7 @@ internal sealed class HybridStore(
         var claimant = entry.Claimant;
         return entry.Claim != 0
             && (clock.Current >> HybridClock.CounterBits) - Math.Min(clock.Current >> HybridClock.CounterBits, entry.Version.Clock >> HybridClock.CounterBits) < lease.TotalMilliseconds
-            && replicator.Ownership.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
+            && engine.Routing.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
     }
 
     /// <summary>Stores or removes an entry if the present one has the expected version; default for none.</summary>
@@ -185,7 +186,7 @@ internal sealed class HybridStore(
         {
             IsExpendable = true,
         };
-        var change = replicator.Changes.ChangeAsync(request, CancellationToken.None);
+        var change = engine.Changes.ChangeAsync(request, CancellationToken.None);
         var hasWaited = !change.IsCompleted;
         var reply = await change.ConfigureAwait(false);
         if (hasWaited)
@@ -198,7 +199,7 @@ internal sealed class HybridStore(
     }
 
     /// <summary>Repeats an attempt in the background until it returns true, or the time is over.</summary>
-    public void Retry(TimeSpan within, Func<Task<bool>> attempt) => replicator.Tasks.Retry(nameof(Claim), within, attempt);
+    public void Retry(TimeSpan within, Func<Task<bool>> attempt) => engine.Tasks.Retry(nameof(Claim), within, attempt);
 
     public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken)
     {
@@ -226,7 +227,7 @@ internal sealed class HybridStore(
     public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
     {
         await isReady(cancellationToken).ConfigureAwait(false);
-        await replicator.Cleaner.ClearAsync(tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag))), cancellationToken).ConfigureAwait(false);
+        await engine.Cleaner.ClearAsync(tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag))), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>The number of a tag, which differs between the caches of a node.</summary>

@@ -22,7 +22,7 @@ internal sealed class Lookup<T>(
 
     private readonly HybridStore _store = scope.Store;
 
-    private Demand<T> Demand => field ??= new Demand<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
+    private FactoryRequest<T> Demand => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
     {
@@ -72,7 +72,7 @@ internal sealed class Lookup<T>(
         var trust = fresh is { } known ? known.FreshFor - (_store.Options.RefreshAhead ? LastPart * known.Lifetime : 0) : 0;
         if (!TryUseKept(kept, fresh, trust, out value))
         {
-            if (!settings.ReadsCluster || fresh is not { } entry || !Demand<T>.TryRead(scope, serializer, entry, out value))
+            if (!settings.ReadsCluster || fresh is not { } entry || !FactoryRequest<T>.TryRead(scope, serializer, entry, out value))
             {
                 return false;
             }
@@ -100,7 +100,7 @@ internal sealed class Lookup<T>(
         }
 
         value = kept.Value!;
-        return kept.Payload is not { } payload || Demand<T>.TryRead(_store, serializer, payload, out value);
+        return kept.Payload is not { } payload || FactoryRequest<T>.TryRead(_store, serializer, payload, out value);
     }
 
     /// <summary>Makes the object again while callers get the old one.</summary>
@@ -175,9 +175,9 @@ internal sealed class Lookup<T>(
         }
 
         // Each caller may change its object.
-        return Demand<T>.IsShared ? (true, made.Value)
+        return FactoryRequest<T>.IsShared ? (true, made.Value)
             : made.IsRefused ? (true, await factory.RunAsync(_store, cancellationToken).ConfigureAwait(false))
-            : made.Serialized is { } entry && Demand<T>.TryRead(scope, serializer, entry, out var copy) ? (true, copy)
+            : made.Serialized is { } entry && FactoryRequest<T>.TryRead(scope, serializer, entry, out var copy) ? (true, copy)
             : (true, made.Value);
     }
 }

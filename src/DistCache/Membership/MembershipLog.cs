@@ -9,15 +9,15 @@ internal sealed class MembershipLog(ILogger logger)
 {
     private string? _lastFailure;
 
-    public void Write(SwimActions effects, NodeName self)
+    public void Write(SwimActions actions, NodeName self)
     {
-        foreach (var change in effects.Changes)
+        foreach (var change in actions.Changes)
         {
             Metrics.MemberChanged(change.To);
             Write(change, self);
         }
 
-        foreach (var rejection in effects.Rejections)
+        foreach (var rejection in actions.Rejections)
         {
             Metrics.RecordRefused(rejection.ToString());
             if (rejection == RecordRejection.TableFull)
@@ -26,12 +26,12 @@ internal sealed class MembershipLog(ILogger logger)
             }
         }
 
-        foreach (var problem in effects.AddressProblems)
+        foreach (var problem in actions.AddressProblems)
         {
             Write(problem, self);
         }
 
-        if (effects.NameLostTo is { } winner)
+        if (actions.NameLostTo is { } winner)
         {
             Log.NameLost(logger, self, winner);
         }

@@ -13,7 +13,7 @@ internal sealed class Swim
     private readonly bool _isNamedByAddress;
     private readonly Random _random;
     private readonly LocalHealthMultiplier _health = new();
-    private readonly SwimActions _effects = new();
+    private readonly SwimActions _actions = new();
     private readonly GossipMessageBuilder _messageBuilder;
     private readonly MemberTable _memberTable;
     private readonly Prober _prober;
@@ -36,11 +36,11 @@ internal sealed class Swim
         _random = random;
         var identity = new NodeIdentity(settings.Name, incarnation);
         var self = new MemberRecord(identity, 0, MemberState.Alive, settings.Address, settings.Zone, settings.ReplicaCount);
-        _memberTable = new MemberTable(self, _timing, _health, _effects, random, now.Elapsed);
+        _memberTable = new MemberTable(self, _timing, _health, _actions, random, now.Elapsed);
         _messageBuilder = new GossipMessageBuilder(_memberTable, _timing);
-        _prober = new Prober(_memberTable, _messageBuilder, _timing, _health, _effects, random);
-        _nameConflicts = new NameConflictDetector(_memberTable, _timing, _effects, settings.IsNamedByAddress);
-        _merger = new RecordMerger(_memberTable, _messageBuilder, _nameConflicts, _effects);
+        _prober = new Prober(_memberTable, _messageBuilder, _timing, _health, _actions, random);
+        _nameConflicts = new NameConflictDetector(_memberTable, _timing, _actions, settings.IsNamedByAddress);
+        _merger = new RecordMerger(_memberTable, _messageBuilder, _nameConflicts, _actions);
         _seedSelector = new SeedSelector(_memberTable, random);
         _nextProbe = now.Elapsed + random.NextInt64(_timing.ProbeInterval);
         _nextGossip = now.Elapsed + random.NextInt64(_timing.GossipInterval);
@@ -77,7 +77,7 @@ internal sealed class Swim
         return _wakeAt;
     }
 
-    public SwimActions TakeEffects() => _effects.Take();
+    public SwimActions TakeEffects() => _actions.Take();
 
     public MembershipView BuildView(SwimTime now)
     {
@@ -125,7 +125,7 @@ internal sealed class Swim
             _memberTable.Reachability.HoldSelfBack(now.Elapsed);
         }
 
-        _effects.IsViewStale |= _memberTable.Settling.Settle(now.Elapsed);
+        _actions.IsViewStale |= _memberTable.Settling.Settle(now.Elapsed);
         if (_nextProbe <= now.Elapsed)
         {
             _nextProbe = now.Elapsed + (_timing.ProbeInterval * _health.Multiplier);
@@ -145,20 +145,20 @@ internal sealed class Swim
             _memberTable.Reap(now.Elapsed);
             if (_memberTable.LiveOthers.ToArray() is { Length: > 0 } others)
             {
-                _effects.Sends.Add(ExchangeWith(others[_random.Next(others.Length)].Record.Address, now));
+                _actions.Sends.Add(ExchangeWith(others[_random.Next(others.Length)].Record.Address, now));
             }
         }
 
         if (_nextLook <= now.Elapsed)
         {
             _nextLook = now.Elapsed + _timing.ProbeInterval;
-            _effects.Sends.AddRange(_seedSelector.ChooseDead(now.Elapsed).Select(address => ExchangeWith(address, now)));
+            _actions.Sends.AddRange(_seedSelector.ChooseDead(now.Elapsed).Select(address => ExchangeWith(address, now)));
         }
 
         if (_nextRedial <= now.Elapsed)
         {
             _nextRedial = now.Elapsed + Jittered(_timing.RedialInterval);
-            _effects.IsRedialDue = true;
+            _actions.IsRedialDue = true;
             if (HasOthers && !_memberTable.Reachability.WasSelfReached)
             {
                 _nameConflicts.CheckOwnAddress(now);
@@ -189,7 +189,7 @@ internal sealed class Swim
         if (_nameConflicts.FindNamesake(request.Members) is { } namesake)
         {
             // The reply would make this node a member. Introduce it there instead, which checks the name first.
-            _effects.Sends.Add(ExchangeWith(request.Members[0].Address, now));
+            _actions.Sends.Add(ExchangeWith(request.Members[0].Address, now));
             return new PeerFault(FaultKind.Failed, $"This node has to check first whether {namesake.Address} still has its name {namesake.Identity.Name}.");
         }
 
@@ -281,7 +281,7 @@ internal sealed class Swim
         if (!HasOthers && !self.IsSettled)
         {
             MembershipDebouncer.Count(self);
-            _effects.IsViewStale = true;
+            _actions.IsViewStale = true;
         }
         else if (self.UnsettledSince is null && !self.IsHeldBack)
         {
@@ -346,7 +346,7 @@ internal sealed class Swim
         // Each message uses up some of the news.
         foreach (var entry in others.Take(SwimTiming.FanOut).TakeWhile(_ => _messageBuilder.HasNews))
         {
-            _effects.Sends.Add(_messageBuilder.GossipTo(entry, now));
+            _actions.Sends.Add(_messageBuilder.GossipTo(entry, now));
         }
     }
 

@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
-using DistCache.Replication;
+using DistCache.Routing;
 using DistCache.Storage;
 
 namespace DistCache.Near;
@@ -16,24 +16,24 @@ namespace DistCache.Near;
 /// <item>A read takes both numbers before it asks the primary, so an answer that was overtaken by a change is stored where no later read looks.</item>
 /// <item>What was made from an entry, such as an object, is up to date for as long as both numbers stay. That also goes for entries that this node leads itself.</item>
 /// </list>
-/// <see cref="CopyDirectory"/> is the other side.
+/// <see cref="NearCopyDirectory"/> is the other side.
 /// </summary>
-/// <param name="ownership">Knows the primaries.</param>
-/// <param name="directory">What this node knows of the copies elsewhere.</param>
-/// <param name="calls">Reaches the primaries.</param>
+/// <param name="routingManager">Knows the primaries.</param>
+/// <param name="nearDirectory">What this node knows of the copies elsewhere.</param>
+/// <param name="peerClient">Reaches the primaries.</param>
 /// <param name="store">Holds the copies; null if this node keeps none.</param>
 /// <param name="time">The clock.</param>
 /// <param name="longestLife">How long a copy is used at most.</param>
 internal sealed class NearCopies(
-    RoutingManager ownership, CopyDirectory directory, PeerClient calls, EntryStore? store, TimeProvider time, TimeSpan longestLife) : INearCopies
+    RoutingManager routingManager, NearCopyDirectory nearDirectory, PeerClient peerClient, EntryStore? store, TimeProvider time, TimeSpan longestLife) : INearCopies
 {
     private const int NumberBytes = 2 * sizeof(uint);
 
     /// <summary>After a refusal or an answer that cannot be used yet, the next request waits for this part of a lease.</summary>
     private const int RetriesPerLease = 8;
 
-    private readonly uint[] _epochs = new uint[KeyBucket.Count];
-    private readonly long _lease = (long)(directory.Lease.TotalSeconds * time.TimestampFrequency);
+    private readonly uint[] _bucketStamps = new uint[KeyBucket.Count];
+    private readonly long _lease = (long)(nearDirectory.Lease.TotalSeconds * time.TimestampFrequency);
     private readonly long _longestLife = (long)Math.Min(longestLife.TotalSeconds * time.TimestampFrequency, long.MaxValue / 4);
     private volatile Leases? _leases;
     private volatile bool _isClosed;
@@ -49,8 +49,8 @@ internal sealed class NearCopies(
             return LookupOutcome.Miss;
         }
 
-        var routing = ownership.Current;
-        var primary = routing.Table.Owners(slot)[0];
+        var routing = routingManager.Current;
+        var primary = routing.SlotMap.Owners(slot)[0];
         var now = time.GetTimestamp();
         if (LeaseFrom(routing, primary) is not { } lease || lease.At(now) is not { } term)
         {
@@ -64,14 +64,14 @@ internal sealed class NearCopies(
 
         ticket = TicketOf(key, primary, term.Generation);
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
-        Number(key, ticket.Generation, ticket.Epoch, numbered);
+        Number(key, ticket.Generation, ticket.BucketStamp, numbered);
         return store.Read(numbered, destination, renew: true, out info, out valueLength);
     }
 
     /// <inheritdoc/>
     public NearTicket Begin(ReadOnlySpan<byte> key, Slot slot, RoutingSnapshot routing)
     {
-        var primary = routing.Table.Owners(slot)[0];
+        var primary = routing.SlotMap.Owners(slot)[0];
         if (store is null || LeaseFrom(routing, primary) is not { } lease)
         {
             return default;
@@ -89,13 +89,13 @@ internal sealed class NearCopies(
             return default;
         }
 
-        return new NearTicket(term.Holder, term.Generation, Volatile.Read(ref _epochs[KeyBucket.Of(key)]));
+        return new NearTicket(term.Holder, term.Generation, Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]));
     }
 
     /// <inheritdoc/>
     public void Keep(in NearTicket ticket, ReadOnlySpan<byte> key, ReadReply reply, TimeSpan age)
     {
-        if (store is null || ticket.Epoch != Volatile.Read(ref _epochs[KeyBucket.Of(key)]) || key.Length > EntryKey.MaximumBytes - NumberBytes)
+        if (store is null || ticket.BucketStamp != Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]) || key.Length > EntryKey.MaximumBytes - NumberBytes)
         {
             return;
         }
@@ -104,7 +104,7 @@ internal sealed class NearCopies(
         var askedAt = time.GetUtcNow().ToUnixTimeMilliseconds() - (long)age.TotalMilliseconds;
         var info = new EntryInfo(reply.Version, reply.Remaining.ToExpiration(askedAt), reply.Remaining.ToLastAccess(askedAt), EntryFlags.None);
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
-        Number(key, ticket.Generation, ticket.Epoch, numbered);
+        Number(key, ticket.Generation, ticket.BucketStamp, numbered);
         store.Apply(numbered, info, new ReadOnlySequence<byte>(reply.Value), out _);
     }
 
@@ -112,7 +112,7 @@ internal sealed class NearCopies(
     public EntryTicket BeginLocal(ReadOnlySpan<byte> key)
     {
         // In this order: a change of the slots after the role was seen ends the generation.
-        var routing = ownership.Current;
+        var routing = routingManager.Current;
         var generation = LeasesOf(routing).Generation;
         return !_isClosed && (routing.IsAlone || routing.RoleOf(Slot.Of(key)) == SlotRole.Primary) ? TicketOf(key, EntryTicket.Here, generation) : default;
     }
@@ -120,12 +120,12 @@ internal sealed class NearCopies(
     /// <inheritdoc/>
     public bool IsCurrent(in EntryTicket ticket, long now)
     {
-        if (_isClosed || Volatile.Read(ref _epochs[ticket.Bucket]) != ticket.Epoch || Volatile.Read(ref _clears) != ticket.Clears)
+        if (_isClosed || Volatile.Read(ref _bucketStamps[ticket.Bucket]) != ticket.BucketStamp || Volatile.Read(ref _clears) != ticket.Clears)
         {
             return false;
         }
 
-        var routing = ownership.Current;
+        var routing = routingManager.Current;
         if (ticket.Primary == EntryTicket.Here)
         {
             return LeasesOf(routing).Generation == ticket.Generation;
@@ -145,7 +145,7 @@ internal sealed class NearCopies(
     }
 
     /// <inheritdoc/>
-    public void Forget(ReadOnlySpan<byte> key) => Interlocked.Increment(ref _epochs[KeyBucket.Of(key)]);
+    public void Forget(ReadOnlySpan<byte> key) => Interlocked.Increment(ref _bucketStamps[KeyBucket.Of(key)]);
 
     /// <inheritdoc/>
     public void Clear(in PrefixClear clear)
@@ -158,19 +158,19 @@ internal sealed class NearCopies(
     public void Drop(NodeIdentity from, DropRequest drop)
     {
         // The copies go first: the number says that they have gone.
-        Interlocked.Increment(ref _epochs[drop.Bucket % KeyBucket.Count]);
+        Interlocked.Increment(ref _bucketStamps[drop.Bucket % KeyBucket.Count]);
         _leases?.Find(from)?.Hear(drop);
     }
 
     /// <inheritdoc/>
     public void Recall(NodeIdentity from, RecallRequest recall)
     {
-        var routing = ownership.Current;
+        var routing = routingManager.Current;
         if (recall.Skipped != from)
         {
-            LeasesOf(routing).Find(recall.Skipped)?.Block(time.GetTimestamp() + (long)(directory.Recall.SkipTime.TotalSeconds * time.TimestampFrequency));
+            LeasesOf(routing).Find(recall.Skipped)?.Block(time.GetTimestamp() + (long)(nearDirectory.Recall.SkipTime.TotalSeconds * time.TimestampFrequency));
         }
-        else if (recall.SlotMapHash == routing.Table.Hash)
+        else if (recall.SlotMapHash == routing.SlotMap.Hash)
         {
             // It leads the same slots as before, and others may have done so for a while. With another slot map there was no lease until now.
             LeasesOf(routing).Find(from)?.Block(time.GetTimestamp());
@@ -187,14 +187,14 @@ internal sealed class NearCopies(
     private EntryTicket TicketOf(ReadOnlySpan<byte> key, ushort primary, uint generation)
     {
         var bucket = KeyBucket.Of(key);
-        return new EntryTicket(primary, bucket, generation, Volatile.Read(ref _epochs[bucket]), Volatile.Read(ref _clears));
+        return new EntryTicket(primary, bucket, generation, Volatile.Read(ref _bucketStamps[bucket]), Volatile.Read(ref _clears));
     }
 
-    private static void Number(ReadOnlySpan<byte> key, uint generation, uint epoch, Span<byte> numbered)
+    private static void Number(ReadOnlySpan<byte> key, uint generation, uint bucketStamp, Span<byte> numbered)
     {
         key.CopyTo(numbered);
         BinaryPrimitives.WriteUInt32LittleEndian(numbered[key.Length..], generation);
-        BinaryPrimitives.WriteUInt32LittleEndian(numbered[(key.Length + sizeof(uint))..], epoch);
+        BinaryPrimitives.WriteUInt32LittleEndian(numbered[(key.Length + sizeof(uint))..], bucketStamp);
     }
 
     private PeerLease? LeaseFrom(RoutingSnapshot routing, ushort owner)
@@ -235,8 +235,8 @@ internal sealed class NearCopies(
         var sentAt = time.GetTimestamp();
         try
         {
-            if (directory.AllowsCopies(routing)
-                && await calls.SendAsync(primary.Address, new LeaseRequest(routing.Table.Hash), directory.Lease, CancellationToken.None).ConfigureAwait(false) is LeaseReply reply)
+            if (nearDirectory.AllowsCopies(routing)
+                && await peerClient.SendAsync(primary.Address, new LeaseRequest(routing.SlotMap.Hash), nearDirectory.Lease, CancellationToken.None).ConfigureAwait(false) is LeaseReply reply)
             {
                 lease.Take(reply, sentAt + (_lease / 2), sentAt + (long)(reply.Milliseconds / 1_000.0 * time.TimestampFrequency), time.GetTimestamp());
             }

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using DistCache.Engine;
 using DistCache.Hybrid;
 using DistCache.Protocol;
-using DistCache.Replication;
 
 namespace DistCache.OutputCache;
 

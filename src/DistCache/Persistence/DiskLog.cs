@@ -45,7 +45,7 @@ internal sealed class DiskLog(
 
     private readonly Lock _lock = new();
     private readonly TimedDisk _disk = new(folder, time, logger);
-    private readonly ChangeBuffer _changes = new();
+    private readonly LogBuffer _buffer = new();
     private FileWriter? _log;
     private volatile Func<(string Self, IReadOnlyCollection<string> Members)>? _alive;
     private byte[] _lastAlive = [];
@@ -74,7 +74,7 @@ internal sealed class DiskLog(
     public string Folder => _disk.Name;
 
     /// <summary>Where changes are recorded.</summary>
-    public IEntryJournal Changes => _changes;
+    public IEntryJournal Buffer => _buffer;
 
     /// <summary>What an earlier run has left; null if there is nothing that can be read, and after <see cref="Discard"/>.</summary>
     public SavedFiles? Saved { get; private set; }
@@ -205,7 +205,7 @@ internal sealed class DiskLog(
         }
 
         await DeleteLeftoversAsync().ConfigureAwait(false);
-        _changes.Close();
+        _buffer.Close();
         _log?.Dispose();
         _disk.Dispose();
     }
@@ -213,7 +213,7 @@ internal sealed class DiskLog(
     private async Task WriteLastAsync(bool isHandedOver)
     {
         await WriteRoundAsync().ConfigureAwait(false);
-        if (_changes.HasGap && !isHandedOver)
+        if (_buffer.HasGap && !isHandedOver)
         {
             // The disk had fallen behind, so the log lacks changes.
             await RotateAsync().ConfigureAwait(false);
@@ -343,7 +343,7 @@ internal sealed class DiskLog(
         if (_snapshot.IsCompleted)
         {
             await _snapshot.ConfigureAwait(false);
-            if (!_isClosed && _alive is not null && (_changes.HasGap || IsSnapshotDue()))
+            if (!_isClosed && _alive is not null && (_buffer.HasGap || IsSnapshotDue()))
             {
                 await RotateAsync().ConfigureAwait(false);
             }
@@ -367,14 +367,14 @@ internal sealed class DiskLog(
         await FlushAsync().ConfigureAwait(false);
 
         // Asked after the flush: what it could not write is missing in the old log.
-        var hasGap = _changes.HasGap;
+        var hasGap = _buffer.HasGap;
         _number++;
         var next = await CreateLogAsync(hasGap ? LogOrigin.Gap : LogOrigin.Rotation).ConfigureAwait(false);
         _log!.Dispose();
         (_log, _earlierLogBytes, _snapshotAt) = (next, 0, time.GetTimestamp());
         if (hasGap)
         {
-            _changes.EndGap();
+            _buffer.EndGap();
         }
 
         _snapshot = WriteSnapshotAsync(_number, snapshot(), isNeeded: hasGap, wanted);
@@ -413,7 +413,7 @@ internal sealed class DiskLog(
     {
         // Before the changes are taken: the log has all that happened until then.
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
-        if (_changes.Take() is not { } changes)
+        if (_buffer.Take() is not { } changes)
         {
             return;
         }
@@ -429,7 +429,7 @@ internal sealed class DiskLog(
         }
 
         await _log!.CommitAsync(records).ConfigureAwait(false);
-        _changes.Return(changes);
+        _buffer.Return(changes);
     }
 
     /// <summary>Begins with the last time and members, because the logs before this one may be deleted before the next round.</summary>
@@ -452,7 +452,7 @@ internal sealed class DiskLog(
         }
 
         Saved = null;
-        _changes.Close();
+        _buffer.Close();
         _log?.Dispose();
         _hasLeftovers = exception is not FolderTakenException;
         Log.PersistenceOff(logger, _disk.Name, Problem);

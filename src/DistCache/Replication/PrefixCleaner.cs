@@ -1,6 +1,8 @@
 using DistCache.Entries;
 using DistCache.Membership;
+using DistCache.Near;
 using DistCache.Protocol;
+using DistCache.Routing;
 using DistCache.Storage;
 
 namespace DistCache.Replication;
@@ -14,7 +16,7 @@ namespace DistCache.Replication;
 /// </list>
 /// </summary>
 internal sealed class PrefixCleaner(
-    RoutingManager ownership, EntryStore memory, PeerClient calls, WriteOrder order, HybridClock clock, BackgroundTasks tasks, ReplicationOptions options)
+    RoutingManager routingManager, EntryStore store, PeerClient peerClient, WriteOrder order, HybridClock clock, BackgroundTasks tasks, ReplicationOptions options)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -43,7 +45,7 @@ internal sealed class PrefixCleaner(
     {
         await order.WaitForAllAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         await AskAllAsync(new ClearRequest([]), cancellationToken).ConfigureAwait(false);
-        var version = new EntryVersion(clock.Next(), ownership.Current.Origin);
+        var version = new EntryVersion(clock.Next(), routingManager.Current.Origin);
         HashSet<Member> silent = [];
         foreach (var batch in InBatches(prefixes.Select(prefix => new PrefixClear(prefix, version)), static clear => clear.Prefix))
         {
@@ -55,7 +57,7 @@ internal sealed class PrefixCleaner(
     }
 
     /// <summary>Asks the other members what was cleared, before this node answers its first caller.</summary>
-    public Task LearnAsync(CancellationToken cancellationToken) => Task.WhenAll(ownership.Current.Others.Select(member => LearnAsync(member, cancellationToken)));
+    public Task LearnAsync(CancellationToken cancellationToken) => Task.WhenAll(routingManager.Current.Others.Select(member => LearnAsync(member, cancellationToken)));
 
     public ClearReply Handle(ClearRequest request)
     {
@@ -69,7 +71,7 @@ internal sealed class PrefixCleaner(
 
     public ClearedReply Handle(ClearedRequest request)
     {
-        var next = InBatches(memory.Cleared.Since(request.After), static clear => clear.Clear.Prefix).FirstOrDefault();
+        var next = InBatches(store.Cleared.Since(request.After), static clear => clear.Clear.Prefix).FirstOrDefault();
         return next is null ? new ClearedReply([], request.After) : new ClearedReply([.. next.Select(static clear => clear.Clear)], next[^1].Number);
     }
 
@@ -98,11 +100,11 @@ internal sealed class PrefixCleaner(
     {
         if (RemovedTags.IsRecord(clear.Prefix.Span))
         {
-            memory.Cleared.Add(clear);
+            store.Cleared.Add(clear);
             return;
         }
 
-        var isNews = memory.Clear(clear);
+        var isNews = store.Clear(clear);
 
         // Later: until then what is read may be an entry that goes. And also if it is no news, since another thread may be between both.
         Near?.Clear(clear);
@@ -129,7 +131,7 @@ internal sealed class PrefixCleaner(
     /// <summary>Returns the members that have not answered.</summary>
     private async Task<IEnumerable<Member>> AskAllAsync(ClearRequest request, CancellationToken cancellationToken)
     {
-        var others = ownership.Current.Others;
+        var others = routingManager.Current.Others;
         var replies = await Task.WhenAll(others.Select(member => SendAsync(member, request, cancellationToken))).ConfigureAwait(false);
         return others.Where((_, i) => replies[i] is not ClearReply);
     }
@@ -137,9 +139,9 @@ internal sealed class PrefixCleaner(
     /// <summary>Tells each member what it may not have heard.</summary>
     private async Task TellAllAsync()
     {
-        if (memory.Cleared is not { IsEmpty: true, Tags.IsEmpty: true })
+        if (store.Cleared is not { IsEmpty: true, Tags.IsEmpty: true })
         {
-            _confirmed = (await Task.WhenAll(ownership.Current.Others.Select(TellAsync)).ConfigureAwait(false)).ToDictionary();
+            _confirmed = (await Task.WhenAll(routingManager.Current.Others.Select(TellAsync)).ConfigureAwait(false)).ToDictionary();
         }
     }
 
@@ -147,7 +149,7 @@ internal sealed class PrefixCleaner(
     private async Task<(NodeIdentity Member, long Confirmed)> TellAsync(Member member)
     {
         var confirmed = _confirmed.GetValueOrDefault(member.Record.Identity);
-        foreach (var batch in InBatches(memory.Cleared.Since(confirmed), static clear => clear.Clear.Prefix))
+        foreach (var batch in InBatches(store.Cleared.Since(confirmed), static clear => clear.Clear.Prefix))
         {
             if (await SendAsync(member, new ClearRequest([.. batch.Select(static clear => clear.Clear)]), tasks.Stopping).ConfigureAwait(false) is not ClearReply)
             {
@@ -161,5 +163,5 @@ internal sealed class PrefixCleaner(
     }
 
     private Task<PeerReply> SendAsync(Member member, PeerRequest request, CancellationToken cancellationToken) =>
-        calls.SendAsync(member, request, ownership.Current, options.Timeout, cancellationToken).AsTask();
+        peerClient.SendAsync(member, request, routingManager.Current, options.Timeout, cancellationToken).AsTask();
 }

@@ -32,7 +32,7 @@ internal sealed class EntryStore : IDisposable
     private readonly StoreTestOptions _tuning;
     private readonly long _tombstoneLifetime;
     private readonly Lock _startLock = new();
-    private volatile StoreState? _memory;
+    private volatile StoreState? _state;
     private EntryWriter? _writer;
     private ExpirationScanner? _scanner;
     private long _earlyMisses;
@@ -80,24 +80,24 @@ internal sealed class EntryStore : IDisposable
     public bool KeepsTombstones => _tombstoneLifetime > 0;
 
     /// <summary>Whether any record of an unfinished write is stored.</summary>
-    public bool HasRecords => _memory?.RecordCount > 0;
+    public bool HasRecords => _state?.RecordCount > 0;
 
     public MemoryStatistics Statistics
     {
         get
         {
             var sum = new MemoryStatistics { Misses = Volatile.Read(ref _earlyMisses) };
-            if (_memory is not { } memory)
+            if (_state is not { } state)
             {
                 return sum;
             }
 
-            foreach (var shard in memory.Shards)
+            foreach (var shard in state.Shards)
             {
                 sum = shard.AddTo(sum);
             }
 
-            return sum with { Bytes = memory.Pool.ChargedBytes };
+            return sum with { Bytes = state.Pool.ChargedBytes };
         }
     }
 
@@ -121,10 +121,10 @@ internal sealed class EntryStore : IDisposable
 
     private LookupOutcome ReadStored(ReadOnlySpan<byte> key, Span<byte> destination, bool renew, out EntryInfo info, out int valueLength)
     {
-        if (TryGetMemory(out var memory))
+        if (TryGetMemory(out var state))
         {
-            var keyHash = memory.Hash.Compute(key);
-            return memory.ShardOf(keyHash).Read(keyHash, key, destination, renew, _time, out info, out valueLength);
+            var keyHash = state.Hash.Compute(key);
+            return state.ShardOf(keyHash).Read(keyHash, key, destination, renew, _time, out info, out valueLength);
         }
 
         Interlocked.Increment(ref _earlyMisses);
@@ -179,8 +179,8 @@ internal sealed class EntryStore : IDisposable
             return ApplyOutcome.Older;
         }
 
-        var memory = GetOrCreateMemory();
-        var write = new EntryWrite(memory.Hash.Compute(key), key, info, value, condition);
+        var state = GetOrCreateMemory();
+        var write = new EntryWrite(state.Hash.Compute(key), key, info, value, condition);
         var outcome = _writer!.Apply(ref write, admission);
         held = write.Held;
         Turnover.Add(write.AddedBytes);
@@ -193,32 +193,32 @@ internal sealed class EntryStore : IDisposable
     /// </summary>
     public bool Renew(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, out EntryInfo before)
     {
-        if (!TryGetMemory(out var memory))
+        if (!TryGetMemory(out var state))
         {
             before = default;
             return false;
         }
 
-        var keyHash = memory.Hash.Compute(key);
-        return memory.ShardOf(keyHash).Renew(keyHash, key, version, lastAccess, Now, out before);
+        var keyHash = state.Hash.Compute(key);
+        return state.ShardOf(keyHash).Renew(keyHash, key, version, lastAccess, Now, out before);
     }
 
     /// <summary>
     /// Confirms that no other node holds an older version of the slot's entries below this clock. Such values leave no tombstone from now
     /// on, and such tombstones are removed early.
     /// </summary>
-    public void Confirm(Slot slot, ulong clock) => _memory?.Confirm(slot, clock);
+    public void Confirm(Slot slot, ulong clock) => _state?.Confirm(slot, clock);
 
     /// <summary>Removes an entry without a tombstone if exactly this version is stored.</summary>
     public bool Forget(ReadOnlySpan<byte> key, EntryVersion version)
     {
-        if (!TryGetMemory(out var memory))
+        if (!TryGetMemory(out var state))
         {
             return false;
         }
 
-        var keyHash = memory.Hash.Compute(key);
-        if (!memory.ShardOf(keyHash).Forget(keyHash, key, version))
+        var keyHash = state.Hash.Compute(key);
+        if (!state.ShardOf(keyHash).Forget(keyHash, key, version))
         {
             return false;
         }
@@ -231,11 +231,11 @@ internal sealed class EntryStore : IDisposable
     public SlotSet HeldSlots()
     {
         var held = new SlotSet();
-        if (_memory is { } memory)
+        if (_state is { } state)
         {
             for (var i = 0; i < Slot.Count; i++)
             {
-                if (Volatile.Read(ref memory.SlotCounts[i]) > 0)
+                if (Volatile.Read(ref state.SlotCounts[i]) > 0)
                 {
                     held.Add(new Slot(i));
                 }
@@ -249,7 +249,7 @@ internal sealed class EntryStore : IDisposable
     /// The sum of <see cref="EntryDigest"/> over the slot's entries. It is equal on two nodes that store the same versions of the same
     /// keys.
     /// </summary>
-    public long DigestOf(Slot slot) => _memory is { } memory ? Volatile.Read(ref memory.SlotDigests[slot.Number]) : 0;
+    public long DigestOf(Slot slot) => _state is { } state ? Volatile.Read(ref state.SlotDigests[slot.Number]) : 0;
 
     /// <summary>
     /// Passes the entries of <paramref name="slots"/> from <paramref name="cursor"/> on, including tombstones, to the visitor until it has
@@ -259,16 +259,16 @@ internal sealed class EntryStore : IDisposable
     /// </summary>
     public bool Visit(SlotSet slots, ref ScanCursor cursor, IScanVisitor visitor)
     {
-        if (!TryGetMemory(out var memory))
+        if (!TryGetMemory(out var state))
         {
             return true;
         }
 
         // The cursor is the shard, followed by the position in its index.
-        for (var shard = cursor.Position >> CursorPositionBits; shard < (ulong)memory.Shards.Length; shard++)
+        for (var shard = cursor.Position >> CursorPositionBits; shard < (ulong)state.Shards.Length; shard++)
         {
             var position = cursor.Position - (shard << CursorPositionBits);
-            if (!memory.Shards[shard].Scan.Show(slots, ref position, visitor, Now))
+            if (!state.Shards[shard].Scan.Show(slots, ref position, visitor, Now))
             {
                 cursor = new ScanCursor((shard << CursorPositionBits) + position);
                 return false;
@@ -302,19 +302,19 @@ internal sealed class EntryStore : IDisposable
     /// <summary>Removes all entries and releases their memory. Entries that are written meanwhile may be removed too.</summary>
     public void Clear()
     {
-        if (!TryGetMemory(out var memory))
+        if (!TryGetMemory(out var state))
         {
             return;
         }
 
-        using var pin = memory.Pool.Memory.Handle.Pin();
-        memory.RemoveWhere(static (_, _) => true);
-        memory.ForgetConfirmations();
+        using var pin = state.Pool.Memory.Handle.Pin();
+        state.RemoveWhere(static (_, _) => true);
+        state.ForgetConfirmations();
         Journal?.ClearedAll();
 
         // The first call only finds out which pages are idle.
-        memory.Pool.Trim();
-        memory.Pool.Trim();
+        state.Pool.Trim();
+        state.Pool.Trim();
     }
 
     public void Dispose()
@@ -323,7 +323,7 @@ internal sealed class EntryStore : IDisposable
         {
             _isDisposed = true;
             _scanner?.Dispose();
-            _memory?.Dispose();
+            _state?.Dispose();
         }
     }
 
@@ -346,7 +346,7 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>Removes what counts as removed since a prefix was cleared.</summary>
-    public void RemoveCleared() => _memory?.RemoveWhere((key, version) =>
+    public void RemoveCleared() => _state?.RemoveWhere((key, version) =>
     {
         var isCleared = Cleared.TryFind(key, out var cleared) && version < cleared;
         if (isCleared)
@@ -358,38 +358,38 @@ internal sealed class EntryStore : IDisposable
     });
 
     /// <summary>For tests; null before the first write.</summary>
-    internal StoreState? Memory => _memory;
+    internal StoreState? Memory => _state;
 
     private long Now => _time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    private bool TryGetMemory([NotNullWhen(true)] out StoreState? memory)
+    private bool TryGetMemory([NotNullWhen(true)] out StoreState? state)
     {
         ObjectDisposedException.ThrowIf(_isDisposed, this);
-        memory = _memory;
-        return memory is not null;
+        state = _state;
+        return state is not null;
     }
 
     private StoreState GetOrCreateMemory()
     {
-        if (TryGetMemory(out var memory))
+        if (TryGetMemory(out var state))
         {
-            return memory;
+            return state;
         }
 
         lock (_startLock)
         {
             ObjectDisposedException.ThrowIf(_isDisposed, this);
-            if (_memory is null)
+            if (_state is null)
             {
-                memory = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
+                state = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
 
                 // In this order: a thread that sees the memory may write to it and sweep it.
-                _writer = new EntryWriter(memory, Eviction, _time);
-                _scanner = new ExpirationScanner(this, memory, _time, _logger);
-                _memory = memory;
+                _writer = new EntryWriter(state, Eviction, _time);
+                _scanner = new ExpirationScanner(this, state, _time, _logger);
+                _state = state;
             }
 
-            return _memory;
+            return _state;
         }
     }
 }

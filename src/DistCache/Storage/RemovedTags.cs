@@ -36,10 +36,10 @@ internal sealed class RemovedTags
     private ulong _anyClock;
     private int _changes;
 
-    public bool IsEmpty => Changes == 0;
+    public bool IsEmpty => RemovalCount == 0;
 
     /// <summary>Another number after each removal. Who has checked an object need not do so again before that.</summary>
-    public int Changes => Volatile.Read(ref _changes);
+    public int RemovalCount => Volatile.Read(ref _changes);
 
     /// <summary>The number of tags that are known one by one. The dictionary would take all its locks to count them.</summary>
     public int Count { get; private set; }

@@ -16,7 +16,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     /// <summary>With more addresses than this, those without a connection are forgotten: pods come and go for years.</summary>
     private const int RememberedAddresses = 1_024;
 
-    private readonly LocalNode _node;
+    private readonly TransportContext _context;
     private readonly ConcurrentDictionary<PeerAddress, PeerConnection[]> _peers = new();
     private PeerServer? _server;
     private int _disposed;
@@ -29,14 +29,14 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     /// <param name="logger">For refusals and connections that come and go.</param>
     public PeerTransport(
         TransportSettings settings, Func<NodeIdentity> identity, HybridClock clock, IPeerHandler handler, TimeProvider time, ILogger logger) =>
-        _node = new LocalNode(settings, identity, clock, handler, time, logger);
+        _context = new TransportContext(settings, identity, clock, handler, time, logger);
 
     public event Action<PeerAddress>? Broken;
 
     public event Action<IPAddress, bool>? Connected
     {
-        add => _node.Connected += value;
-        remove => _node.Connected -= value;
+        add => _context.Connected += value;
+        remove => _context.Connected -= value;
     }
 
     /// <summary>Connections to the port that are open now, authenticated or not.</summary>
@@ -52,7 +52,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             throw new InvalidOperationException("The transport has been started already.");
         }
 
-        _server = await PeerServer.StartAsync(_node, listen, cancellationToken).ConfigureAwait(false);
+        _server = await PeerServer.StartAsync(_context, listen, cancellationToken).ConfigureAwait(false);
         return _server.Address;
     }
 
@@ -70,7 +70,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 
     public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        call.Deadline = _node.DeadlineAfter(timeout, call.Request.ExtraTime);
+        call.Deadline = _context.DeadlineAfter(timeout, call.Request.ExtraTime);
         call.WatchToken(static call => ((PendingRequests?)((PeerCall)call!).Carrier)?.Cancel((PeerCall)call), cancellationToken);
         ConnectionsTo(to)[(int)call.Request.Channel].Send(call);
     }
@@ -83,8 +83,8 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             return;
         }
 
-        await _node.Closing.CancelAsync().ConfigureAwait(false);
-        _node.Http.Dispose();
+        await _context.Closing.CancelAsync().ConfigureAwait(false);
+        _context.Http.Dispose();
         if (_server is not null)
         {
             await _server.DisposeAsync().ConfigureAwait(false);
@@ -114,7 +114,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         var connections = new PeerConnection[3];
         foreach (var channel in Enum.GetValues<PeerChannel>())
         {
-            connections[(int)channel] = new PeerConnection(_node, address, channel, connections, RaiseBroken);
+            connections[(int)channel] = new PeerConnection(_context, address, channel, connections, RaiseBroken);
         }
 
         return connections;
@@ -128,7 +128,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         }
         catch (Exception exception)
         {
-            Log.BrokenSubscriberFailed(_node.Logger, address, exception);
+            Log.BrokenConnectionHandlerFailed(_context.Logger, address, exception);
         }
     }
 }

@@ -20,7 +20,7 @@ internal sealed class FaultNode : IAsyncDisposable
     public ClusterView View => _host.Services.GetRequiredService<DistCacheCluster>().View;
 
     /// <summary>A round of anti-entropy, now.</summary>
-    public Task CompareAsync() => _host.Services.GetRequiredService<Node>().Replicator.CompareAsync();
+    public Task CompareAsync() => _host.Services.GetRequiredService<Node>().Engine.CompareAsync();
 
     public NodeStatistics Reading => _host.Services.GetRequiredService<Node>().Read();
 

@@ -34,12 +34,12 @@ internal static class DashboardNumbers
         await using var application = builder.Build();
         application.MapDistCacheDashboard();
         await application.StartAsync();
-        var ownership = application.Services.GetRequiredService<Node>().Replicator.Ownership;
-        var self = ownership.Current.View.Self;
+        var routingManager = application.Services.GetRequiredService<Node>().Engine.Routing;
+        var self = routingManager.Current.View.Self;
 
         // They own nothing, so that the node has nothing else to do with them.
         var members = ports.Select(static (port, index) => new Member(new MemberRecord(IdentityOf(index), 0, MemberState.Alive, new PeerAddress("127.0.0.1", port), "zone-a", 1), IsSettled: false));
-        ownership.Update(new MembershipView(self, [.. members.Append(self).OrderBy(static member => member.Name)]));
+        routingManager.Update(new MembershipView(self, [.. members.Append(self).OrderBy(static member => member.Name)]));
 
         // The connections, and the compiler.
         await Task.Delay(time);

@@ -74,7 +74,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
             async () =>
             {
                 var value = new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes($"{number}"));
-                var written = await CacheCluster.CacheOf(node).Replicator.Writes.WriteAsync(_key, remove: false, RemainingTime.Unlimited, value, CancellationToken.None);
+                var written = await CacheCluster.CacheOf(node).Engine.Writes.WriteAsync(_key, remove: false, RemainingTime.Unlimited, value, CancellationToken.None);
                 return new ChangeReply(written.Outcome == WriteOutcome.Acknowledged ? ChangeOutcome.Changed : ChangeOutcome.Unknown, 0);
             },
             (_, _) => new KeyState(number, null),
@@ -106,7 +106,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
         : null;
 
     private Task<ChangeReply> RunAsync(SimulatedNode node, ChangeRequest request, Func<KeyState, ChangeReply?, KeyState?> apply, Func<ChangeReply?, string> describe) =>
-        RunAsync(node, () => CacheCluster.CacheOf(node).Replicator.Changes.ChangeAsync(request, CancellationToken.None), apply, describe);
+        RunAsync(node, () => CacheCluster.CacheOf(node).Engine.Changes.ChangeAsync(request, CancellationToken.None), apply, describe);
 
     private async Task<ChangeReply> RunAsync(
         SimulatedNode node, Func<Task<ChangeReply>> run, Func<KeyState, ChangeReply?, KeyState?> apply, Func<ChangeReply?, string> describe)

@@ -115,12 +115,12 @@ public sealed class LateRequestSwarm
         {
             if (_simulation.Random.Next(3) == 0)
             {
-                var written = await cache.Replicator.Writes.WriteAsync(key, remove: false, RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
+                var written = await cache.Engine.Writes.WriteAsync(key, remove: false, RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
                 return written.Outcome == WriteOutcome.Acknowledged;
             }
 
             var set = new CompareAndSetRequest(key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, value, 0);
-            return (await cache.Replicator.Changes.ChangeAsync(set, token)).Outcome == ChangeOutcome.Changed;
+            return (await cache.Engine.Changes.ChangeAsync(set, token)).Outcome == ChangeOutcome.Changed;
         }
 
         private Task PauseAsync(int milliseconds)

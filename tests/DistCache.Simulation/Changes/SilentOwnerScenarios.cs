@@ -97,7 +97,7 @@ public sealed class SilentOwnerScenarios
         var replies = Enumerable.Range(0, 300)
             .Select(i => Change(cluster, cluster.Nodes[1], new IncrementRequest(Encoding.UTF8.GetBytes($"k{i}"), 1, RemainingTime.Unlimited, 0)));
         Assert.That(replies.Select(static reply => reply.Outcome).ToArray(), Is.All.EqualTo(ChangeOutcome.Changed), cluster.Simulation.Describe);
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[1]).Replicator.Ownership.Silent.Tell(), Is.Empty, "no warning names the node");
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[1]).Engine.Routing.Silent.Report(), Is.Empty, "no warning names the node");
     }
 
     [Test]
@@ -118,7 +118,7 @@ public sealed class SilentOwnerScenarios
     public void Lock_ReleasedWhileItsOwnersAreSilent_IsFreeWhenTheyAreBack([Values(1, 3)] int minimumMembers)
     {
         using var cluster = Form(1, out var owners, minimumMembers);
-        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Replicator.Locks;
+        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks;
         byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
         var acquire = locks.NewAcquire(name, TimeSpan.FromHours(1));
         var version = Change(cluster, cluster.Nodes[0], acquire).Version;
@@ -137,7 +137,7 @@ public sealed class SilentOwnerScenarios
     public void Lock_WhoseOwnersAreSilent_OutlivesTheCleanUpOfAnotherCall()
     {
         using var cluster = Form(1, out var owners, minimumMembers: 1);
-        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Replicator.Locks;
+        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks;
         byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
         Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, TimeSpan.FromHours(1)));
         Array.ForEach(owners, static owner => owner.Pause());
@@ -246,7 +246,7 @@ public sealed class SilentOwnerScenarios
         for (var end = cluster.Simulation.Elapsed + time; cluster.Simulation.Elapsed < end; cluster.Simulation.Run(Second / 5))
         {
             calls.AddRange(cluster.Nodes.Except(silent).Select(CacheCluster.CacheOf).Where(static cache => cache.HasStarted)
-                .Select(static cache => cache.Replicator.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)));
+                .Select(static cache => cache.Engine.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)));
         }
 
         cluster.Simulation.Run(2 * Second);
@@ -270,7 +270,7 @@ public sealed class SilentOwnerScenarios
 
     private static ChangeReply Change(CacheCluster cluster, SimulatedNode node, ChangeRequest request)
     {
-        var change = CacheCluster.CacheOf(node).Replicator.Changes.ChangeAsync(request, CancellationToken.None);
+        var change = CacheCluster.CacheOf(node).Engine.Changes.ChangeAsync(request, CancellationToken.None);
         cluster.Simulation.RunUntil(() => change.IsCompleted, 3 * Second, "it is answered");
         return change.Result;
     }

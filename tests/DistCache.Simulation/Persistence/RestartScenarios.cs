@@ -134,7 +134,7 @@ internal sealed class RestartScenarios : DiskScenarios
     public void AllNodes_StoppedOneByOneAfterASave_HaveEverything([ValueSource(nameof(Seeds))] int seed, [Values(0, 5_000)] int millisecondsApart)
     {
         using var cluster = Loaded(3, seed);
-        var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Replicator.WarmStart!.SaveAllAsync(CancellationToken.None);
+        var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Engine.WarmStart!.SaveAllAsync(CancellationToken.None);
         cluster.Simulation.RunUntil(() => saved.IsCompleted, TimeSpan.FromSeconds(10), "all have saved");
         Assert.That(saved.Result, Is.Null);
         foreach (var node in cluster.Nodes)

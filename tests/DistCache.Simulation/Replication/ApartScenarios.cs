@@ -1,4 +1,3 @@
-
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
@@ -200,7 +199,7 @@ public sealed class ApartScenarios
         {
             cluster.Simulation.Schedule(healedAt, null, () => Array.ForEach([(writer, cutOff), (cutOff, writer)], link => cluster.Members.SetLoss(link.Item1, link.Item2, 0)));
             cluster.Simulation.Schedule(healedAt + TimeSpan.FromMilliseconds(44 + (seed * 0.7)), null, () =>
-                Array.ForEach(sides[1], static node => CacheCluster.CacheOf(node).Replicator.Ownership.RequireRevalidation(static () => TimeSpan.FromSeconds(1), static () => { })));
+                Array.ForEach(sides[1], static node => CacheCluster.CacheOf(node).Engine.Routing.RequireRevalidation(static () => TimeSpan.FromSeconds(1), static () => { })));
         }
 
         then(cluster, sides);
@@ -258,7 +257,7 @@ public sealed class ApartScenarios
         cluster.Simulation.Run(TooLong / 2);
         foreach (var node in sides[stays])
         {
-            Assert.That(CacheCluster.CacheOf(node).Memory.Statistics.Tombstones, Is.Zero, "The scenario wants removals to be forgotten.");
+            Assert.That(CacheCluster.CacheOf(node).Store.Statistics.Tombstones, Is.Zero, "The scenario wants removals to be forgotten.");
         }
 
         // Later than all of the larger side, so that the higher version would win.
@@ -307,7 +306,7 @@ public sealed class ApartScenarios
         cluster.Simulation.RunningNodes.ToDictionary(node => node, node => node.Identity.Incarnation);
 
     private static bool IsOne(CacheCluster cluster) => cluster.IsSettled()
-        && cluster.Simulation.RunningNodes.All(node => CacheCluster.CacheOf(node).Replicator.Ownership.Current.Table.Nodes.Length == cluster.Simulation.RunningNodes.Count());
+        && cluster.Simulation.RunningNodes.All(node => CacheCluster.CacheOf(node).Engine.Routing.Current.SlotMap.Nodes.Length == cluster.Simulation.RunningNodes.Count());
 
     private static void WriteAll(CacheCluster cluster, SimulatedNode node)
     {

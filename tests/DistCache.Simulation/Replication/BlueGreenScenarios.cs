@@ -96,7 +96,7 @@ public sealed class BlueGreenScenarios
             cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
         }
 
-        Assert.That(CacheCluster.CacheOf(unstable).Replicator.Ownership.Current.SelfIndex, Is.Negative, "it is in quarantine");
+        Assert.That(CacheCluster.CacheOf(unstable).Engine.Routing.Current.SelfIndex, Is.Negative, "it is in quarantine");
         deployment.Fill(share: 0.8);
         LeaveFirstNode(deployment);
         Assert.That(cluster.Simulation.Trace.Events.Keys, Does.Not.Contain(("n0", BlueGreenDeployment.NotHandedOver)));

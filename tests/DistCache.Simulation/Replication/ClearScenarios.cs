@@ -75,7 +75,7 @@ public sealed class ClearScenarios
         Assert.That(silent, Is.EqualTo(new[] { away.Name }));
         CheckAll(cluster, "old:", expected: null);
         cluster.Simulation.Run(2 * Storage.EntryStore.SweepInterval);
-        Assert.That(cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).Memory.Statistics.Entries), Is.Zero, "its memory is free");
+        Assert.That(cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).Store.Statistics.Entries), Is.Zero, "its memory is free");
     }
 
     [Test]

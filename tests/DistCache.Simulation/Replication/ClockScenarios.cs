@@ -18,7 +18,7 @@ public sealed class ClockScenarios
         wrong.ClockError = TwoDays;
         cluster.StartNodesApart(wrong);
         WriteAll(cluster, wrong);
-        Assert.That(CacheCluster.CacheOf(wrong).Memory.Statistics.Entries, Is.EqualTo(40), "it serves alone");
+        Assert.That(CacheCluster.CacheOf(wrong).Store.Statistics.Entries, Is.EqualTo(40), "it serves alone");
 
         wrong.ClockError = TimeSpan.Zero;
         cluster.Simulation.RunUntil(cluster.Members.IsOne, RejoinLimit, "it joins");

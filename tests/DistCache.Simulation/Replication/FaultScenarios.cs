@@ -384,8 +384,8 @@ public sealed class FaultScenarios
     /// <summary>Who owns the key, with one replica, and one who does not.</summary>
     private static (SimulatedNode Primary, SimulatedNode Replica, SimulatedNode Writer) PlacesOf(CacheCluster cluster, string key)
     {
-        var table = CacheCluster.CacheOf(cluster.Nodes[0]).Replicator.Ownership.Current.Table;
-        var names = table.Owners(Slot.Of(Encoding.UTF8.GetBytes(key))).ToArray().Select(index => table.Nodes[index].Name.ToString()).ToArray();
+        var slotMap = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap;
+        var names = slotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key))).ToArray().Select(index => slotMap.Nodes[index].Name.ToString()).ToArray();
         var owners = names.Select(name => cluster.Nodes.Single(node => node.Name == name)).ToArray();
         return (owners[0], owners[1], cluster.Nodes.Except(owners).Single());
     }

@@ -295,7 +295,7 @@ public sealed class MessageScenarios
         using var cluster = new CacheCluster(4, seed, keys: 12).Form();
         var faults = new CacheFaults(cluster, withCuts: seed % 2 == 0);
         var random = cluster.Simulation.Random;
-        var copies = new Dictionary<Life, LocalCopies>();
+        var copies = new Dictionary<Life, LocalCacheInvalidator>();
         for (var i = 0; i < 200; i++)
         {
             if (i % 10 == 0)
@@ -336,7 +336,7 @@ public sealed class MessageScenarios
             {
                 if (!copies.TryGetValue(node.Life, out var kept))
                 {
-                    copies[node.Life] = kept = new LocalCopies(cluster, node);
+                    copies[node.Life] = kept = new LocalCacheInvalidator(cluster, node);
                 }
 
                 kept.ReadAll();
@@ -346,7 +346,7 @@ public sealed class MessageScenarios
 
     /// <summary>Also as a dead member: it may only be cut off.</summary>
     private static bool Knows(SimulatedNode node, SimulatedNode other) =>
-        CacheCluster.CacheOf(node).Replicator.Ownership.Members.Members.Any(member => member.Record.Identity == other.Identity);
+        CacheCluster.CacheOf(node).Engine.Routing.Members.Members.Any(member => member.Record.Identity == other.Identity);
 
     private static void Publish(CacheCluster cluster, SimulatedNode node, int number) =>
         cluster.Simulation.Schedule(TimeSpan.Zero, node.Life, () => _ = CacheCluster.CacheOf(node).Messages.PublishAsync("c", Encoding.UTF8.GetBytes($"{number}"), CancellationToken.None).AsTask());
@@ -377,12 +377,12 @@ public sealed class MessageScenarios
     }
 
     /// <summary>As many processes keep parsed objects.</summary>
-    private sealed class LocalCopies
+    private sealed class LocalCacheInvalidator
     {
         private readonly CacheCluster _cluster;
         private readonly Dictionary<string, Task<(bool Answered, int? Value)>> _reads = [];
 
-        public LocalCopies(CacheCluster cluster, SimulatedNode node)
+        public LocalCacheInvalidator(CacheCluster cluster, SimulatedNode node)
         {
             (_cluster, Node, Life) = (cluster, node, node.Life);
             CacheCluster.CacheOf(node).Messages.Watch("", key => _reads.Remove(key), _reads.Clear);

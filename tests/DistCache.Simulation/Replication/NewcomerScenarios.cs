@@ -184,7 +184,7 @@ public sealed class NewcomerScenarios
         cluster.Nodes[2].Crash(isMachineOff: true);
         cluster.Nodes[3].Start();
         cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Replicator.Ownership.Current.Table.Nodes, Has.Length.EqualTo(4), () => cluster.Simulation.Describe());
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(4), () => cluster.Simulation.Describe());
         Assert.That(CacheCluster.CacheOf(cluster.Nodes[3]).HasStarted, Is.False, () => cluster.Simulation.Describe());
         return cluster;
     }
@@ -215,7 +215,7 @@ public sealed class NewcomerScenarios
         }
 
         WriteFor(cluster, TimeSpan.FromSeconds(1));
-        Assert.That(CacheCluster.CacheOf(unstable).Replicator.Ownership.Current.IsTemporaryReplica, () => cluster.Simulation.Describe());
+        Assert.That(CacheCluster.CacheOf(unstable).Engine.Routing.Current.IsTemporaryReplica, () => cluster.Simulation.Describe());
 
         Assert.That(cluster.IsSafeToStop(unstable), "the owners have all its entries");
         unstable.Crash();
@@ -238,7 +238,7 @@ public sealed class NewcomerScenarios
 
         cluster.Simulation.RunUntil(
             () => cluster.Nodes.Skip(1).All(node => Knows(first, node) && CacheCluster.CacheOf(node).Membership.HasJoined), JoinLimit, "they join");
-        Assert.That(CacheCluster.CacheOf(first).Replicator.Ownership.Current.Table.Nodes, Has.Length.EqualTo(1), () => cluster.Simulation.Describe());
+        Assert.That(CacheCluster.CacheOf(first).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(1), () => cluster.Simulation.Describe());
         return cluster;
     }
 

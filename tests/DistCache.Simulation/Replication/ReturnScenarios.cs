@@ -109,7 +109,7 @@ public sealed class ReturnScenarios
 
         WriteAll(cluster, cluster.Nodes[0], isRemove: true);
         cluster.Simulation.Run(TimeSpan.FromSeconds(170));
-        Assert.That(cluster.Nodes.Take(3).Sum(node => CacheCluster.CacheOf(node).Memory.Statistics.Tombstones), Is.EqualTo(left), () => cluster.Simulation.Describe());
+        Assert.That(cluster.Nodes.Take(3).Sum(node => CacheCluster.CacheOf(node).Store.Statistics.Tombstones), Is.EqualTo(left), () => cluster.Simulation.Describe());
     }
 
     /// <summary>As above, and whoever knows the absent member is replaced by a node that never met it.</summary>
@@ -279,7 +279,7 @@ public sealed class ReturnScenarios
         }
     }
 
-    private static long Entries(CacheCluster cluster) => cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).Memory.Statistics.Entries);
+    private static long Entries(CacheCluster cluster) => cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).Store.Statistics.Entries);
 
     private static async void Start(Task write) => await write;
 }

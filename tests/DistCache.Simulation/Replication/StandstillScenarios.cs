@@ -76,7 +76,7 @@ public sealed class StandstillScenarios
         cluster.Simulation.Run(TimeSpan.FromSeconds(10));
         WriteAll(cluster, cluster.Nodes[0]);
         cluster.Simulation.Run(TimeSpan.FromMinutes(10));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Memory.Statistics.Tombstones, Is.Zero, "The scenario wants removals to be forgotten.");
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Store.Statistics.Tombstones, Is.Zero, "The scenario wants removals to be forgotten.");
         var lives = LivesOf(cluster);
         foreach (var node in asleep)
         {
@@ -123,7 +123,7 @@ public sealed class StandstillScenarios
         using var cluster = new CacheCluster(nodes, seed).Form();
         var starved = cluster.Nodes[1];
         var (standstills, doubts, questions) = (0, 0, 0);
-        CacheCluster.CacheOf(starved).Replicator.Ownership.ImportBegins += _ => doubts++;
+        CacheCluster.CacheOf(starved).Engine.Routing.ImportBegins += _ => doubts++;
         cluster.Members.Network.Sent = (from, message) =>
             questions += from == starved.Address && message is StampedRequest { Request: SlotInventoryRequest or DigestRequest } ? 1 : 0;
         cluster.StartLoad(on: cluster.Nodes.Where(node => node != starved));

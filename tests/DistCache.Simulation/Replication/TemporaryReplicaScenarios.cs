@@ -1,4 +1,4 @@
-using DistCache.Replication;
+using DistCache.Routing;
 
 namespace DistCache.Simulation.Replication;
 
@@ -16,10 +16,10 @@ public sealed class TemporaryReplicaScenarios
         Quarantine(cluster, node);
         var (cache, view) = (CacheCluster.CacheOf(node), RoutingOf(node).View);
         var heldBack = view.Self with { IsHeldBack = true };
-        cache.Replicator.Ownership.Update(new(heldBack, view.Members.Replace(view.Self, heldBack)));
-        cache.Memory.Clear();
+        cache.Engine.Routing.Update(new(heldBack, view.Members.Replace(view.Self, heldBack)));
+        cache.Store.Clear();
 
-        cache.Replicator.Ownership.Update(view);
+        cache.Engine.Routing.Update(view);
         cluster.Simulation.Run(cluster.Members.SettleWindow);
         CheckHoldsAll(cluster, node);
     }
@@ -73,5 +73,5 @@ public sealed class TemporaryReplicaScenarios
     private static int CountHeld(CacheCluster cluster, SimulatedNode node) =>
         cluster.History.Keys.Count(key => CacheCluster.CacheOf(node).Held(key) is not null);
 
-    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheCluster.CacheOf(node).Replicator.Ownership.Current;
+    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheCluster.CacheOf(node).Engine.Routing.Current;
 }

@@ -1,18 +1,19 @@
 using System.Text;
+using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Simulation.Sources;
 
 /// <summary>What <see cref="VersionedCache"/> does for a source, without its threads: the changes are made by the same code.</summary>
-internal sealed class SimulatedRecords(Replicator replicator, Seams seams, string prefix) : IDistCache
+internal sealed class SimulatedRecords(CacheEngine engine, Seams seams, string prefix) : IDistCache
 {
     private static readonly TimeSpan LockPoll = TimeSpan.FromMilliseconds(50);
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default) =>
-        await replicator.Entries.ReadAsync(Encode(key), cancellationToken) is { } entry ? new CacheItem(entry.Value, new CacheVersion(entry.Version), null) : null;
+        await engine.Entries.ReadAsync(Encode(key), cancellationToken) is { } entry ? new CacheItem(entry.Value, new CacheVersion(entry.Version), null) : null;
 
     public async ValueTask<CacheVersion> SetAsync(
         string key, ReadOnlyMemory<byte> value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default) =>
@@ -25,14 +26,14 @@ internal sealed class SimulatedRecords(Replicator replicator, Seams seams, strin
 
     public async ValueTask<CacheLock?> TryLockAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default)
     {
-        var acquire = replicator.Locks.NewAcquire([EntryKey.LockMark, .. Encode(name)], lease);
+        var acquire = engine.Locks.NewAcquire([EntryKey.LockMark, .. Encode(name)], lease);
         for (var began = seams.Time.GetTimestamp(); ;)
         {
             var (startedAt, startedOn) = (seams.Time.GetTimestamp(), seams.Time.GetUtcNow());
-            var reply = Checked(await replicator.Locks.AcquireAsync(acquire, cancellationToken));
+            var reply = Checked(await engine.Locks.AcquireAsync(acquire, cancellationToken));
             if (reply.Outcome == ChangeOutcome.Changed)
             {
-                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, seams.Time, () => new(replicator.Locks.ReleaseAsync(acquire, reply.Version)), ended: static () => { });
+                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, seams.Time, () => new(engine.Locks.ReleaseAsync(acquire, reply.Version)), ended: static () => { });
             }
 
             if (seams.Time.GetElapsedTime(began) >= waitAtMost)
@@ -67,7 +68,7 @@ internal sealed class SimulatedRecords(Replicator replicator, Seams seams, strin
     {
         var remaining = value is null ? default : RemainingTime.Unlimited;
         var request = new CompareAndSetRequest(key, condition, expected, value is null, KeepsExpiration: false, remaining, value ?? default, 0);
-        return Checked(await replicator.Changes.ChangeAsync(request, CancellationToken.None));
+        return Checked(await engine.Changes.ChangeAsync(request, CancellationToken.None));
     }
 
     private static ChangeReply Checked(ChangeReply reply) =>

@@ -30,7 +30,7 @@ internal sealed class SimulatedSource : ISource
     /// <param name="options">How the source works.</param>
     public SimulatedSource(SimulatedNode node, CacheProcess cache, Seams seams, SimulatedDatabase? database, SourceOptions options)
     {
-        var (life, records, abandoned) = (node.Life, new SimulatedRecords(cache.Replicator, seams, $"{Name}:"), new AbandonedWrites(cache.Replicator.Ownership, cache.Memory, cache.Clock, oldAge: TimeSpan.FromMinutes(1)));
+        var (life, records, abandoned) = (node.Life, new SimulatedRecords(cache.Engine, seams, $"{Name}:"), new AbandonedWrites(cache.Engine.Routing, cache.Store, cache.Clock, oldAge: TimeSpan.FromMinutes(1)));
         (_cache, _time, _write) = (cache, seams.Time, options.Write);
         _save = (key, value, version) => database!.WriteAsync(life, key, value, version);
         Writer = new SourceWriter(
@@ -86,7 +86,7 @@ internal sealed class SimulatedSource : ISource
         get
         {
             var (records, cursor) = (new Records(), default(ScanCursor));
-            _cache.Memory.Visit(_cache.Memory.HeldSlots(), ref cursor, records);
+            _cache.Store.Visit(_cache.Store.HeldSlots(), ref cursor, records);
             return Writer.Count == 0 && !records.AreThere;
         }
     }

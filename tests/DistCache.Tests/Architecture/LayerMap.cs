@@ -10,21 +10,26 @@ internal static class LayerMap
     public const string Root = "(root)";
 
     private static readonly string[] BelowSiblings = ["Diagnostics", "Protocol", "Entries"];
-    private static readonly string[] BelowReplication = ["Partitioning", "Membership", "Storage", "Persistence", .. BelowSiblings];
-    private static readonly string[] BelowNear = ["Replication", .. BelowReplication];
-    private static readonly string[] BelowHybrid = ["Serialization", "Near", .. BelowNear];
-    private static readonly string[] BelowRoot = ["Hybrid", .. BelowHybrid];
+    private static readonly string[] BelowRouting = ["Partitioning", "Membership", "Storage", "Persistence", .. BelowSiblings];
+    private static readonly string[] BelowReplication = ["Near", "Routing", .. BelowRouting];
+    private static readonly string[] BelowRoot = ["Restart", "Messaging", "Replication", .. BelowReplication];
+    private static readonly string[] BelowHybrid = ["Serialization", "Engine", Root, .. BelowRoot];
 
     private static readonly Dictionary<string, string[]> MayUse = new()
     {
-        ["Dashboard"] = ["Hosting", "Sources", "OutputCache", Root, "Transport", .. BelowRoot],
-        ["Hosting"] = ["Sources", "OutputCache", Root, "Transport", .. BelowRoot],
-        ["Sources"] = [Root, .. BelowRoot],
-        [Root] = BelowRoot,
-        ["OutputCache"] = BelowRoot,
+        ["Dashboard"] = ["Hosting", "Sources", "OutputCache", "Hybrid", "Caches", "Transport", .. BelowHybrid],
+        ["Hosting"] = ["Sources", "OutputCache", "Hybrid", "Caches", "Transport", .. BelowHybrid],
+        ["Sources"] = ["Hybrid", "Caches", .. BelowHybrid],
+        ["OutputCache"] = ["Hybrid", .. BelowHybrid],
         ["Hybrid"] = BelowHybrid,
-        ["Near"] = BelowNear,
+        ["Caches"] = BelowHybrid,
+        ["Engine"] = ["Caches", Root, .. BelowRoot],
+        [Root] = BelowRoot,
+        ["Messaging"] = ["Engine", "Replication", .. BelowReplication],
+        ["Restart"] = ["Engine", "Replication", .. BelowReplication],
         ["Replication"] = BelowReplication,
+        ["Near"] = ["Routing", .. BelowRouting],
+        ["Routing"] = BelowRouting,
         ["Partitioning"] = BelowSiblings,
         ["Membership"] = BelowSiblings,
         ["Storage"] = BelowSiblings,
@@ -58,7 +63,7 @@ internal static class LayerMap
         {
             if (!MayUse.ContainsKey(file.Folder))
             {
-                yield return $"{file.Path}: the map of the folders does not know {file.Folder}. Folders are nouns of the design, one level deep: "
+                yield return $"{file.Path}: the map of the folders does not know {file.Folder}. Top-level folders are the layers of the design: "
                     + "put the file into one of them, or decide on a new one in LayerMap and in docs/architecture.md.";
                 continue;
             }

@@ -14,7 +14,7 @@ internal sealed class LayeringTests
     public void Library_Sources_AreFoundWithTheirTypes()
     {
         var types = SourceFile.ReadLibrary().SelectMany(file => file.Types, (file, type) => (file.Folder, type.Name, type.IsPublic)).ToList();
-        Assert.That(types, Does.Contain(("Partitioning", "SlotTable", false)).And.Contain(("Entries", "EntryVersion", false))
+        Assert.That(types, Does.Contain(("Partitioning", "SlotMap", false)).And.Contain(("Entries", "EntryVersion", false))
             .And.Contain(("Protocol", "WriteAck", true)).And.Contain((LayerMap.Root, "DistCacheOptions", true)));
     }
 
@@ -61,7 +61,6 @@ internal sealed class LayeringTests
         Assert.That(LayerMap.FindForbiddenUses([.. Library(), new SourceFile(path, source)]), Is.Empty);
 
     [TestCase("Utils/A.cs", "namespace DistCache.Utils; internal class A;", TestName = "Unknown folder")]
-    [TestCase("Partitioning/Points/A.cs", "namespace DistCache.Partitioning; internal class A;", TestName = "Folder in a folder")]
     [TestCase("Partitioning/A.cs", "namespace DistCache.Entries; internal class A;", TestName = "Namespace of another folder")]
     [TestCase("Partitioning/A.cs", "namespace DistCache; internal class A;", TestName = "Internal type in the public namespace")]
     [TestCase("Partitioning/A.cs", "namespace DistCache.Partitioning; public class A;", TestName = "Public type in an internal namespace")]

@@ -21,7 +21,7 @@ internal sealed class PurityTests
 
     [Test]
     public void Library_ReplicationNearAndPersistence_TouchOnlyTheSeams() => Assert.That(
-        FindWords(Library("Replication/", "Near/", "Persistence/").Where(static file => file.Path != "Persistence/FolderDisk.cs"), [.. Ambient, .. Escaping], "The simulation runs this on one thread in virtual time: take it from TimeProvider, IPeerTransport or the Random that is passed in."),
+        FindWords(Library("Replication/", "Routing/", "Near/", "Messaging/", "Restart/", "Persistence/").Where(static file => file.Path != "Persistence/FolderDisk.cs"), [.. Ambient, .. Escaping], "The simulation runs this on one thread in virtual time: take it from TimeProvider, IPeerTransport or the Random that is passed in."),
         Is.Empty);
 
     [Test]
@@ -43,7 +43,7 @@ internal sealed class PurityTests
     [Test]
     public void Library_AddressesOfMemory_AreKnownToTwoTypes() => Assert.That(
         FindWords(
-            Library("").Where(file => file.Path is not ("Storage/PageMemory.cs" or "Storage/VirtualMemory.cs")),
+            Library("").Where(file => file.Path is not ("Storage/Pages/PageMemory.cs" or "Storage/Pages/VirtualMemory.cs")),
             ["unsafe", "Marshal", "NativeMemory", "Unsafe.Add", "Unsafe.AsPointer"],
             "Only PageMemory and VirtualMemory know addresses: ask them for a reference or a span."),
         Is.Empty);
@@ -51,14 +51,14 @@ internal sealed class PurityTests
     [Test]
     public void Library_MessagePack_IsReadAndWrittenInOnePlaceEach() => Assert.That(
         FindWords(
-            Library("").Where(file => file.Path is not ("Transport/BodyReader.cs" or "Transport/BodyWriter.cs")),
+            Library("").Where(file => file.Path is not ("Transport/Codec/BodyReader.cs" or "Transport/Codec/BodyWriter.cs")),
             ["MessagePackReader", "MessagePackWriter", "MessagePackSerializer", "MessagePackSerializerOptions"],
             "BodyReader checks what peers send, BodyWriter is its counterpart: use them. The package's serializers emit code at run time, which native AOT cannot."),
         Is.Empty);
 
     [Test]
     public void Library_FilesThatMustBePure_AreThere() =>
-        Assert.That(Library("Partitioning/", "Entries/").Select(file => file.Path), Does.Contain("Partitioning/SlotTable.cs").And.Contain("Entries/HybridClock.cs"));
+        Assert.That(Library("Partitioning/", "Entries/").Select(file => file.Path), Does.Contain("Partitioning/SlotMap.cs").And.Contain("Entries/HybridClock.cs"));
 
     [TestCase("Task.Run(() => 1)", "Task.Run")]
     [TestCase("await Task\n.Run(B)", "Task.Run")]

@@ -6,12 +6,12 @@ internal sealed class SourceFile
     private static readonly string[] Modifiers =
         ["public", "internal", "file", "sealed", "abstract", "static", "partial", "readonly", "unsafe", "ref"];
 
-    /// <param name="path">Relative to the library, with '/': <c>Partitioning/SlotTable.cs</c>.</param>
+    /// <param name="path">Relative to the library, with '/': <c>Partitioning/SlotMap.cs</c>.</param>
     /// <param name="source">The text.</param>
     public SourceFile(string path, string source)
     {
         Path = path;
-        Folder = path.Contains('/', StringComparison.Ordinal) ? path[..path.LastIndexOf('/')] : LayerMap.Root;
+        Folder = path.Contains('/', StringComparison.Ordinal) ? path[..path.IndexOf('/', StringComparison.Ordinal)] : LayerMap.Root;
         Tokens = CSharpTokens.Read(source);
         Namespace = ReadNamespace();
         Types = [.. ReadTypes()];

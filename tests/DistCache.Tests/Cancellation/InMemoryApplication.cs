@@ -1,3 +1,5 @@
+using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Hybrid;
 using DistCache.Serialization;
 using DistCache.Sources;
@@ -31,14 +33,14 @@ internal sealed class InMemoryApplication
         node.Unanswered = reason => DistributedCache.Unanswered(options.Replication, reason);
         (Node, _time) = (node, cluster.Time);
 
-        var replicator = node.Replicator;
+        var engine = node.Engine;
         var inner = new DistributedCache(
-            replicator.Ownership, node.Memory, replicator.Reads, replicator.Writes, node.Clock, _time, options, NullLogger.Instance);
+            engine.Routing, node.Store, engine.Reads, engine.Writes, node.Clock, _time, options, NullLogger.Instance);
         var plain = new InstrumentedCache(inner, new StartGate(options));
         Plain = plain;
-        Items = new VersionedCache(plain, inner, replicator.Entries, replicator.Changes, replicator.Locks, replicator.Cleaner, _time);
+        Items = new VersionedCache(plain, inner, engine.Entries, engine.Changes, engine.Locks, engine.Cleaner, _time);
         _store = new HybridStore(
-            plain, replicator, node.Memory.Cleared.Tags, node.Clock, plain.Gate.WaitToReadAsync, new ObjectMemory(0), _time,
+            plain, engine, node.Store.Cleared.Tags, node.Clock, plain.Gate.WaitToReadAsync, new ObjectMemory(0), _time,
             hasSystemTime: false, options.Memory.MaximumKeyBytes, options.Memory.MaximumValueBytes, options.Hybrid, NullLogger.Instance);
         Hybrid = new ClusterHybridCache(_store, Serializers, "hybrid:", new LossWarning(NullLogger.Instance));
     }

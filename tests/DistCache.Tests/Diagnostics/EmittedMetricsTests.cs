@@ -4,8 +4,10 @@ using System.Net.Sockets;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Hosting;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Replication;
+using DistCache.Routing;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Replication;
 using DistCache.Tests.Transport;
@@ -51,7 +53,7 @@ internal sealed class EmittedMetricsTests
 
         using var second = NodeRegistration.BuildHost(first.Services.Address(), configure: static options => options.Cluster.Name = "test");
         var (node, cache) = (second.Services.GetRequiredService<Node>(), second.Services.Cache());
-        node.Replicator.Ownership.ImportBegins += _ => observe();
+        node.Engine.Routing.ImportBegins += _ => observe();
         await second.StartAsync(token);
         for (var i = 0; node.NearStatistics!.Value.Hits == 0; i++)
         {
@@ -95,10 +97,10 @@ internal sealed class EmittedMetricsTests
         var (a, b) = (cluster.Nodes[0], cluster.Nodes[1]);
         cluster.Features = PeerFeatures.NearCopies;
         var key = InMemoryCluster.KeyLedBy(a, a);
-        var copies = new CopyDirectory(a.Replicator.Ownership, a.Replicator.Calls, cluster.Time, cluster.Options.Timeout, isOn: true);
-        copies.Mark(key, copies.Grant(b.Identity, new LeaseRequest(a.Replicator.Ownership.Current.Table.Hash)).Holder);
+        var nearDirectory = new NearCopyDirectory(a.Engine.Routing, a.Engine.PeerClient, cluster.Time, cluster.Options.Timeout, isOn: true);
+        nearDirectory.Mark(key, nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Routing.Current.SlotMap.Hash)).Holder);
         cluster.Silent.Add(b);
-        var dropped = copies.DropAsync(key, Slot.Of(key), isLeading: false);
+        var dropped = nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false);
         cluster.Time.Advance(cluster.Options.Timeout / 5);
         await dropped;
         cluster.Silent.Clear();
@@ -109,7 +111,7 @@ internal sealed class EmittedMetricsTests
             await a.SetAsync([i], [1]);
         }
 
-        b.Memory.Clear();
+        b.Store.Clear();
         var tasks = new BackgroundTasks(cluster.Time, NullLogger.Instance);
         _ = tasks.RepeatAsync("Test", AntiEntropy.Interval, static () => throw new InvalidOperationException());
         cluster.Time.Advance(2 * AntiEntropy.Interval);

@@ -26,9 +26,9 @@ public sealed class ReachabilityTests
         {
             record = record with { Refutation = record.Refutation + 1 };
             _swim.Exchanged(record.Identity, new ExchangeRequest([record]), At(100));
-            var effects = RefuseProbes();
-            deaths += effects.Changes.Count(change => change.To == MemberState.Dead);
-            problems.AddRange(effects.AddressProblems);
+            var actions = RefuseProbes();
+            deaths += actions.Changes.Count(change => change.To == MemberState.Dead);
+            problems.AddRange(actions.AddressProblems);
         }
 
         Assert.That(deaths, Is.EqualTo(2));
@@ -267,13 +267,13 @@ public sealed class ReachabilityTests
         for (var i = 0; i < 3; i++)
         {
             _swim.Tick(At(SwimTiming.Lan.ProbeInterval));
-            var effects = _swim.TakeEffects();
-            foreach (var probe in effects.Sends.Where(send => send.Kind == SendKind.Probe))
+            var actions = _swim.TakeEffects();
+            foreach (var probe in actions.Sends.Where(send => send.Kind == SendKind.Probe))
             {
                 _swim.Replied(probe, Refused, At(1));
             }
 
-            foreach (var some in (SwimActions[])[effects, _swim.TakeEffects()])
+            foreach (var some in (SwimActions[])[actions, _swim.TakeEffects()])
             {
                 all.Changes.AddRange(some.Changes);
                 all.AddressProblems.AddRange(some.AddressProblems);

@@ -24,8 +24,8 @@ internal sealed class RingReport
             var sets = Enum.GetValues<NodeSets.Kind>().SelectMany(kind => Enumerable.Range(0, NodeSets.SetCount), (kind, set) =>
             {
                 var nodes = NodeSets.Build(kind, set, count + 1, i => ZoneOf(zones, i));
-                var before = SlotTable.Build(nodes[..^1], replicaCount);
-                var after = SlotTable.Build(nodes, replicaCount);
+                var before = SlotMap.Build(nodes[..^1], replicaCount);
+                var after = SlotMap.Build(nodes, replicaCount);
                 return (
                     Primaries: TableFacts.PrimaryImbalance(before),
                     Copies: TableFacts.CopyImbalance(before),
@@ -48,7 +48,7 @@ internal sealed class RingReport
             var times = Enumerable.Range(0, 50).Select(_ =>
             {
                 var start = Stopwatch.GetTimestamp();
-                SlotTable.Build(nodes, replicaCount: 1);
+                SlotMap.Build(nodes, replicaCount: 1);
                 return Stopwatch.GetElapsedTime(start).TotalMilliseconds;
             }).ToList();
             TestContext.Out.WriteLine($"{count,5} nodes: first {times[0]:f2} ms, median {times.Order().ElementAt(times.Count / 2):f2} ms");

@@ -99,7 +99,7 @@ internal sealed class DamageTests
         var log = await SampleLog.BeginAsync(disk);
         for (var i = 1; i <= blocks; i++)
         {
-            SampleLog.Set(log.Changes, $"key {i}", Encoding.UTF8.GetString(new byte[i]), (ulong)i, isTombstone: i % 3 == 0);
+            SampleLog.Set(log.Buffer, $"key {i}", Encoding.UTF8.GetString(new byte[i]), (ulong)i, isTombstone: i % 3 == 0);
             await log.WriteAsync();
         }
 

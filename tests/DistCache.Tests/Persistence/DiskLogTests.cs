@@ -18,14 +18,14 @@ internal sealed class DiskLogTests
         await log.WriteAsync();
         var hanging = new TaskCompletionSource();
         disk.Syncing = hanging.Task;
-        SampleLog.Set(log.Changes, "k", "v", clock: 1);
+        SampleLog.Set(log.Buffer, "k", "v", clock: 1);
         var round = log.WriteAsync();
         for (var i = 0UL; i < 1_000; i++)
         {
-            SampleLog.Set(log.Changes, "large", value, clock: 2 + i);
+            SampleLog.Set(log.Buffer, "large", value, clock: 2 + i);
         }
 
-        var buffer = (ChangeBuffer)log.Changes;
+        var buffer = (LogBuffer)log.Buffer;
         Assert.That(round.IsCompleted, Is.False);
         Assert.That(buffer.HasGap, Is.True, "It had to forget changes.");
 
@@ -64,7 +64,7 @@ internal sealed class DiskLogTests
         var disk = new MemoryDisk();
         var time = new ManualTime();
         var earlier = await SampleLog.BeginAsync(disk, time);
-        SampleLog.Set(earlier.Changes, "old", "v", clock: 1);
+        SampleLog.Set(earlier.Buffer, "old", "v", clock: 1);
         await earlier.WriteAsync();
 
         time.Advance(TimeSpan.FromHours(1));
@@ -72,8 +72,8 @@ internal sealed class DiskLogTests
         await log.OpenAsync();
         var hanging = new TaskCompletionSource();
         disk.Syncing = hanging.Task;
-        SampleLog.Set(log.Changes, "large", new string('x', 5_000_000), clock: 2);
-        SampleLog.Set(log.Changes, "large", new string('y', 5_000_000), clock: 3);
+        SampleLog.Set(log.Buffer, "large", new string('x', 5_000_000), clock: 2);
+        SampleLog.Set(log.Buffer, "large", new string('y', 5_000_000), clock: 3);
 
         // This round writes several blocks, and the node finishes its start meanwhile.
         var round = log.WriteAsync();
@@ -108,7 +108,7 @@ internal sealed class DiskLogTests
         var logger = new LineLogger();
         var log = await SampleLog.BeginAsync(disk, logger: logger);
         disk.Writing = static () => throw new IOException("No space left on device");
-        SampleLog.Set(log.Changes, "k", "v", clock: 1);
+        SampleLog.Set(log.Buffer, "k", "v", clock: 1);
         await log.WriteAsync();
         Assert.That(log.Problem, Does.Contain("No space left"));
         Assert.That(logger.Lines, Has.Exactly(1).Contains("No space left"));
@@ -159,7 +159,7 @@ internal sealed class DiskLogTests
     {
         var disk = new MemoryDisk();
         var log = await SampleLog.BeginAsync(disk);
-        SampleLog.Set(log.Changes, "k", "v", clock: 1);
+        SampleLog.Set(log.Buffer, "k", "v", clock: 1);
         await log.CloseAsync(isHandedOver: true, Patience.Time);
         Assert.That(await SampleLog.ReadAsync(disk), Has.Length.EqualTo(4).And.Some.EndsWith("a: a b-ä").And.None.StartsWith("k"));
     }
@@ -171,7 +171,7 @@ internal sealed class DiskLogTests
         try
         {
             var first = await SampleLog.BeginAsync(new FolderDisk(folder.FullName));
-            SampleLog.Set(first.Changes, "k", "v", clock: 1);
+            SampleLog.Set(first.Buffer, "k", "v", clock: 1);
             await first.WriteAsync();
 
             var second = SampleLog.Create(new FolderDisk(folder.FullName));
@@ -229,7 +229,7 @@ internal sealed class DiskLogTests
             var log = SampleLog.Create(new FolderDisk(Path.Combine(file, "folder")));
             await log.OpenAsync();
             Assert.That(log.Problem, Is.Not.Null);
-            SampleLog.Set(log.Changes, "k", "v", clock: 1);
+            SampleLog.Set(log.Buffer, "k", "v", clock: 1);
             await log.WriteAsync();
             await log.CloseAsync(isHandedOver: false, Patience.Time);
         }

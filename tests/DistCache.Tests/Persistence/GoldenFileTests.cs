@@ -44,7 +44,7 @@ internal sealed class GoldenFileTests
 
     private static async Task WriteAsync(MemoryDisk disk)
     {
-        var entries = new DistCache.Persistence.ChangeBuffer();
+        var entries = new DistCache.Persistence.LogBuffer();
         SampleLog.Set(entries, "old", "1", clock: 1);
         var time = new ManualTime();
         var log = await SampleLog.BeginAsync(disk, time, () => entries.Take()!);
@@ -54,14 +54,14 @@ internal sealed class GoldenFileTests
         time.Advance(TimeSpan.FromSeconds(1));
         Assert.That(await saved, Is.True);
 
-        SampleLog.Set(log.Changes, "plain", "value", clock: 2);
-        SampleLog.Set(log.Changes, "timed", "ä", clock: 3, new Expiration(1_800_000_000_000, 0));
-        SampleLog.Set(log.Changes, "sliding", "v", clock: 4, new Expiration(Expiration.Never, 60_000));
-        SampleLog.Set(log.Changes, "both", "", clock: 5, new Expiration(1_800_000_000_000, 60_000));
-        SampleLog.Set(log.Changes, "removed", "", clock: 6, new Expiration(1_800_000_000_000, 0), isTombstone: true);
-        log.Changes.Used("sliding"u8, new EntryVersion(4, 7), 6_000);
-        log.Changes.Forgotten("old"u8, new EntryVersion(1, 7));
-        log.Changes.Cleared(new PrefixClear("pre:"u8.ToArray(), new EntryVersion(7, 7)));
+        SampleLog.Set(log.Buffer, "plain", "value", clock: 2);
+        SampleLog.Set(log.Buffer, "timed", "ä", clock: 3, new Expiration(1_800_000_000_000, 0));
+        SampleLog.Set(log.Buffer, "sliding", "v", clock: 4, new Expiration(Expiration.Never, 60_000));
+        SampleLog.Set(log.Buffer, "both", "", clock: 5, new Expiration(1_800_000_000_000, 60_000));
+        SampleLog.Set(log.Buffer, "removed", "", clock: 6, new Expiration(1_800_000_000_000, 0), isTombstone: true);
+        log.Buffer.Used("sliding"u8, new EntryVersion(4, 7), 6_000);
+        log.Buffer.Forgotten("old"u8, new EntryVersion(1, 7));
+        log.Buffer.Cleared(new PrefixClear("pre:"u8.ToArray(), new EntryVersion(7, 7)));
         await log.WriteAsync();
     }
 }

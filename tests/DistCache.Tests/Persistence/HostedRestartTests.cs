@@ -67,7 +67,7 @@ internal sealed class HostedRestartTests
         disk.Syncing = hanging.Task;
         using var cancellation = CancellationTokenSource.CreateLinkedTokenSource(token);
         var saved = SaveAsync(b, cancellation.Token);
-        await WaitAsync(() => b.Services.GetRequiredService<Node>().Replicator.WarmStart!.KeepsEntries, token);
+        await WaitAsync(() => b.Services.GetRequiredService<Node>().Engine.WarmStart!.KeepsEntries, token);
         await cancellation.CancelAsync();
         await Assert.ThatAsync(() => saved, Throws.InstanceOf<OperationCanceledException>());
         hanging.SetResult();
@@ -210,7 +210,7 @@ internal sealed class HostedRestartTests
 
     private static async Task FillAsync(IHost[] hosts, CancellationToken token)
     {
-        await WaitAsync(() => hosts.All(host => host.Services.GetRequiredService<Node>().Replicator.Ownership.Current.Table.Nodes.Length == hosts.Length), token);
+        await WaitAsync(() => hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Routing.Current.SlotMap.Nodes.Length == hosts.Length), token);
         await Task.WhenAll(Keys.Select(key => hosts[0].Services.Cache().SetStringAsync(key, key, token)));
     }
 

@@ -66,7 +66,7 @@ internal sealed class UnusedFilesTests
         await log.OpenAsync();
         log.Discard("the test says so");
         log.Begin(SampleLog.Alive);
-        SampleLog.Set(log.Changes, key, "value", clock: 1);
+        SampleLog.Set(log.Buffer, key, "value", clock: 1);
         await log.CloseAsync(isHandedOver, Patience.Time);
     }
 }

@@ -1,11 +1,11 @@
 using System.Buffers;
 using System.Text;
+using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Membership;
-using DistCache.Near;
-using DistCache.Storage;
+using DistCache.Messaging;
 using DistCache.Protocol;
-using DistCache.Replication;
+using DistCache.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Replication;
@@ -98,8 +98,8 @@ internal sealed class InMemoryCluster : IDisposable
 
     public static bool IsLedBy(InMemoryNode viewer, InMemoryNode primary, byte[] key)
     {
-        var table = viewer.Replicator.Ownership.Current.Table;
-        return table.Nodes[table.Owners(Slot.Of(key))[0]].Name == primary.Identity.Name;
+        var slotMap = viewer.Engine.Routing.Current.SlotMap;
+        return slotMap.Nodes[slotMap.Owners(Slot.Of(key))[0]].Name == primary.Identity.Name;
     }
 
     /// <summary>A key that the viewer does not own.</summary>
@@ -108,8 +108,8 @@ internal sealed class InMemoryCluster : IDisposable
 
     public IEnumerable<InMemoryNode> OwnersOf(byte[] key)
     {
-        var table = Nodes[0].Replicator.Ownership.Current.Table;
-        return table.Owners(Slot.Of(key)).ToArray().Select(index => this[table.Nodes[index].Name]);
+        var slotMap = Nodes[0].Engine.Routing.Current.SlotMap;
+        return slotMap.Owners(Slot.Of(key)).ToArray().Select(index => this[slotMap.Nodes[index].Name]);
     }
 
     public async ValueTask<PeerReply> DeliverAsync(InMemoryNode from, PeerAddress to, PeerRequest request, CancellationToken cancellationToken)
@@ -137,7 +137,7 @@ internal sealed class InMemoryCluster : IDisposable
         }
 
         target.Clock.TryMerge(from.Clock.Current);
-        var reply = await target.Replicator.Handle(from.Identity, request)!.Value;
+        var reply = await target.Engine.Handle(from.Identity, request)!.Value;
         if (HoldReply(from, reply) is { } holdReply)
         {
             await holdReply.WaitAsync(cancellationToken);
@@ -166,14 +166,14 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     {
         _cluster = cluster;
         Identity = identity;
-        Memory = new EntryStore(64 << 20, Eviction.Lru, cluster.Time, tombstoneLifetime: cluster.Options.TombstoneLifetime);
+        Store = new EntryStore(64 << 20, Eviction.Lru, cluster.Time, tombstoneLifetime: cluster.Options.TombstoneLifetime);
         Clock = new HybridClock(cluster.Time);
-        Replicator = new Replicator(ViewOf([this], _ => MemberState.Alive), Memory, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance, static () => { }, static () => false,
+        Engine = new CacheEngine(ViewOf([this], _ => MemberState.Alive), Store, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance, static () => { }, static () => false,
             (peer, token) => Exchange(peer, token), reason => Unanswered(reason));
-        Replicator.Start();
+        Engine.Start();
         if (isOpen)
         {
-            Replicator.Open();
+            Engine.Open();
         }
     }
 
@@ -190,7 +190,7 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     /// <summary>How often it had to say that it is alive.</summary>
     public uint Refutation { get; set; }
 
-    public EntryStore Memory { get; }
+    public EntryStore Store { get; }
 
     public HybridClock Clock { get; }
 
@@ -200,14 +200,14 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     /// <summary>What a read comes to that no owner has answered.</summary>
     public Func<string, ReadReply?> Unanswered { get; set; } = static _ => null;
 
-    public Replicator Replicator { get; }
+    public CacheEngine Engine { get; }
 
     public DistCacheCluster AsSeenByUsers() =>
-        new(Replicator, new MessageBus(Replicator, _cluster.Time, _cluster.Options.Timeout, NullLogger.Instance), static _ => default, NullLogger.Instance);
+        new(Engine, new MessageBus(Engine, _cluster.Time, _cluster.Options.Timeout, NullLogger.Instance), static _ => default, NullLogger.Instance);
 
     /// <summary>Takes a view in which these members are settled, in these states.</summary>
     public void See(IReadOnlyCollection<InMemoryNode> settled, Func<InMemoryNode, MemberState> stateOf) =>
-        Replicator.Ownership.Update(ViewOf(settled, stateOf));
+        Engine.Routing.Update(ViewOf(settled, stateOf));
 
     /// <summary>Takes a view in which one member is leaving, or is in another state, and the others own everything.</summary>
     public void SeeLeaving(IReadOnlyCollection<InMemoryNode> settled, InMemoryNode leaver, MemberState state = MemberState.Leaving) => See(settled, [leaver], state);
@@ -220,26 +220,26 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
         var names = aside.Select(static node => node.Identity.Name).ToHashSet();
         var members = ViewOf([.. settled, .. aside], node => names.Contains(node.Identity.Name) ? stateOf(node) : MemberState.Alive).Members
             .Select(member => member with { IsSettled = !names.Contains(member.Name) }).ToList();
-        Replicator.Ownership.Update(new MembershipView(members.First(member => member.Name == Identity.Name), [.. members]));
+        Engine.Routing.Update(new MembershipView(members.First(member => member.Name == Identity.Name), [.. members]));
     }
 
     /// <summary>Takes the view that it has, in which it was suspected and has refuted that.</summary>
     public void SeeRefuted()
     {
-        var view = Replicator.Ownership.Current.View;
+        var view = Engine.Routing.Current.View;
         var self = view.Self with { Record = view.Self.Record with { Refutation = view.Self.Record.Refutation + 1 } };
-        Replicator.Ownership.Update(new MembershipView(self, view.Members.Replace(view.Self, self)));
+        Engine.Routing.Update(new MembershipView(self, view.Members.Replace(view.Self, self)));
     }
 
     public async Task<WriteReply> SetAsync(byte[] key, byte[] value, RemainingTime? remaining = null, CancellationToken token = default) =>
-        await Replicator.Writes.WriteAsync(key, remove: false, remaining ?? RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
+        await Engine.Writes.WriteAsync(key, remove: false, remaining ?? RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
 
     public async Task<WriteReply> RemoveAsync(byte[] key) =>
-        await Replicator.Writes.WriteAsync(key, remove: true, new RemainingTime(3_600_000, 0, 0), ReadOnlySequence<byte>.Empty, default);
+        await Engine.Writes.WriteAsync(key, remove: true, new RemainingTime(3_600_000, 0, 0), ReadOnlySequence<byte>.Empty, default);
 
     public async Task<byte[]?> GetAsync(byte[] key)
     {
-        var reply = await Replicator.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
+        var reply = await Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
         var value = reply?.Outcome == ReadOutcome.Hit ? reply.Value.ToArray() : null;
         reply?.Release();
         return value;
@@ -249,7 +249,7 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     public byte[]? Held(byte[] key)
     {
         var value = new byte[1_000];
-        return Memory.Read(key, value, renew: false, out _, out var length) == LookupOutcome.Hit ? value[..length] : null;
+        return Store.Read(key, value, renew: false, out _, out var length) == LookupOutcome.Hit ? value[..length] : null;
     }
 
     public PeerFeatures? FeaturesOf(PeerAddress address) => _cluster.Features;
@@ -291,8 +291,8 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
 
     public void Dispose()
     {
-        Replicator.Stop();
-        Memory.Dispose();
+        Engine.Stop();
+        Store.Dispose();
     }
 
     private MembershipView ViewOf(IReadOnlyCollection<InMemoryNode> settled, Func<InMemoryNode, MemberState> stateOf)

@@ -27,13 +27,13 @@ internal sealed class FullOwnerTests
 
         Take(holder, key, new EntryVersion(holder.Clock.Next(), 1), length: 31_000);
         cluster.Time.Advance(3 * SlotHandoff.Interval);
-        Assert.That(holder.Memory.Get(key), Is.Not.Null);
-        Assert.That(owners.Select(owner => owner.Memory.Get(key)), Is.All.Null, "the older value is gone");
+        Assert.That(holder.Store.Get(key), Is.Not.Null);
+        Assert.That(owners.Select(owner => owner.Store.Get(key)), Is.All.Null, "the older value is gone");
 
-        Array.ForEach(owners, owner => others.ForEach(other => owner.Memory.Forget(other, old)));
+        Array.ForEach(owners, owner => others.ForEach(other => owner.Store.Forget(other, old)));
         cluster.Time.Advance(3 * SlotHandoff.Interval);
-        Assert.That(owners.Select(owner => owner.Memory.Get(key)?.Length), Is.All.EqualTo(31_000));
-        Assert.That(holder.Memory.Get(key), Is.Null);
+        Assert.That(owners.Select(owner => owner.Store.Get(key)?.Length), Is.All.EqualTo(31_000));
+        Assert.That(holder.Store.Get(key), Is.Null);
     }
 
     [Test]
@@ -48,11 +48,11 @@ internal sealed class FullOwnerTests
         ordinary.ForEach(key => Take(a, key, version, length: 1));
 
         cluster.Time.Advance(3 * AntiEntropy.Interval);
-        Assert.That(ordinary.Count(key => b.Memory.Get(key) is null), Is.Zero);
+        Assert.That(ordinary.Count(key => b.Store.Get(key) is null), Is.Zero);
     }
 
     private static byte[] Key(int number) => [.. EntryKey.RecordMark, .. TierFace.Key($"items:{number}")];
 
     private static ApplyOutcome Take(InMemoryNode node, byte[] key, EntryVersion version, int length) =>
-        node.Replicator.Owned.Take(new EntryRecord(key, version, RemainingTime.Unlimited, EntryFlags.None, new byte[length]), out _);
+        node.Engine.ReplicaWrites.Take(new EntryRecord(key, version, RemainingTime.Unlimited, EntryFlags.None, new byte[length]), out _);
 }

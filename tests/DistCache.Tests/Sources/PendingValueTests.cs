@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using DistCache.Caches;
 using DistCache.Hosting;
 using DistCache.Sources;
 using DistCache.Tests.Hosting;

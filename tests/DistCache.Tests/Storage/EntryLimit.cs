@@ -8,11 +8,11 @@ internal static class EntryLimit
     /// <summary>Evicts what the policy chooses until a new key without a value fits. Nothing else may run.</summary>
     public static void MakeRoom(EntryStore store, byte[] key, int capacity)
     {
-        while (store.Memory is { } memory && store.Statistics.Entries >= capacity)
+        while (store.Memory is { } state && store.Statistics.Entries >= capacity)
         {
-            var entries = memory.ShardOf(memory.Hash.Compute(key)).Store;
+            var entries = state.ShardOf(state.Hash.Compute(key)).Store;
             entries.SettleUses();
-            var sizeClass = Enumerable.Range(0, memory.Classes.Count).Reverse().Prepend(memory.Classes.ClassOf(EntryHeader.Bytes + key.Length))
+            var sizeClass = Enumerable.Range(0, state.Classes.Count).Reverse().Prepend(state.Classes.ClassOf(EntryHeader.Bytes + key.Length))
                 .FirstOrDefault(sizeClass => entries.Lists.ValueCount(sizeClass) > 0, -1);
             if (sizeClass < 0)
             {

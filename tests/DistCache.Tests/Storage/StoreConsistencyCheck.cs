@@ -9,28 +9,28 @@ namespace DistCache.Tests.Storage;
 /// </summary>
 internal sealed class StoreConsistencyCheck
 {
-    private readonly StoreState _tier;
+    private readonly StoreState _state;
     private readonly PageMemory _memory;
     private readonly int[] _slotCounts = new int[Slot.Count];
     private readonly long[] _slotDigests = new long[Slot.Count];
 
-    private StoreConsistencyCheck(StoreState tier)
+    private StoreConsistencyCheck(StoreState state)
     {
-        _tier = tier;
-        _memory = tier.Pool.Memory;
+        _state = state;
+        _memory = state.Pool.Memory;
     }
 
-    public static void Verify(StoreState tier)
+    public static void Verify(StoreState state)
     {
-        VerifyPool(tier.Pool, tier.FixedBytes, tier.SizeLimit);
-        var check = new StoreConsistencyCheck(tier);
-        foreach (var shard in tier.Shards)
+        VerifyPool(state.Pool, state.FixedBytes, state.SizeLimit);
+        var check = new StoreConsistencyCheck(state);
+        foreach (var shard in state.Shards)
         {
             check.VerifyShard(shard);
         }
 
-        Require(check._slotCounts.AsSpan().SequenceEqual(tier.SlotCounts), "The entry counts by slot do not match the entries.");
-        Require(check._slotDigests.AsSpan().SequenceEqual(tier.SlotDigests), "The digests by slot do not match the entries.");
+        Require(check._slotCounts.AsSpan().SequenceEqual(state.SlotCounts), "The entry counts by slot do not match the entries.");
+        Require(check._slotDigests.AsSpan().SequenceEqual(state.SlotDigests), "The digests by slot do not match the entries.");
     }
 
     public static void VerifyPool(PagePool pool, long fixedBytes, long limit)
@@ -42,12 +42,12 @@ internal sealed class StoreConsistencyCheck
     }
 
     /// <summary>Checks the links and the length of every list, and calls <paramref name="seen"/> for each entry, the newest first.</summary>
-    public static void VerifyLists(StoreState tier, RecencyLists lists, Action<uint, int, Segment> seen)
+    public static void VerifyLists(StoreState state, RecencyLists lists, Action<uint, int, Segment> seen)
     {
-        var memory = tier.Pool.Memory;
+        var memory = state.Pool.Memory;
         foreach (var segment in Enum.GetValues<Segment>())
         {
-            for (var sizeClass = 0; sizeClass <= tier.Classes.LargeClass; sizeClass++)
+            for (var sizeClass = 0; sizeClass <= state.Classes.LargeClass; sizeClass++)
             {
                 var (list, newer, count) = (lists.List(sizeClass, segment), 0u, 0);
                 for (var handle = list.Newest; handle != 0; newer = handle, handle = memory.Header(handle).Older)
@@ -67,7 +67,7 @@ internal sealed class StoreConsistencyCheck
         store.SettleUses();
         var listed = new HashSet<uint>();
         var counted = new ShardCounters();
-        VerifyLists(_tier, store.Lists, (handle, sizeClass, segment) =>
+        VerifyLists(_state, store.Lists, (handle, sizeClass, segment) =>
         {
             ref var header = ref _memory.Header(handle);
             Require(listed.Add(handle), "An entry is in two lists.");
@@ -114,12 +114,12 @@ internal sealed class StoreConsistencyCheck
         counted.PayloadBytes += header.Shape.KeyLength + header.Shape.ValueLength;
         counted.Tombstones += header.Shape.IsTombstone ? 1 : 0;
         counted.TombstoneBytes += !header.Shape.IsTombstone ? 0
-            : sizeClass == _tier.Classes.LargeClass ? header.Shape.TotalBytes : _tier.Classes.ChunkBytes(sizeClass);
+            : sizeClass == _state.Classes.LargeClass ? header.Shape.TotalBytes : _state.Classes.ChunkBytes(sizeClass);
     }
 
     private void VerifyPages(Shard shard, HashSet<uint> listed)
     {
-        var classes = _tier.Classes;
+        var classes = _state.Classes;
         var (pages, freeChunks, pagesWithRoom) = (new int[classes.Count], new int[classes.Count], new int[classes.Count]);
         var (tables, entries, largeBytes) = (0, 0, 0L);
         for (var page = _memory.Geometry.FirstPage; page < _memory.PageCount; page++)

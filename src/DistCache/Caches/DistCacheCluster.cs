@@ -1,0 +1,173 @@
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Messaging;
+using DistCache.Restart;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache;
+
+/// <summary>The cluster as this node sees it. Inject this class to show or to watch the members, to send them messages, and to hear which keys change.</summary>
+public sealed class DistCacheCluster
+{
+    private readonly CacheEngine _engine;
+    private readonly MessageBus _messages;
+    private readonly Func<CancellationToken, ValueTask> _joined;
+    private readonly ILogger _logger;
+
+    // The changes for which no event has ended yet. The first one starts the work item that raises events.
+    private int _changes;
+
+    // The function starts the node if necessary, and waits until it has joined.
+    internal DistCacheCluster(CacheEngine engine, MessageBus messages, Func<CancellationToken, ValueTask> joined, ILogger logger)
+    {
+        _messages = messages;
+        _joined = joined;
+        _engine = engine;
+        _logger = logger;
+        _engine.Routing.RoutingChanged += Publish;
+    }
+
+    /// <summary>
+    /// Raised after a member has joined, left or changed its state, and after the slot map has changed. Handlers run on the thread pool, one event at a time. Several
+    /// quick changes may raise one event, with the latest view. Exceptions of handlers are logged and otherwise ignored.
+    /// </summary>
+    public event EventHandler<ClusterView>? ViewChanged;
+
+    /// <summary>The current view. A node without peers is its only member.</summary>
+    public ClusterView View => new(_engine.Routing.Current);
+
+    /// <summary>
+    /// Checks whether this node could stop or crash now without a loss of entries. Call it before the next step of a rolling restart.
+    /// </summary>
+    /// <remarks>
+    /// True if all members are alive, have the same slot map and have all entries that they own, and if each slot with entries on this node has another owner. Also
+    /// true for a node without entries. The result is valid for the moment, and does not cover writes that only their primary has acknowledged. False if a member
+    /// does not respond within <see cref="ReplicationOptions.Timeout"/>.
+    /// </remarks>
+    /// <param name="cancellationToken">Cancels the wait for the other members.</param>
+    /// <exception cref="OperationCanceledException">The caller cancelled the check.</exception>
+    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) => _engine.IsSafeToStopAsync(cancellationToken);
+
+    /// <summary>
+    /// Writes the entries of all nodes to their disks, before a planned stop of the whole cluster. Nodes that stop within the next ten minutes keep their entries there
+    /// instead of handing them over to others, which stop as well and may lack the memory for them.
+    /// </summary>
+    /// <remarks>Stop all nodes within 50 seconds of each other afterwards. Writes after this call are kept too.</remarks>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <exception cref="DistCacheUnavailableException">A node cannot write its entries, or does not answer; the message names the reason.</exception>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async Task SaveAsync(CancellationToken cancellationToken = default)
+    {
+        await _joined(cancellationToken).ConfigureAwait(false);
+        var problem = _engine.WarmStart is { } warmStart ? await warmStart.SaveAllAsync(cancellationToken).ConfigureAwait(false) : WarmStart.NoFolder.Problem;
+        if (problem is not null)
+        {
+            throw new DistCacheUnavailableException($"Not all entries were saved: {problem}");
+        }
+    }
+
+    /// <summary>
+    /// Sends a message to all live members, this node included, at most once. Subscribers of a member that it does not reach hear that they miss something.
+    /// </summary>
+    /// <remarks>
+    /// Completes when the members have received it, not when their subscribers have handled it. Waits at most <see cref="ReplicationOptions.Timeout"/> for a member that does
+    /// not respond, and for large messages the time that they take on a slow network. Messages of different sizes may overtake each other.
+    /// </remarks>
+    /// <param name="channel">The channel's name, at most 4,096 bytes of UTF-8.</param>
+    /// <param name="message">At most 64 MiB. The memory may be used again when the call has returned.</param>
+    /// <param name="cancellationToken">Cancels the wait. The message may arrive all the same.</param>
+    /// <exception cref="ArgumentException">The name or the message is too long.</exception>
+    /// <exception cref="DistCacheUnavailableException">This node has stopped, or cannot start.</exception>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async ValueTask PublishAsync(string channel, ReadOnlyMemory<byte> message, CancellationToken cancellationToken = default)
+    {
+        MessageBus.Check(channel, message);
+        await _joined(cancellationToken).ConfigureAwait(false);
+        if (!await _messages.PublishAsync(channel, message, cancellationToken).ConfigureAwait(false))
+        {
+            throw new DistCacheUnavailableException("The message was not published: this node has stopped.");
+        }
+    }
+
+    /// <summary>
+    /// Receives the messages that any node publishes on a channel from now on. If one may have been lost, <paramref name="missed"/> is called within two seconds: forget
+    /// then what you keep because of earlier messages.
+    /// </summary>
+    /// <remarks>
+    /// Both are called on the thread pool, one call at a time. A subscriber that falls more than 64 MiB behind misses what waits for it. A member that has published
+    /// before its first contact with this node counts as a loss, so <paramref name="missed"/> is often called once after the start.
+    /// While a dead member may only be cut off, <paramref name="missed"/> is called every two seconds, for five minutes at most.
+    /// </remarks>
+    /// <param name="channel">The channel's name, at most 4,096 bytes of UTF-8.</param>
+    /// <param name="received">Gets each message. The first exception is logged, and changes nothing else.</param>
+    /// <param name="missed">Called when messages may have been lost.</param>
+    /// <returns>Ends the subscription when it is disposed.</returns>
+    /// <exception cref="ArgumentException">The name is too long.</exception>
+    public IDisposable Subscribe(string channel, Action<ReadOnlyMemory<byte>> received, Action missed)
+    {
+        ArgumentNullException.ThrowIfNull(received);
+        ArgumentNullException.ThrowIfNull(missed);
+        var subscription = _messages.Subscribe(channel, received, missed);
+        _ = JoinAsync();
+        return subscription;
+    }
+
+    /// <summary>
+    /// Reports the keys that callers on any node write or remove from now on. If a report may have been lost, <paramref name="missed"/> is called within two seconds:
+    /// forget then all that you keep of such keys. So too after a clear of keys with this prefix.
+    /// </summary>
+    /// <remarks>
+    /// A key is reported after the write, so a read that begins in <paramref name="changed"/> finds the new value. Entries that expire or are evicted are not reported.
+    /// While a node of release 0.1 is a member, <paramref name="missed"/> is called every second. Otherwise as <see cref="Subscribe"/>.
+    /// </remarks>
+    /// <param name="prefix">What the keys begin with, at most 4,096 bytes of UTF-8; empty for all keys.</param>
+    /// <param name="changed">Gets each changed key, at least once.</param>
+    /// <param name="missed">Called when changes may have been missed.</param>
+    /// <returns>Ends the subscription when it is disposed.</returns>
+    /// <exception cref="ArgumentException">The prefix is too long.</exception>
+    public IDisposable Watch(string prefix, Action<string> changed, Action missed)
+    {
+        ArgumentNullException.ThrowIfNull(changed);
+        ArgumentNullException.ThrowIfNull(missed);
+        var subscription = _messages.Watch(prefix, changed, missed);
+        _ = JoinAsync();
+        return subscription;
+    }
+
+    // A subscriber needs the node, as the first use of the cache does.
+    private async Task JoinAsync()
+    {
+        try
+        {
+            await _joined(CancellationToken.None).ConfigureAwait(false);
+        }
+        catch (DistCacheUnavailableException)
+        {
+            // The node has logged why it cannot start.
+        }
+    }
+
+    // Called by the node's own loops, which handlers must not block.
+    private void Publish()
+    {
+        if (ViewChanged is not null && Interlocked.Increment(ref _changes) == 1)
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(static cluster => cluster.RaiseWhileStale(), this, preferLocal: false);
+        }
+    }
+
+    private void RaiseWhileStale()
+    {
+        for (var changes = Volatile.Read(ref _changes); changes > 0; changes = Interlocked.Add(ref _changes, -changes))
+        {
+            try
+            {
+                ViewChanged?.Invoke(this, View);
+            }
+            catch (Exception exception)
+            {
+                Log.ViewHandlerFailed(_logger, exception);
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using DistCache.Caches;
+using DistCache.Engine;
+using Microsoft.Extensions.Caching.Distributed;
+
+namespace DistCache;
+
+/// <summary>Operations that are made of those of <see cref="IDistCache"/>.</summary>
+/// <remarks>
+/// The methods without a <see cref="JsonTypeInfo{T}"/> use the serializers of <c>HybridCache</c>: those that the application has registered, or else
+/// UTF-8 for a string, the bytes of a byte array, and JSON for other types. So does a decorator of the cache. To find the serializers, its first
+/// typed call reads the key <c>distcache-serializers</c> through it. An implementation that wraps no DistCache gets the default serializers,
+/// and that read before each typed call.
+/// </remarks>
+public static class DistCacheExtensions
+{
+    // So many callers in a row were faster: they change the entry all the time.
+    private const int MaximumAttempts = 100;
+
+    // Attempts without a delay. Nearly always one of them succeeds.
+    private const int AttemptsAtOnce = 3;
+
+    private const int LongestDelayMilliseconds = 20;
+
+    /// <summary>Reads an entry as an object. The result is null only if there is no entry, so a stored 0, false or null differs from a miss.</summary>
+    /// <typeparam name="T">The type with which the object was stored. If the serializer cannot read the value, its exception is thrown.</typeparam>
+    /// <param name="cache">The cache.</param>
+    /// <param name="key">The key.</param>
+    /// <param name="cancellationToken">Cancels the read.</param>
+    /// <exception cref="DistCacheUnavailableException">No owner of the key answered, unless <see cref="OnReadFailure.Miss"/> is set.</exception>
+    public static async ValueTask<CacheItem<T>?> GetAsync<T>(this IDistCache cache, string key, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(cache);
+        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
+        var item = await cache.GetAsync(key, cancellationToken).ConfigureAwait(false);
+        return item is null ? null : new CacheItem<T>(values.Read<T>(item.Value), item.Version, item.ExpiresIn);
+    }
+
+    /// <summary>Stores an object, whatever is there, and returns its version. A type that loses data in its serializer is logged once.</summary>
+    /// <typeparam name="T">The type that selects the serializer.</typeparam>
+    /// <param name="cache">The cache.</param>
+    /// <param name="key">The key.</param>
+    /// <param name="value">The object. It may be null if its serializer can store null, as JSON can.</param>
+    /// <param name="options">When the entry expires; null for <see cref="MemoryOptions.DefaultExpiration"/>.</param>
+    /// <param name="cancellationToken">Cancels the wait. The entry may still be stored.</param>
+    /// <exception cref="ArgumentNullException">The value is null and its serializer cannot store null, as with a string or a byte array.</exception>
+    /// <exception cref="DistCacheUnavailableException">The entry was not stored, or whether it was is unknown.</exception>
+    public static async ValueTask<CacheVersion> SetAsync<T>(
+        this IDistCache cache, string key, T value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(cache);
+        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
+        return await cache.SetAsync(key, values.Write(value), options, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Changes an object as <see cref="SetAsync"/> stores it. If another caller changes it at the same time, <paramref name="update"/> is called
+    /// again with the newer object, so no change is lost.
+    /// </summary>
+    /// <typeparam name="T">The type with which the object was stored. If the serializer cannot read the value, its exception is thrown.</typeparam>
+    /// <param name="cache">The cache.</param>
+    /// <param name="key">The key.</param>
+    /// <param name="update">
+    /// Gets the present object, or the default value if there is none, and returns the new one; null removes the entry. It may be called several
+    /// times, so it must do nothing else. If it throws, the entry stays as it is.
+    /// </param>
+    /// <param name="options">When the entry expires; null to keep the expiration of the present one.</param>
+    /// <param name="cancellationToken">Cancels the update. A change that has begun may still be made.</param>
+    /// <returns>The new object.</returns>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No owner answered the read, also with <see cref="OnReadFailure.Miss"/>; whether the entry was changed is unknown; or other callers were faster 100 times.
+    /// </exception>
+    [OverloadResolutionPriority(1)] // A third argument of null, default or new() fits both overloads, and means the options.
+    public static async ValueTask<T?> UpdateAsync<T>(
+        this IDistCache cache, string key, Func<T?, T?> update, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(cache);
+        ArgumentNullException.ThrowIfNull(update);
+        var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
+        return await UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Changes an object that is stored as JSON: a list, a set, a map or any other type. If another caller changes it at the same time, <paramref name="update"/> is called again
+    /// with the newer object, so no change is lost.
+    /// </summary>
+    /// <param name="cache">The cache.</param>
+    /// <param name="key">The key.</param>
+    /// <param name="update">
+    /// Gets the present object, or the default value if there is none, and returns the new one; null removes the entry. It may be called several times, so it must do nothing else. If
+    /// it throws, the entry stays as it is.
+    /// </param>
+    /// <param name="type">The JSON metadata of the type, from a <c>JsonSerializerContext</c> or from <c>JsonSerializerOptions.GetTypeInfo</c>.</param>
+    /// <param name="options">When the entry expires; null to keep the expiration of the present one.</param>
+    /// <param name="cancellationToken">Cancels the update. A change that has begun may still be made.</param>
+    /// <returns>The new object.</returns>
+    /// <exception cref="JsonException">The value is no JSON of this type.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No owner answered the read, also with <see cref="OnReadFailure.Miss"/>; whether the entry was changed is unknown; or other callers were faster 100 times.
+    /// </exception>
+    public static async ValueTask<T?> UpdateAsync<T>(
+        this IDistCache cache,
+        string key,
+        Func<T?, T?> update,
+        JsonTypeInfo<T> type,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(cache);
+        ArgumentNullException.ThrowIfNull(update);
+        ArgumentNullException.ThrowIfNull(type);
+        return await UpdateUntilStoredAsync(
+            cache,
+            key,
+            update,
+            value => JsonSerializer.Deserialize(value.Span, type),
+            updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
+            options,
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    // Reads an entry on which a change depends: null only if there certainly is none. If no owner answers it throws, also with OnReadFailure.Miss.
+    internal static ValueTask<CacheItem?> GetForChangeAsync(this IDistCache cache, string key, CancellationToken cancellationToken = default) =>
+        CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
+
+    private static async ValueTask<T?> UpdateUntilStoredAsync<T>(
+        IDistCache cache,
+        string key,
+        Func<T?, T?> update,
+        Func<ReadOnlyMemory<byte>, T?> read,
+        Func<T, ReadOnlyMemory<byte>> write,
+        DistributedCacheEntryOptions? options,
+        CancellationToken cancellationToken)
+    {
+        for (var attempt = 0; attempt < MaximumAttempts; attempt++)
+        {
+            if (attempt >= AttemptsAtOnce)
+            {
+                await Task.Delay(Random.Shared.Next(LongestDelayMilliseconds), cancellationToken).ConfigureAwait(false);
+            }
+
+            var item = await cache.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);
+            var updated = update(item is null ? default : read(item.Value));
+            var isStored = updated is null
+                ? item is null || await cache.TryRemoveAsync(key, item.Version, cancellationToken).ConfigureAwait(false)
+                : await cache.TrySetAsync(key, write(updated), item?.Version ?? CacheVersion.None, options, cancellationToken).ConfigureAwait(false) is not null;
+            if (isStored)
+            {
+                return updated;
+            }
+        }
+
+        throw new DistCacheUnavailableException($"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile.");
+    }
+}

@@ -1,0 +1,195 @@
+using System.Buffers;
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Entries;
+using Microsoft.Extensions.Caching.Distributed;
+
+namespace DistCache.Caches;
+
+/// <summary>
+/// The <see cref="IDistributedCache"/> that applications get. Makes each operation wait until the node has joined, and records metrics and traces if there is a
+/// listener. Asynchronous operations have separate methods for that, so that the direct path needs no state machine.
+/// </summary>
+/// <param name="inner">Does the operations.</param>
+/// <param name="gate">Knows whether the node has joined.</param>
+/// <param name="ignored">Takes the failures of sets and refreshes; null if they throw.</param>
+/// <param name="prefix">What stands before each key of a keyed cache.</param>
+internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, IgnoredWrites? ignored = null, string? prefix = null) : IBufferDistributedCache, IDisposable
+{
+    private int _heldLocks;
+
+    /// <summary>The locks that callers on this node hold.</summary>
+    public int HeldLocks => Volatile.Read(ref _heldLocks);
+
+    public StartGate Gate => gate;
+
+    /// <summary>True for nearly every operation, which then costs no more than this check.</summary>
+    private bool IsDirect => gate.IsOpen && !Operation.IsObserved;
+
+    /// <summary>The part of this cache whose keys begin with a prefix.</summary>
+    public InstrumentedCache WithPrefix(string added) => new(inner, gate, ignored, added);
+
+    public byte[]? Get(string key)
+    {
+        key = FullKey(key);
+        using var operation = Observe(Operation.Get);
+        var value = gate.WaitToRead() ? inner.Get(key) : null;
+        operation?.Found(value);
+        return value;
+    }
+
+    public Task<byte[]?> GetAsync(string key, CancellationToken token = default) =>
+        IsDirect ? inner.GetAsync(FullKey(key), token) : ObserveGetAsync(FullKey(key), token);
+
+    public bool TryGet(string key, IBufferWriter<byte> destination)
+    {
+        key = FullKey(key);
+        using var operation = Observe(Operation.Get);
+        var isHit = gate.WaitToRead() && inner.TryGet(key, destination);
+        operation?.Found(isHit);
+        return isHit;
+    }
+
+    public ValueTask<bool> TryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token = default) =>
+        IsDirect ? inner.TryGetAsync(FullKey(key), destination, token) : ObserveTryGetAsync(FullKey(key), destination, token);
+
+    public void Set(string key, byte[] value, DistributedCacheEntryOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        Set(key, new ReadOnlySequence<byte>(value), options);
+    }
+
+    public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options)
+    {
+        key = FullKey(key);
+        using var operation = Observe(Operation.Set);
+        try
+        {
+            gate.WaitToWrite();
+            inner.Set(key, value, options);
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
+    }
+
+    public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        return SetAsync(key, new ReadOnlySequence<byte>(value), options, token).AsTask();
+    }
+
+    public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
+        IsDirect && ignored is null ? inner.SetAsync(FullKey(key), value, options, token) : ObserveSetAsync(FullKey(key), value, options, token);
+
+    public void Refresh(string key)
+    {
+        key = FullKey(key);
+        using var operation = Observe(Operation.Refresh);
+        try
+        {
+            if (gate.WaitToRead())
+            {
+                inner.Refresh(key);
+            }
+
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
+    }
+
+    public Task RefreshAsync(string key, CancellationToken token = default) =>
+        IsDirect && ignored is null ? inner.RefreshAsync(FullKey(key), token) : ObserveRefreshAsync(FullKey(key), token);
+
+    public void Remove(string key)
+    {
+        key = FullKey(key);
+        using var operation = Observe(Operation.Remove);
+        gate.WaitToWrite();
+        inner.Remove(key);
+        operation?.Succeeded();
+    }
+
+    public Task RemoveAsync(string key, CancellationToken token = default) =>
+        IsDirect ? inner.RemoveAsync(FullKey(key), token) : ObserveRemoveAsync(FullKey(key), token);
+
+    /// <summary>Only the node's own cache ends all others: a service provider may dispose one of these while services still use the rest.</summary>
+    public void Dispose()
+    {
+        if (prefix is null && ignored is null)
+        {
+            // Calls must reach the inner cache, which throws ObjectDisposedException.
+            inner.Dispose();
+            gate.KeepOpen();
+        }
+    }
+
+    /// <summary>Writes at once if this node has started and is the only member. It does not count as an operation of the application.</summary>
+    public bool TryWriteLocal(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
+        gate.IsOpen && inner.TryWriteLocal(key, value, expiration, EntryFlags.None);
+
+    public void CountLocks(int change) => Interlocked.Add(ref _heldLocks, change);
+
+    /// <summary>Begins to record an operation; null if there is no listener.</summary>
+    public static Operation? Observe(string name) => Operation.IsObserved ? Operation.Begin(name) : null;
+
+    private string FullKey(string key) => prefix is null ? key : prefix + (key ?? throw new ArgumentNullException(nameof(key)));
+
+    private async Task<byte[]?> ObserveGetAsync(string key, CancellationToken token)
+    {
+        using var operation = Operation.Begin(Operation.Get);
+        return operation.Found(await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null);
+    }
+
+    private async ValueTask<bool> ObserveTryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token)
+    {
+        using var operation = Operation.Begin(Operation.Get);
+        return operation.Found(await gate.WaitToReadAsync(token).ConfigureAwait(false) && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false));
+    }
+
+    private async ValueTask ObserveSetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token)
+    {
+        using var operation = Observe(Operation.Set);
+        try
+        {
+            await gate.WaitToWriteAsync(token).ConfigureAwait(false);
+            await inner.SetAsync(key, value, options, token).ConfigureAwait(false);
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
+    }
+
+    private async Task ObserveRefreshAsync(string key, CancellationToken token)
+    {
+        using var operation = Observe(Operation.Refresh);
+        try
+        {
+            if (await gate.WaitToReadAsync(token).ConfigureAwait(false))
+            {
+                await inner.RefreshAsync(key, token).ConfigureAwait(false);
+            }
+
+            operation?.Succeeded();
+        }
+        catch (DistCacheUnavailableException exception) when (ignored is not null)
+        {
+            ignored.Add(exception);
+        }
+    }
+
+    private async Task ObserveRemoveAsync(string key, CancellationToken token)
+    {
+        using var operation = Operation.Begin(Operation.Remove);
+        await gate.WaitToWriteAsync(token).ConfigureAwait(false);
+        await inner.RemoveAsync(key, token).ConfigureAwait(false);
+        operation.Succeeded();
+    }
+}

@@ -1,0 +1,55 @@
+using System.Buffers;
+using DistCache.Serialization;
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Caches;
+
+/// <summary>Turns the objects of the typed methods of <see cref="IDistCache"/> into values of entries, and back.</summary>
+/// <param name="serializers">Gives the application's serializers. It is called late, because a serializer may depend on the cache.</param>
+/// <param name="losses">Reports types that lose data; null if there is no log.</param>
+internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy? losses)
+{
+    private SerializerTable? _serializers;
+
+    /// <summary>For a cache that belongs to no application's services.</summary>
+    public static TypedValues Default { get; } = new(static () => SerializerTable.Default, losses: null);
+
+    public T Read<T>(ReadOnlyMemory<byte> value) => SerializerOf<T>().Deserialize(new ReadOnlySequence<byte>(value));
+
+    /// <exception cref="ArgumentNullException">The value is null, and would be read as something else.</exception>
+    public ReadOnlyMemory<byte> Write<T>(T value)
+    {
+        var serializer = SerializerOf<T>();
+        if (value is null && !KeepsNull(serializer))
+        {
+            throw new ArgumentNullException(
+                nameof(value), $"The serializer of {typeof(T)} cannot store null. Remove the entry instead, or store an object that has the value as a member.");
+        }
+
+        var payload = Serialize(value, serializer);
+        losses?.Admits(value, payload, serializer);
+        return payload;
+    }
+
+    private IHybridCacheSerializer<T> SerializerOf<T>() => (_serializers ??= serializers()).Get<T>();
+
+    /// <summary>JSON has a null. Text, plain bytes and many binary formats write nothing for it, and read that as an empty value.</summary>
+    private static bool KeepsNull<T>(IHybridCacheSerializer<T> serializer)
+    {
+        try
+        {
+            return serializer.Deserialize(new ReadOnlySequence<byte>(Serialize(default!, serializer))) is null;
+        }
+        catch (Exception exception) when (exception is ArgumentException or NullReferenceException)
+        {
+            return false;
+        }
+    }
+
+    private static ReadOnlyMemory<byte> Serialize<T>(T value, IHybridCacheSerializer<T> serializer)
+    {
+        var writer = new ArrayBufferWriter<byte>();
+        serializer.Serialize(value, writer);
+        return writer.WrittenMemory;
+    }
+}

@@ -1,0 +1,368 @@
+using System.Buffers;
+using System.Collections.Concurrent;
+using System.Globalization;
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Routing;
+using Microsoft.Extensions.Caching.Distributed;
+
+namespace DistCache.Caches;
+
+/// <summary>The <see cref="IDistCache"/> of a node, or a part of it whose keys begin with a prefix.</summary>
+/// <param name="plain">The same entries as <see cref="IDistributedCache"/>. It also knows whether the node has joined.</param>
+/// <param name="inner">Checks arguments.</param>
+/// <param name="entries">Reads entries.</param>
+/// <param name="changes">Changes entries where their keys live.</param>
+/// <param name="locks">Acquires and releases locks.</param>
+/// <param name="cleaner">Removes entries by prefix.</param>
+/// <param name="time">The clock of expirations and leases.</param>
+/// <param name="prefix">What stands before each key.</param>
+/// <param name="mark">Begins the keys of entries that are neither evicted nor seen by the application's caches; null for the application's own.</param>
+internal sealed class VersionedCache(
+    InstrumentedCache plain, DistributedCache inner, EntryReader entries, ChangeCoordinator changes, LockCoordinator locks, PrefixCleaner cleaner,
+    TimeProvider time, string prefix = "", byte[]? mark = null) : IDistCache
+{
+    /// <summary>
+    /// So many keys of one call are under way at the same time. More would not be faster, and would only wait in memory.
+    /// </summary>
+    private const int ManyAtOnce = 128;
+
+    private static readonly TimeSpan ShortestLease = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan LongestLease = TimeSpan.FromHours(1);
+    private static readonly TimeSpan FirstLockPoll = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan LongestLockPoll = TimeSpan.FromMilliseconds(100);
+    private static readonly DistributedCacheEntryOptions Default = new();
+
+    /// <summary>How the typed methods store objects.</summary>
+    public TypedValues Values { get; private init; } = TypedValues.Default;
+
+    /// <summary>The same cache for keys that begin with a prefix, with the serializers of an application.</summary>
+    public VersionedCache WithPrefix(string added, TypedValues values) => new(plain, inner, entries, changes, locks, cleaner, time, added) { Values = values };
+
+    /// <summary>The records of unfinished writes whose keys begin with a prefix.</summary>
+    public VersionedCache RecordsWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
+
+    /// <summary>What nodes tell each other about themselves.</summary>
+    public VersionedCache NoticesWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.NoticeMark.ToArray());
+
+    public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
+    {
+        var bytes = Encode(key);
+        if (TypedValuesQuery.TryAnswer(key, Values))
+        {
+            return null;
+        }
+
+        using var operation = InstrumentedCache.Observe(Operation.Get);
+        var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
+        if (item is null && CertainRead.IsRunning && changes.HasSilentOwners(bytes) && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+        {
+            // Another caller may just have made the entry.
+            item = ItemOf(await entries.ReadAsync(bytes, cancellationToken).ConfigureAwait(false));
+            if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+            {
+                throw new DistCacheUnavailableException("The read was not answered: the key exists, but its owners have not imported it yet.");
+            }
+        }
+
+        operation?.Found(item is not null);
+        return item;
+    }
+
+    public async ValueTask<CacheVersion> SetAsync(
+        string key, ReadOnlyMemory<byte> value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        var request = new CompareAndSetRequest(
+            Encode(key), ChangeCondition.Always, default, Remove: false, KeepsExpiration: false, RemainingOf(options, value.Length), value.ToArray(), 0);
+        return new CacheVersion((await ChangeAsync(Operation.Set, request, value.Length, cancellationToken).ConfigureAwait(false)).Version);
+    }
+
+    public async ValueTask<CacheVersion?> TrySetAsync(
+        string key, ReadOnlyMemory<byte> value, CacheVersion expected, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        var condition = expected == CacheVersion.None ? ChangeCondition.Nothing : ChangeCondition.Version;
+        var request = new CompareAndSetRequest(
+            Encode(key), condition, expected.Value, Remove: false, options is null, RemainingOf(options, value.Length), value.ToArray(), 0);
+        var reply = await ChangeAsync(Operation.TrySet, request, value.Length, cancellationToken).ConfigureAwait(false);
+        return reply.Outcome == ChangeOutcome.Changed ? new CacheVersion(reply.Version) : null;
+    }
+
+    public async ValueTask<bool> TryRemoveAsync(string key, CacheVersion expected, CancellationToken cancellationToken = default)
+    {
+        var request = new CompareAndSetRequest(Encode(key), ChangeCondition.Version, expected.Value, Remove: true, KeepsExpiration: false, default, default, 0);
+        return expected != CacheVersion.None
+            && (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
+    }
+
+    /// <summary>Whether there is no entry. Unlike a read it does not take "no answer" for "none".</summary>
+    public ValueTask<bool> IsAbsentAsync(string key) => IsAbsentAsync(key, CancellationToken.None);
+
+    public async ValueTask<long> IncrementAsync(
+        string key, long by = 1, DistributedCacheEntryOptions? whenCreated = null, CancellationToken cancellationToken = default)
+    {
+        var request = new IncrementRequest(Encode(key), by, RemainingOf(whenCreated, ChangeState.LongestNumber), 0);
+        return by == 0 && whenCreated is null
+            ? await ReadNumberAsync(key, request, cancellationToken).ConfigureAwait(false)
+            : (await ChangeAsync(Operation.Increment, request, ChangeState.LongestNumber, cancellationToken).ConfigureAwait(false)).Number;
+    }
+
+    public async ValueTask<CacheLock?> TryLockAsync(
+        string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(lease, ShortestLease);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LongestLease);
+        waitAtMost = waitAtMost == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : waitAtMost;
+        if (waitAtMost < TimeSpan.Zero)
+        {
+            throw new ArgumentOutOfRangeException(
+                nameof(waitAtMost), waitAtMost, "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free.");
+        }
+
+        var request = locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
+        var began = time.GetTimestamp();
+        for (var poll = FirstLockPoll; ; poll = 2 * poll < LongestLockPoll ? 2 * poll : LongestLockPoll)
+        {
+            var (startedAt, startedOn) = (time.GetTimestamp(), time.GetUtcNow());
+            var reply = await ChangeAsync(Operation.Lock, () => locks.AcquireAsync(request, cancellationToken), valueLength: 0, cancellationToken).ConfigureAwait(false);
+            if (reply.Outcome == ChangeOutcome.Changed)
+            {
+                // Those around the writes to databases are not the application's.
+                var counted = mark is null ? 1 : 0;
+                plain.CountLocks(counted);
+                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, time, () => ReleaseAsync(request, reply.Version), () => plain.CountLocks(-counted));
+            }
+
+            var left = waitAtMost - time.GetElapsedTime(began);
+            if (left <= TimeSpan.Zero)
+            {
+                return null;
+            }
+
+            // Not all callers at the same moment.
+            poll = poll < left ? poll : left;
+            await Task.Delay(poll * (0.5 + (Random.Shared.NextDouble() / 2)), time, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    public async ValueTask<IReadOnlyDictionary<string, CacheItem>> GetManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        var found = new ConcurrentDictionary<string, CacheItem>();
+        await ForEachAsync(keys, async key =>
+        {
+            if (await GetAsync(key, cancellationToken).ConfigureAwait(false) is { } item)
+            {
+                found[key] = item;
+            }
+        }).ConfigureAwait(false);
+        return found;
+    }
+
+    public ValueTask SetManyAsync(
+        IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(entries);
+        return WriteManyAsync(
+            entries, static entry => entry.Key, entry => plain.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken));
+    }
+
+    public ValueTask RemoveManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        return WriteManyAsync(keys, static key => key, key => new ValueTask(plain.RemoveAsync(FullKey(key), cancellationToken)));
+    }
+
+    public async ValueTask ClearAsync(string prefix, CancellationToken cancellationToken = default)
+    {
+        var bytes = Encode(prefix);
+        using var operation = InstrumentedCache.Observe(Operation.Clear);
+        await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        if (changes.FindOutdatedMember() is not null)
+        {
+            throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.NotUpgraded, 0), valueLength: 0);
+        }
+
+        var silent = await cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
+        if (silent.Count > 0)
+        {
+            throw new DistCacheUnavailableException(
+                $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, which may show removed entries until it hears of it.");
+        }
+
+        operation?.Succeeded();
+    }
+
+    /// <summary>Checks a key in its final form, with all marks: a peer closes the stream at a longer one.</summary>
+    private byte[] Encode(string key, bool isLock = false)
+    {
+        var text = inner.Encode(FullKey(key));
+
+        // A key with a mark needs room for a lock's mark too, because a record is saved under the lock of the same name.
+        var maximum = EntryKey.MaximumBytes - (mark is not null ? mark.Length + 1 : isLock ? 1 : 0);
+        if (text.Length > maximum)
+        {
+            var what = mark is null ? "name of the lock" : "key";
+            var with = prefix.Length > 0 ? $" with the prefix \"{prefix}\"" : "";
+            throw new ArgumentException(
+                string.Create(CultureInfo.InvariantCulture, $"The {what} has {text.Length} bytes of UTF-8{with}; at most {maximum} are allowed. Use a shorter one, or its hash."),
+                mark is null ? "name" : nameof(key));
+        }
+
+        return mark is null ? text : [.. mark, .. text];
+    }
+
+    private string FullKey(string key) => prefix + (key ?? throw new ArgumentNullException(nameof(key)));
+
+    private RemainingTime RemainingOf(DistributedCacheEntryOptions? options, long valueLength)
+    {
+        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        return inner.ExpirationOf(options ?? Default, valueLength).ToRemaining(now, now);
+    }
+
+    private static CacheItem? ItemOf(ReadEntry? found)
+    {
+        if (found is not var (value, version, remaining, _))
+        {
+            return null;
+        }
+
+        // The read was a use, which begins a sliding expiration again.
+        var milliseconds = remaining.Window > 0 ? Math.Min(remaining.Absolute, remaining.Window) : remaining.Absolute;
+        return new CacheItem(value, new CacheVersion(version), milliseconds == Expiration.Never ? null : TimeSpan.FromMilliseconds(milliseconds));
+    }
+
+    /// <summary>A read instead of a change, because a leader of any release creates the counter that it is asked to increment.</summary>
+    private async ValueTask<long> ReadNumberAsync(string key, IncrementRequest addZero, CancellationToken cancellationToken)
+    {
+        if (await this.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is not { } item)
+        {
+            return 0;
+        }
+
+        // The leader's function decides what a number is.
+        var held = new ChangeState(item.Version.Value, Exists: true, Expiration.None, item.Value);
+        var (_, outcome, number) = ChangeFunction.Apply(addZero, held, held.Version, now: 0);
+        return outcome == ChangeOutcome.Changed ? number : throw FailureOf(Operation.Increment, new ChangeReply(outcome, 0), valueLength: 0);
+    }
+
+    private async ValueTask<bool> IsAbsentAsync(string key, CancellationToken cancellationToken)
+    {
+        var request = CompareAndSetRequest.IsAbsent(Encode(key));
+        return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
+    }
+
+    private async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
+    {
+        try
+        {
+            await ChangeAsync(Operation.Unlock, () => locks.ReleaseAsync(acquire, version), valueLength: 0, CancellationToken.None).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
+        {
+            // The release is repeated in the background. At the latest the lock ends with its lease.
+        }
+    }
+
+    private ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken) =>
+        ChangeAsync(name, () => changes.ChangeAsync(request, cancellationToken), valueLength, cancellationToken);
+
+    /// <summary>Makes a change. Returns a reply that it was made, or that the entry was not the expected one.</summary>
+    private async ValueTask<ChangeReply> ChangeAsync(string name, Func<Task<ChangeReply>> begin, long valueLength, CancellationToken cancellationToken)
+    {
+        using var operation = InstrumentedCache.Observe(name);
+        await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        var change = begin();
+        var hasWaited = !change.IsCompleted;
+        var reply = await change.ConfigureAwait(false);
+        if (hasWaited)
+        {
+            // This may be the thread that makes the changes of the key, and the caller's code may block it.
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        }
+
+        if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
+        {
+            throw FailureOf(name.Replace('_', ' '), reply, valueLength);
+        }
+
+        operation?.Succeeded();
+        return reply;
+    }
+
+    private Exception FailureOf(string operation, ChangeReply reply, long valueLength) => reply.Outcome switch
+    {
+        ChangeOutcome.NoNumber => new InvalidOperationException("The value is no number, so it cannot be incremented."),
+        ChangeOutcome.Overflow => new OverflowException("The sum exceeds 64 bits. The number stays as it was."),
+        ChangeOutcome.TooLarge when mark is not null => new DistCacheUnavailableException(
+            "The write was rejected: what waits for databases may take 5 % of a node's memory budget, or the node is full and evicts nothing (Memory.Eviction). Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."),
+        ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
+        ChangeOutcome.TooFewMembers => new DistCacheUnavailableException($"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires."),
+        ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(string.Create(
+            CultureInfo.InvariantCulture,
+            $"The {operation} was rejected: {changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade.")),
+        ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
+            $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, so its value is unknown (Replication.MinimumMembers). "
+            + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, when the key counts as absent."),
+        ChangeOutcome.Unknown => new DistCacheUnavailableException($"Whether the {operation} took effect is unknown: a node did not answer in time."),
+        _ => new DistCacheUnavailableException($"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, or this node has stopped."),
+    };
+
+    private static async ValueTask WriteManyAsync<T>(IEnumerable<T> entries, Func<T, string> keyOf, Func<T, ValueTask> write)
+    {
+        var written = new ConcurrentBag<string>();
+        try
+        {
+            await ForEachAsync(entries, async entry =>
+            {
+                await write(entry).ConfigureAwait(false);
+                written.Add(keyOf(entry));
+            }).ConfigureAwait(false);
+        }
+        catch (DistCacheUnavailableException exception)
+        {
+            throw new DistCacheUnavailableException($"Not all keys were written: {written.Count} were. The first failure: {exception.Message}", exception) { WrittenKeys = written };
+        }
+    }
+
+    /// <summary>Runs an action for each item, some at a time. After a failure the others are still done, and then the first exception is thrown.</summary>
+    private static async Task ForEachAsync<T>(IEnumerable<T> items, Func<T, ValueTask> act)
+    {
+        using var source = items.GetEnumerator();
+        var gate = new Lock();
+        await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(_ => RunAsync())).ConfigureAwait(false);
+
+        async Task RunAsync()
+        {
+            Exception? failure = null;
+            while (TryTake(out var item))
+            {
+                try
+                {
+                    await act(item).ConfigureAwait(false);
+                }
+                catch (DistCacheUnavailableException exception)
+                {
+                    failure ??= exception;
+                }
+            }
+
+            if (failure is not null)
+            {
+                throw failure;
+            }
+        }
+
+        bool TryTake(out T item)
+        {
+            lock (gate)
+            {
+                var isThere = source.MoveNext();
+                item = isThere ? source.Current : default!;
+                return isThere;
+            }
+        }
+    }
+}

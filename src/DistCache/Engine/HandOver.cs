@@ -1,0 +1,111 @@
+using DistCache.Replication;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Engine;
+
+/// <summary>
+/// Decides how long a leaving node waits for the new owners of its entries, and reports the entries that stay behind.
+/// <see cref="SlotHandoff"/> and <see cref="SlotRebalancer"/> move the entries. One caller at a time may use it.
+/// </summary>
+/// <param name="engine">The replication of the leaving node.</param>
+/// <param name="store">The entries of that node.</param>
+/// <param name="options">Has <see cref="ClusterOptions.LeaveTimeout"/>.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">Logs the result.</param>
+internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOptions options, TimeProvider time, ILogger logger)
+{
+    /// <summary>Ends a hand-over that no host limits, even if it still makes progress. It is the largest valid LeaveTimeout.</summary>
+    private static readonly TimeSpan Longest = TimeSpan.FromMinutes(10);
+
+    /// <summary>How often the node checks whether other members have all its entries.</summary>
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
+
+    private readonly long _startedAt = time.GetTimestamp();
+
+    /// <summary>The members that were not leaving when the hand-over began.</summary>
+    private HashSet<NodeIdentity> _staying = [];
+    private bool _hasPeers;
+    private long _progress;
+    private long _progressAt = time.GetTimestamp();
+    private bool _isLogged;
+
+    /// <summary>Other members have all entries of this node.</summary>
+    public bool IsComplete => _hasPeers && engine.IsHandedOver;
+
+    private TimeSpan Elapsed => time.GetElapsedTime(_startedAt);
+
+    /// <summary>Begins to send the entries. Call it after the node has announced that it leaves, unless it keeps them on disk.</summary>
+    public void Begin()
+    {
+        var others = engine.Routing.Current.Others;
+        _hasPeers = !others.IsEmpty;
+        _staying = [.. others.Where(static member => member.State != MemberState.Leaving).Select(static member => member.Record.Identity)];
+        engine.HandOver();
+    }
+
+    /// <summary>Waits until the hand-over is complete or its time is up. A later call with a higher limit continues to wait.</summary>
+    /// <param name="limit">The longest time, counted from the creation of this object.</param>
+    /// <param name="cancellationToken">Ends the wait without an exception.</param>
+    public async Task WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
+    {
+        while (_hasPeers && !engine.IsHandedOver && Elapsed < limit && HasTimeLeft() && !cancellationToken.IsCancellationRequested)
+        {
+            await Task.Delay(PollInterval, time, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        if (!_hasPeers || engine.IsHandedOver)
+        {
+            LogLeaveOnce();
+        }
+    }
+
+    /// <summary>Logs the result. Call it when no more entries can leave this node.</summary>
+    public void Report()
+    {
+        LogLeaveOnce();
+        var routing = engine.Routing.Current;
+        var entries = store.Statistics.Entries;
+        if (!_hasPeers || entries == 0)
+        {
+            return;
+        }
+
+        if (routing.SelfIndex < 0)
+        {
+            Log.EntriesNotHandedOver(logger, routing.View.Self.Record.Identity, entries, Elapsed.TotalSeconds);
+        }
+        else if (routing.View.Members.Any(member => member.State == MemberState.Dead && _staying.Contains(member.Record.Identity)))
+        {
+            // A leaving node owns slots only if no member stays. That is expected when all nodes stop, but not after a death.
+            Log.NoMemberTookEntries(logger, routing.View.Self.Record.Identity, entries);
+        }
+    }
+
+    /// <summary>A LeaveTimeout that the application has set limits the whole hand-over. The default limits the time without progress.</summary>
+    private bool HasTimeLeft()
+    {
+        if (options.ExplicitLeaveTimeout is { } timeout)
+        {
+            return Elapsed < timeout;
+        }
+
+        if (engine.HandOverProgress is var progress && progress != _progress)
+        {
+            (_progress, _progressAt) = (progress, time.GetTimestamp());
+        }
+
+        return time.GetElapsedTime(_progressAt) < ClusterOptions.DefaultLeaveTimeout && Elapsed < Longest;
+    }
+
+    private void LogLeaveOnce()
+    {
+        if (!_isLogged)
+        {
+            _isLogged = true;
+            Log.NodeLeaves(logger, engine.Routing.Current.View.Self.Record.Identity, engine.IsHandedOver, Elapsed.TotalMilliseconds);
+        }
+    }
+}

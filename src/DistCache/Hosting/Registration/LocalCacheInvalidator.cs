@@ -1,0 +1,93 @@
+using Microsoft.Extensions.Caching.Memory;
+using Microsoft.Extensions.Hosting;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Removes changed keys from the application's <see cref="IMemoryCache"/>, where Microsoft's HybridCache keeps its local copies. Each key goes twice, at once and one to two
+/// seconds later:
+/// <list type="number">
+/// <item>This process reads the old value of a key for HybridCache.</item>
+/// <item>Another node changes the key, and the copy, which is not there yet, is removed.</item>
+/// <item>HybridCache stores the old value as its copy.</item>
+/// </list>
+/// </summary>
+internal sealed class LocalCacheInvalidator(DistCacheCluster cluster, IMemoryCache copies, TimeProvider time) : IHostedService, IDisposable
+{
+    /// <summary>More keys are no longer worth a list: all copies go instead.</summary>
+    public const int MaximumKeys = 100_000;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private HashSet<string> _recent = [];
+    private HashSet<string> _earlier = [];
+    private bool _isAllRecent;
+    private bool _isAllEarlier;
+    private IDisposable? _watch;
+    private ITimer? _timer;
+
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        _timer = time.CreateTimer(static self => ((LocalCacheInvalidator)self!).RemoveAgain(), this, Interval, Interval);
+        _watch = cluster.Watch("", Remove, RemoveAll);
+        return Task.CompletedTask;
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public void Dispose()
+    {
+        _watch?.Dispose();
+        _timer?.Dispose();
+    }
+
+    public void Remove(string key)
+    {
+        copies.Remove(key);
+        lock (_lock)
+        {
+            if (!_isAllRecent && _recent.Add(key) && _recent.Count >= MaximumKeys)
+            {
+                (_recent, _isAllRecent) = ([], true);
+            }
+        }
+    }
+
+    /// <summary>Changes may have been missed.</summary>
+    public void RemoveAll()
+    {
+        lock (_lock)
+        {
+            (_recent, _isAllRecent) = ([], true);
+        }
+
+        Forget();
+    }
+
+    private void RemoveAgain()
+    {
+        HashSet<string> keys;
+        bool isAll;
+        lock (_lock)
+        {
+            (keys, isAll) = (_earlier, _isAllEarlier);
+            (_earlier, _isAllEarlier) = (_recent, _isAllRecent);
+            (_recent, _isAllRecent) = ([], false);
+        }
+
+        if (isAll)
+        {
+            Forget();
+            return;
+        }
+
+        foreach (var key in keys)
+        {
+            copies.Remove(key);
+        }
+    }
+
+    /// <summary>Entries that the application has marked as <see cref="CacheItemPriority.NeverRemove"/> stay; copies are not.</summary>
+    private void Forget() => (copies as MemoryCache)?.Compact(1);
+}

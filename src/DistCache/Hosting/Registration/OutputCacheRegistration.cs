@@ -1,0 +1,37 @@
+using DistCache.Diagnostics;
+using DistCache.OutputCache;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.OutputCaching;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>Gives ASP.NET Core's output cache its store.</summary>
+internal static class OutputCacheRegistration
+{
+    public static IServiceCollection Add(IServiceCollection services)
+    {
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IStartupFilter, ValueStarts.StartupFilter>(
+            static provider => new ValueStarts.StartupFilter(provider.GetRequiredService<Node>().Hybrid)));
+
+        // AddOutputCache adds a store only if there is none.
+        return services.AddHttpContextAccessor().RemoveAll<IOutputCacheStore>().AddSingleton<IOutputCacheStore>(CreateStore);
+    }
+
+    private static OutputCacheStore CreateStore(IServiceProvider provider)
+    {
+        var node = provider.GetRequiredService<NodeLife>().Use();
+        var sizeLimit = provider.GetRequiredService<IOptions<OutputCacheOptions>>().Value.SizeLimit;
+        if (sizeLimit != new OutputCacheOptions().SizeLimit)
+        {
+            Log.OutputSizeLimitIgnored(node.Logger, sizeLimit);
+        }
+
+        var entries = new PageEntries(node.ApplicationCache, node.Hybrid);
+        var renders = new RenderCoordinator(entries, node.Hybrid, () => node.Engine.Routing.Current.IsAlone);
+        return new OutputCacheStore(entries, renders, node.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
+    }
+}

@@ -1,0 +1,198 @@
+using DistCache.Engine;
+using DistCache.Entries;
+using DistCache.Protocol;
+
+namespace DistCache.Hybrid;
+
+/// <summary>
+/// The right of one node to make an object. It is an entry under the object's key, which only a node that read the present one can change. So whoever sets or removes the
+/// key ends the right, and what its factory returns is not stored any more.
+/// <code>
+/// none, expired or old object → claimed   the first node that asks
+/// claimed → claimed                       renewed, while the factory runs
+/// claimed → object                        the factory has returned
+/// claimed → none or old object            the factory has failed
+/// claimed → unclaimed            all callers have left; the object is still stored if no other node claims the key before
+/// claimed → claimed by another            the node is gone, or has not renewed its claim in time
+/// </code>
+/// </summary>
+internal sealed class Claim
+{
+    /// <summary>A change whose outcome was unknown may have been made. Then the entry has this claim, and the next attempt goes on from there.</summary>
+    private const int Attempts = 2;
+
+    private readonly HybridStore _store;
+    private readonly byte[] _key;
+    private readonly HybridEntry? _old;
+    private readonly TimeSpan _lease;
+    private readonly long _readAt;
+    private EntryVersion _version;
+
+    /// <summary>The entry is known to have had this claim. Until then a read that does not find it proves nothing: a silent owner may have it.</summary>
+    private bool _wasTaken;
+
+    /// <summary>The claim was taken, and a later read has not found it.</summary>
+    private bool _isLost;
+
+    private Claim(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
+    {
+        (_store, _key, _lease, _readAt) = (store, key, LeaseOf(store.Options), store.Time.GetTimestamp());
+        _version = held?.Version ?? default;
+        Number = StartedAt = store.NextMoment();
+        _old = keepsObject ? held : null;
+    }
+
+    /// <summary>The moment at which the claim was taken or borrowed.</summary>
+    public ulong StartedAt { get; }
+
+    /// <summary>No other claim has this number. A borrowed claim has that of the claim or origin which it continues.</summary>
+    public ulong Number { get; private init; }
+
+    /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
+    public bool IsBorrowed { get; private init; }
+
+    /// <summary>How long a claim counts without a renewal.</summary>
+    public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
+
+    /// <summary>
+    /// The right to replace an entry for as long as it stays the same, or <see cref="HybridEntry.Continues"/> the number (0 for none)
+    /// with no object of a factory that started later. Nothing is written for it, so no other caller waits for its holder.
+    /// </summary>
+    public static Claim Borrow(HybridStore store, byte[] key, HybridEntry? held, ulong number) =>
+        new(store, key, held, keepsObject: false) { Number = number, IsBorrowed = true };
+
+    /// <summary>Tries to claim a key.</summary>
+    /// <param name="store">The entries.</param>
+    /// <param name="key">The key.</param>
+    /// <param name="held">The present entry.</param>
+    /// <param name="keepsObject">The entry has an object that may still be needed.</param>
+    /// <returns>The claim, or why there is none: <see cref="ChangeOutcome.NotExpected"/> if the entry is another one by now.</returns>
+    public static async ValueTask<(Claim? Claim, ChangeOutcome Outcome)> TakeAsync(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
+    {
+        var claim = new Claim(store, key, held, keepsObject);
+        var (value, milliseconds) = claim.Present();
+        var reply = await store.ChangeAsync(key, claim._version, value, milliseconds).ConfigureAwait(false);
+        if (reply.Outcome == ChangeOutcome.Changed)
+        {
+            (claim._version, claim._wasTaken) = (reply.Version, true);
+            return (claim, reply.Outcome);
+        }
+
+        if (reply.Outcome == ChangeOutcome.Unknown)
+        {
+            if (await claim.TryFindAsync().ConfigureAwait(false))
+            {
+                return (claim, ChangeOutcome.Changed);
+            }
+
+            claim.ReleaseInBackground();
+        }
+
+        return (null, reply.Outcome);
+    }
+
+    /// <summary>Renews the claim until it is stopped or lost.</summary>
+    public async Task RenewAsync(CancellationToken stop)
+    {
+        while (true)
+        {
+            await Task.Delay(_lease / 3, _store.Time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (stop.IsCancellationRequested)
+            {
+                return;
+            }
+
+            var (value, milliseconds) = Present();
+            if (!await TryReplaceAsync(value, milliseconds).ConfigureAwait(false) && !await TryFindAsync().ConfigureAwait(false) && _isLost)
+            {
+                return;
+            }
+        }
+    }
+
+    /// <summary>Lets other callers claim the key at once. Until one does, <see cref="StoreAsync"/> still succeeds.</summary>
+    public async Task YieldAsync()
+    {
+        var (value, milliseconds) = Present(isClaimed: false);
+        await TryReplaceAsync(value, milliseconds).ConfigureAwait(false);
+    }
+
+    /// <summary>Stores the object, unless the claim is lost.</summary>
+    public ValueTask<bool> StoreAsync(ReadOnlyMemory<byte> value, long milliseconds) => TryReplaceAsync(value, milliseconds);
+
+    /// <summary>Gives the right up without an object. The old one, if there is one, counts as fresh for up to a lease more, before a node tries again; but it lives no longer.</summary>
+    public async Task ReleaseAsync()
+    {
+        if (!await TryReleaseAsync().ConfigureAwait(false) && !_isLost)
+        {
+            ReleaseInBackground();
+        }
+    }
+
+    /// <summary>Other nodes would wait for a claim that no factory runs under, until its lease ends.</summary>
+    private void ReleaseInBackground() =>
+        _store.Retry(_lease, async () => (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost);
+
+    private ValueTask<bool> TryReleaseAsync()
+    {
+        if (_old is not { } old || (old.Remaining != Expiration.Never && old.Remaining <= Passed))
+        {
+            return TryReplaceAsync(null, 0);
+        }
+
+        var lease = (long)_lease.TotalMilliseconds;
+        var remaining = old.Remaining == Expiration.Never ? Expiration.Never : old.Remaining - Passed;
+        var fresh = Math.Min(Math.Max(old.FreshFor - Passed, lease), remaining);
+        var kept = old with { Claim = 0, Claimant = 0, Lifetime = fresh, Staleness = Math.Max(0, remaining - fresh) };
+        return TryReplaceAsync(kept.ToBytes(), remaining);
+    }
+
+    private long Passed => (long)_store.Time.GetElapsedTime(_readAt).TotalMilliseconds;
+
+    /// <summary>The claimed entry as it must be now, and how long it lives. An old object stays exactly as old as it is.</summary>
+    private (ReadOnlyMemory<byte> Value, long Milliseconds) Present(bool isClaimed = true)
+    {
+        var (number, claimant) = isClaimed ? (Number, _store.Self) : default;
+        var shortest = 2 * (long)_lease.TotalMilliseconds;
+        if (_old is not { } old)
+        {
+            return (new HybridEntry { Claim = number, Claimant = claimant }.ToBytes(), shortest);
+        }
+
+        var remaining = old.Remaining == Expiration.Never ? Expiration.Never : Math.Max(old.Remaining - Passed, shortest);
+        var staleness = old.Remaining == Expiration.Never ? old.Staleness : remaining - (old.FreshFor - Passed);
+        return ((old with { Claim = number, Claimant = claimant, Staleness = staleness }).ToBytes(), remaining);
+    }
+
+    private async ValueTask<bool> TryReplaceAsync(ReadOnlyMemory<byte>? value, long milliseconds)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            var reply = await _store.ChangeAsync(_key, _version, value, milliseconds).ConfigureAwait(false);
+            if (reply.Outcome == ChangeOutcome.Changed)
+            {
+                _version = reply.Version;
+                return true;
+            }
+
+            if (attempt == Attempts || reply.Outcome is not (ChangeOutcome.NotExpected or ChangeOutcome.Unknown) || !await TryFindAsync().ConfigureAwait(false))
+            {
+                return false;
+            }
+        }
+    }
+
+    /// <summary>Whether the entry still has this claim. Takes its version.</summary>
+    private async ValueTask<bool> TryFindAsync()
+    {
+        var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);
+        if (held.Entry is not { } entry || !(IsBorrowed ? entry.Continues(Number) && entry.StartedAt < StartedAt : entry.Claim == Number))
+        {
+            _isLost = held.IsKnown && _wasTaken;
+            return false;
+        }
+
+        (_version, _wasTaken) = (entry.Version, true);
+        return true;
+    }
+}

@@ -1,0 +1,159 @@
+using System.Buffers;
+using System.ComponentModel;
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Hybrid;
+
+/// <summary>The object that a call of <see cref="ClusterHybridCache"/> sets, or wants made.</summary>
+/// <param name="Scope">The cache.</param>
+/// <param name="Key">The key as the caller gave it.</param>
+/// <param name="EntryKey">The key of the entry, with the prefix.</param>
+/// <param name="Serializer">Writes and reads the object.</param>
+/// <param name="Tags">The hashes of its tags.</param>
+/// <param name="Settings">The options of the call.</param>
+internal sealed record FactoryRequest<T>(
+    CacheScope Scope, string Key, byte[] EntryKey, IHybridCacheSerializer<T> Serializer, ReadOnlyMemory<byte> Tags, EntrySettings Settings)
+{
+    /// <summary>All callers may get the same object: a value without references, a string, or a sealed type with <c>[ImmutableObject(true)]</c>.</summary>
+    public static readonly bool IsShared = !RuntimeHelpers.IsReferenceOrContainsReferences<T>() || IsImmutable(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
+
+    /// <summary>The key of the entry as text.</summary>
+    public string Name => Scope.Prefix + Key;
+
+    /// <summary>For how many milliseconds the entry lives.</summary>
+    public long Remaining => Expiration.AddSaturated(Settings.Lifetime, (long)Scope.Store.Options.StaleIfError.TotalMilliseconds);
+
+    /// <summary>Reads the object of an entry. False if it has none, or one of an earlier form of the type: then it is made again.</summary>
+    public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Scope, Serializer, entry, out value);
+
+    /// <inheritdoc cref="TryRead(in HybridEntry, out T)"/>
+    public static bool TryRead(CacheScope scope, IHybridCacheSerializer<T> serializer, in HybridEntry entry, [MaybeNullWhen(false)] out T value)
+    {
+        value = default;
+        return entry.HasObject
+            && (entry.IsNull || ((entry.IsChecked || scope.Losses.AdmitsUnchecked(typeof(T))) && TryRead(scope.Store, serializer, entry.Payload, out value)));
+    }
+
+    /// <summary>Reads a serialized object. False if the serializer throws.</summary>
+    public static bool TryRead(HybridStore store, IHybridCacheSerializer<T> serializer, ReadOnlyMemory<byte> payload, [MaybeNullWhen(false)] out T value)
+    {
+        try
+        {
+            value = serializer.Deserialize(new ReadOnlySequence<byte>(payload));
+            return true;
+        }
+        catch (Exception exception)
+        {
+            if (store.SerializerFailuresOf(typeof(T)).TryPass())
+            {
+                Log.DeserializerFailed(store.Logger, typeof(T), exception);
+            }
+
+            value = default;
+            return false;
+        }
+    }
+
+    /// <summary>Serializes an object, and decides what the cluster gets for it. Throws what the serializer throws, unless the loss policy takes that.</summary>
+    /// <param name="value">The object.</param>
+    /// <param name="startedAt">The moment at which its factory started.</param>
+    /// <param name="origin">See <see cref="HybridEntry.Origin"/>; 0 if the object continues no other.</param>
+    public PackedObject Pack(T value, ulong startedAt, ulong origin = 0)
+    {
+        var head = new HybridEntry
+        {
+            StartedAt = startedAt,
+            Origin = origin,
+            Lifetime = Settings.Lifetime,
+            Staleness = Remaining - Settings.Lifetime,
+            Remaining = Remaining,
+            Tags = Tags,
+        };
+        var writer = new ArrayBufferWriter<byte>();
+        (head with { HasObject = true, IsChecked = true, IsNull = value is null }).WriteHead(writer);
+        try
+        {
+            if (value is not null)
+            {
+                Serializer.Serialize(value, writer);
+            }
+        }
+        catch (Exception exception) when (Scope.Losses.Refuses(typeof(T), exception))
+        {
+            return PackedObject.WithPlaceholder(head, serialized: null);
+        }
+
+        var entry = HybridEntry.Read(writer.WrittenMemory, default, Remaining);
+        var isReadAgain = Settings.WritesCluster || (Settings.WritesLocally && !IsShared);
+        if (isReadAgain && !Scope.Losses.Admits(value, entry.Payload, Serializer))
+        {
+            return PackedObject.WithPlaceholder(head, serialized: null);
+        }
+
+        if (Settings.WritesCluster && entry.Payload.Length > Scope.Settings.MaximumPayloadBytes)
+        {
+            if (Scope.Store.LargeObjects.TryPass())
+            {
+                Log.PayloadTooLarge(Scope.Store.Logger, typeof(T), entry.Payload.Length, Scope.Settings.MaximumPayloadBytes);
+            }
+
+            return PackedObject.WithPlaceholder(head, entry);
+        }
+
+        return new PackedObject(entry, entry, writer.WrittenMemory);
+    }
+
+    /// <summary>The same; null if the serializer throws.</summary>
+    public PackedObject? TryPack(T value, ulong startedAt, ulong origin = 0)
+    {
+        try
+        {
+            return Pack(value, startedAt, origin);
+        }
+        catch (Exception exception)
+        {
+            if (Scope.Store.SerializerFailuresOf(typeof(T)).TryPass())
+            {
+                Log.SerializerFailed(Scope.Store.Logger, typeof(T), exception);
+            }
+
+            return null;
+        }
+    }
+
+    /// <summary>Gives this process the new object if the flags allow it, and ends the use of the old one.</summary>
+    /// <param name="value">The object.</param>
+    /// <param name="packed">What <see cref="Pack"/> has made of it. If the flags allow it, the cluster has that by now.</param>
+    public void Keep(T value, PackedObject packed)
+    {
+        if (Settings.WritesLocally && packed.Serialized is { } serialized)
+        {
+            Scope.Objects.KeepMade(Key, value, serialized, Settings.WritesCluster ? packed.Stored : null, Settings.LocalLifetime);
+        }
+        else if (Settings.WritesCluster)
+        {
+            Scope.Objects.Forget(Key);
+        }
+    }
+
+    private static bool IsImmutable(Type type) =>
+        type == typeof(string) || ((type.IsValueType || type.IsSealed) && type.GetCustomAttribute<ImmutableObjectAttribute>() is { Immutable: true });
+}
+
+/// <summary>An object that is ready to be stored.</summary>
+/// <param name="Serialized">The entry from which callers get copies; null if the loss policy allows no copies.</param>
+/// <param name="Stored">The entry for the cluster: the same one, or a placeholder.</param>
+/// <param name="Bytes">The value of <paramref name="Stored"/>.</param>
+internal sealed record PackedObject(HybridEntry? Serialized, HybridEntry Stored, ReadOnlyMemory<byte> Bytes)
+{
+    public static PackedObject WithPlaceholder(in HybridEntry head, HybridEntry? serialized)
+    {
+        var placeholder = head with { IsPlaceholder = true };
+        return new PackedObject(serialized, placeholder, placeholder.ToBytes());
+    }
+}

@@ -1,0 +1,172 @@
+using Microsoft.Extensions.Caching.Hybrid;
+
+namespace DistCache.Hybrid;
+
+/// <summary>The making of one object. All callers in this process that ask for it meanwhile, with the same flags, wait for it together.</summary>
+/// <param name="scope">The cache.</param>
+/// <param name="key">The key as the caller gave it.</param>
+/// <param name="flags">The flags of its callers.</param>
+/// <param name="tags">The hashes of the object's tags.</param>
+internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFlags flags, ReadOnlyMemory<byte> tags)
+{
+    private readonly Lock _lock = new();
+    private ulong _claim;
+    private ulong _startedAt;
+    private volatile bool _isClosed;
+    private volatile bool _isOverwritten;
+
+    public CacheScope Scope { get; } = scope;
+
+    public string Key { get; } = key;
+
+    public HybridCacheEntryFlags Flags { get; } = flags;
+
+    /// <summary>The object is made again while callers get the old one. If another node does that already, this one need not.</summary>
+    public bool IsRefresh { get; init; }
+
+    /// <summary>Further callers may join.</summary>
+    public bool IsOpen => !_isClosed;
+
+    /// <summary>Not all of its callers have been cancelled.</summary>
+    public abstract bool HasCallers { get; }
+
+    /// <summary>The number of the claim under which the factory runs; 0 for none.</summary>
+    public ulong ClaimNumber => Volatile.Read(ref _claim);
+
+    /// <summary>The key was set or removed, or one of its tags, since the factory started: the next caller needs a newer object.</summary>
+    public bool IsOutdated =>
+        _isOverwritten || (Volatile.Read(ref _startedAt) is not 0 and var startedAt && Scope.Store.IsRemoved(startedAt, tags.Span, Scope.Everything));
+
+    /// <summary>Later callers do not join this flight.</summary>
+    public void Close() => _isClosed = true;
+
+    /// <summary>A caller in this process has set or removed the key.</summary>
+    public void Overwrite()
+    {
+        lock (_lock)
+        {
+            (_isOverwritten, _isClosed) = (true, true);
+        }
+    }
+
+    /// <summary>Notes that the factory starts. Returns the moment from which removals of its tags count.</summary>
+    public ulong Start(Claim? claim)
+    {
+        var startedAt = claim?.StartedAt ?? Scope.Store.NextMoment();
+        Volatile.Write(ref _startedAt, startedAt);
+        Volatile.Write(ref _claim, claim?.Number ?? 0);
+        return startedAt;
+    }
+
+    /// <summary>Puts the new object into the local cache, unless the key has been set or removed.</summary>
+    public void Keep<T>(FactoryRequest<T> request, T value, PackedObject packed)
+    {
+        lock (_lock)
+        {
+            if (!_isOverwritten)
+            {
+                request.Keep(value, packed);
+            }
+        }
+    }
+}
+
+/// <inheritdoc/>
+/// <param name="request">What the first caller asked for.</param>
+/// <param name="factory">The first caller's factory.</param>
+/// <param name="firstCaller">The first caller's token.</param>
+internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, CancellationToken firstCaller)
+    : Flight(request.Scope, request.Key, request.Settings.Flags, request.Tags)
+{
+    private readonly CancellationTokenSource _abandoned = new();
+    private readonly TaskCompletionSource<Made<T>> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private int _callers = 1;
+
+    public bool IsCompleted => _made.Task.IsCompleted;
+
+    public override bool HasCallers => Volatile.Read(ref _callers) > 0;
+
+    /// <summary>
+    /// Its failure says nothing to the callers who joined, so they try again. It was withdrawn, or the factory has failed after its own
+    /// caller was cancelled, perhaps because that caller's scoped services were disposed.
+    /// </summary>
+    public bool IsVoid { get; private set; }
+
+    /// <summary>Starts to make the object on the caller's thread, and completes when it is there.</summary>
+    /// <param name="held">The present entry.</param>
+    /// <param name="isKnown">False if the entry was not read, or if no node has answered.</param>
+    public async Task RunAsync(HybridEntry? held, bool isKnown)
+    {
+        try
+        {
+            var maker = new ObjectMaker<T>(this, request, factory, firstCaller, _abandoned.Token);
+            var made = await (IsRefresh ? maker.RefreshAsync(held!.Value) : maker.FindOrMakeAsync(held, isKnown)).ConfigureAwait(false);
+            End();
+            _made.SetResult(made);
+        }
+        catch (Exception exception)
+        {
+            IsVoid = firstCaller.IsCancellationRequested;
+            End();
+            _made.SetException(exception);
+
+            // All callers may have left.
+            _ = _made.Task.Exception;
+        }
+    }
+
+    /// <summary>Ends the flight instead of running it.</summary>
+    public void Withdraw()
+    {
+        IsVoid = true;
+        End();
+        _made.SetCanceled(CancellationToken.None);
+    }
+
+    /// <summary>Adds a caller. False if all earlier ones have left.</summary>
+    public bool TryJoin()
+    {
+        for (var callers = Volatile.Read(ref _callers); callers > 0;)
+        {
+            var seen = Interlocked.CompareExchange(ref _callers, callers + 1, callers);
+            if (seen == callers)
+            {
+                return true;
+            }
+
+            callers = seen;
+        }
+
+        return false;
+    }
+
+    /// <summary>Waits for the object. If no caller waits any more, the factory's token is cancelled.</summary>
+    /// <exception cref="TimeoutException">The limit is over, or the factory's.</exception>
+    public async ValueTask<Made<T>> WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await _made.Task.WaitAsync(limit, Scope.Store.Time, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            if (Interlocked.Decrement(ref _callers) == 0 && !_made.Task.IsCompleted)
+            {
+                await _abandoned.CancelAsync().ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <summary>Before the callers go on, so that their next call does not join a flight that is over.</summary>
+    private void End()
+    {
+        Close();
+        Scope.Flights.Remove(this);
+    }
+}
+
+/// <summary>The result of a <see cref="Flight"/>.</summary>
+/// <param name="Value">The object.</param>
+/// <param name="Serialized">The entry from which each further caller gets its own object; null if there is none.</param>
+/// <param name="IsRefused">A copy would lose data, and the loss policy does not allow that: each further caller runs its own factory.</param>
+internal sealed record Made<T>(T Value, HybridEntry? Serialized, bool IsRefused = false);

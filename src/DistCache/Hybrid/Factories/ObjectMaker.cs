@@ -1,0 +1,211 @@
+using System.Runtime.ExceptionServices;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+
+namespace DistCache.Hybrid;
+
+/// <summary>The work of a <see cref="Flight"/>: wait for another node's factory or claim the key, run the factory, and store its object.</summary>
+/// <param name="flight">The flight.</param>
+/// <param name="request">What the first caller asked for.</param>
+/// <param name="factory">The first caller's factory.</param>
+/// <param name="firstCaller">The first caller's token.</param>
+/// <param name="abandoned">Cancelled when all callers have left.</param>
+internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, Factory<T> factory, CancellationToken firstCaller, CancellationToken abandoned)
+{
+    private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
+
+    private readonly CacheScope _scope = request.Scope;
+    private readonly HybridStore _store = request.Scope.Store;
+
+    /// <summary>While a node of release 0.1 is a member there are no claims, and each node stores its own object.</summary>
+    private bool _storesWithoutClaim;
+
+    /// <param name="held">The present entry.</param>
+    /// <param name="isKnown">False if the entry was not read, or if no node has answered.</param>
+    public async Task<Made<T>> FindOrMakeAsync(HybridEntry? held, bool isKnown)
+    {
+        if (!request.Settings.StoresResult)
+        {
+            // A factory with a context may still allow the write.
+            return await MakeAsync(factory.Revise is null ? null : Claim.Borrow(_store, request.EntryKey, held, number: 0), held).ConfigureAwait(false);
+        }
+
+        var (began, poll, readsCluster) = (_store.Time.GetTimestamp(), FirstPoll, request.Settings.ReadsCluster);
+        while (isKnown && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+        {
+            if (held is { } present && NumberToBorrow(present) is not 0 and var number)
+            {
+                return await MakeAsync(Claim.Borrow(_store, request.EntryKey, present, number), held).ConfigureAwait(false);
+            }
+
+            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)))
+            {
+                await Task.Delay(poll < left ? poll : left, _store.Time, abandoned).ConfigureAwait(false);
+                poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
+            }
+            else
+            {
+                var (claim, outcome) = await Claim.TakeAsync(_store, request.EntryKey, held, HasUnremovedObject(held)).ConfigureAwait(false);
+                if (claim is not null || outcome != ChangeOutcome.NotExpected)
+                {
+                    _storesWithoutClaim = outcome == ChangeOutcome.NotUpgraded;
+                    return await MakeAsync(claim, held).ConfigureAwait(false);
+                }
+            }
+
+            var before = _scope.Objects.Peek(request.Key);
+            (isKnown, held) = await _store.TryReadAsync(request.EntryKey, abandoned).ConfigureAwait(false);
+            if (readsCluster && held is { } found && _scope.IsFresh(found) && request.TryRead(found, out var value))
+            {
+                if (request.Settings.WritesLocally)
+                {
+                    _scope.Objects.KeepRead(request.Key, value, found, request.Settings.LocalLifetime, trustMilliseconds: 0, before);
+                }
+
+                return new Made<T>(value, found);
+            }
+        }
+
+        return await MakeAsync(claim: null, held).ConfigureAwait(false);
+    }
+
+    public async Task<Made<T>> RefreshAsync(HybridEntry held)
+    {
+        var (claim, _) = await Claim.TakeAsync(_store, request.EntryKey, held, keepsObject: true).ConfigureAwait(false);
+        return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false)
+            : new Made<T>(default!, Serialized: null); // No caller joins a refresh that has no claim.
+    }
+
+    /// <summary>
+    /// The claim or origin that this factory borrows, so that it runs at once beside other factories of the key. 0 if it must wait or take
+    /// a claim of its own. It borrows in three cases: its caller must not read the cluster, the claim belongs to a call with other flags
+    /// in this process, or the entry is a placeholder.
+    /// </summary>
+    private ulong NumberToBorrow(in HybridEntry held)
+    {
+        if (!request.Settings.ReadsCluster)
+        {
+            return _scope.IsFresh(held) ? held.Origin : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim : 0;
+        }
+
+        return IsOfOtherFlags(held) ? held.Claim : held.IsPlaceholder && _scope.IsFresh(held) ? held.Origin : 0;
+    }
+
+    /// <summary>The entry is claimed by a flight of this process whose callers have other flags.</summary>
+    private bool IsOfOtherFlags(HybridEntry held) =>
+        held.Claim != 0
+        && Array.Exists(_scope.Flights.Of(request.Key), other => other.ClaimNumber == held.Claim && other.Flags != flight.Flags && other.HasCallers);
+
+    /// <summary>Runs the factory.</summary>
+    /// <param name="claim">This node's right to store what it returns; null for none.</param>
+    /// <param name="held">The present entry.</param>
+    private async Task<Made<T>> MakeAsync(Claim? claim, HybridEntry? held)
+    {
+        var startedAt = flight.Start(claim);
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
+        var renewal = claim is { IsBorrowed: false } ? RenewAsync(claim, stop.Token) : Task.CompletedTask;
+        T value;
+        Exception? failure = null;
+        try
+        {
+            if (firstCaller.CanBeCanceled)
+            {
+                // A factory may block before it awaits. On the caller's thread that would keep the caller from noticing its cancellation.
+                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            }
+
+            using var run = FactoryRun.Begin(flight);
+            value = await factory.RunAsync(_store, abandoned).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            (value, failure) = (default!, exception);
+        }
+
+        await stop.CancelAsync().ConfigureAwait(false);
+        await renewal.ConfigureAwait(false);
+        return failure is null
+            ? await StoreAsync(factory.Revise is { } revise ? request with { Settings = revise() } : request, value, startedAt, claim, held).ConfigureAwait(false)
+            : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
+    }
+
+    /// <summary>Renews the claim while the factory runs. If all callers leave, other callers need not wait for a factory that ignores its token.</summary>
+    private async Task RenewAsync(Claim claim, CancellationToken stop)
+    {
+        await claim.RenewAsync(stop).ConfigureAwait(false);
+        if (abandoned.IsCancellationRequested)
+        {
+            await claim.YieldAsync().ConfigureAwait(false);
+        }
+    }
+
+    private async Task<Made<T>> StoreAsync(FactoryRequest<T> final, T value, ulong startedAt, Claim? claim, HybridEntry? held)
+    {
+        var settings = final.Settings;
+        var needsBytes = settings.WritesCluster || settings.WritesLocally || !FactoryRequest<T>.IsShared;
+        var packed = needsBytes ? final.TryPack(value, startedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0) : null;
+        var isStored = false;
+        if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
+        {
+            // Another placeholder would end the objects that other processes keep under the present one.
+            var hasPlaceholder = settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
+            packed = hasPlaceholder ? packed with { Stored = held!.Value } : packed;
+            isStored = hasPlaceholder || await TryStoreAsync(packed.Bytes, final.Remaining, claim).ConfigureAwait(false);
+        }
+
+        if (!isStored)
+        {
+            // Unless the claim is lost, others need not wait for its end.
+            await ReleaseAsync(claim).ConfigureAwait(false);
+        }
+
+        // A caller who does not read the cluster also keeps an object that a factory beside this one has kept from being stored.
+        if (packed is not null && (isStored || !settings.WritesCluster || !settings.ReadsCluster))
+        {
+            flight.Keep(final, value, packed);
+        }
+
+        return new Made<T>(value, packed?.Serialized, IsRefused: packed is { Serialized: null });
+    }
+
+    private async ValueTask<bool> TryStoreAsync(ReadOnlyMemory<byte> bytes, long milliseconds, Claim? claim)
+    {
+        if (claim is not null)
+        {
+            return (!claim.IsBorrowed || !flight.IsOutdated) && await claim.StoreAsync(bytes, milliseconds).ConfigureAwait(false);
+        }
+
+        if (!_storesWithoutClaim || flight.IsOutdated)
+        {
+            return false;
+        }
+
+        await _store.TrySetAsync(request.Name, bytes, milliseconds).ConfigureAwait(false);
+        return true;
+    }
+
+    private async Task<Made<T>> FallBackAsync(Exception failure, Claim? claim, HybridEntry? held)
+    {
+        await ReleaseAsync(claim).ConfigureAwait(false);
+        var mayFallBack = request.Settings.ReadsCluster && !abandoned.IsCancellationRequested && HasUnremovedObject(held);
+        if (!mayFallBack || !request.TryRead(held!.Value, out var old))
+        {
+            ExceptionDispatchInfo.Throw(failure);
+            return null!;
+        }
+
+        if (_store.FactoryFailures.TryPass())
+        {
+            Log.FactoryFailed(_store.Logger, failure);
+        }
+
+        return new Made<T>(old, held);
+    }
+
+    private static Task ReleaseAsync(Claim? claim) => claim is { IsBorrowed: false } ? claim.ReleaseAsync() : Task.CompletedTask;
+
+    /// <summary>The entry has an object that is better than none: it may be expired, but was not removed.</summary>
+    private bool HasUnremovedObject(HybridEntry? held) =>
+        held is { HasObject: true } old && !_store.IsRemoved(old.StartedAt, old.Tags.Span, _scope.Everything);
+}

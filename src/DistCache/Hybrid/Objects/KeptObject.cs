@@ -1,0 +1,76 @@
+using System.Collections.Concurrent;
+using DistCache.Near;
+
+namespace DistCache.Hybrid;
+
+/// <summary>An object that this process keeps in its heap, and what must be true for it to be used.</summary>
+/// <param name="Table">Where it is kept.</param>
+/// <param name="Key">Its key, as the caller gave it.</param>
+/// <param name="Bytes">What it takes of the memory budget.</param>
+internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Table, string Key, long Bytes)
+{
+    /// <summary>Says that the entry has not changed. It is the default value, which is never current, until the entry has been read.</summary>
+    public EntryTicket Ticket;
+
+    /// <summary>The round in which the entry's owners were last told of a use.</summary>
+    public long ReportedRound = -1;
+
+    /// <summary>A flag has kept the object out of the cluster, so there is no entry to compare it with.</summary>
+    public bool IsLocalOnly { get; init; }
+
+    /// <summary>With <see cref="StartedAt"/>, tells the entry that has this object from later ones.</summary>
+    public ulong PayloadHash { get; init; }
+
+    public ulong StartedAt { get; init; }
+
+    /// <inheritdoc cref="HybridEntry.Origin"/>
+    public ulong Origin { get; init; }
+
+    public ReadOnlyMemory<byte> Tags { get; init; }
+
+    /// <summary>When its local lifetime ends.</summary>
+    public Deadline End { get; init; }
+
+    /// <summary>From then on the entry is read again, whatever the ticket says. Never after <see cref="End"/>.</summary>
+    public Deadline TrustEnd { get; init; }
+
+    /// <summary>The number of the last removal of a tag after which it was found to be valid.</summary>
+    public int CheckedRemovals { get; set; }
+
+    /// <summary>It was used since <see cref="ObjectMemory"/> last looked at it.</summary>
+    public bool IsUsed { get; set; }
+
+    /// <summary>Its place in the <see cref="ObjectMemory"/>; null while it is not counted there.</summary>
+    public LinkedListNode<KeptObject>? Place { get; set; }
+
+    /// <summary>By identity, because the table replaces an object only if it still has the same one.</summary>
+    public virtual bool Equals(KeptObject? other) => ReferenceEquals(this, other);
+
+    public override int GetHashCode() => Key.GetHashCode(StringComparison.Ordinal);
+}
+
+/// <inheritdoc/>
+internal sealed record KeptObject<T>(ConcurrentDictionary<string, KeptObject> Table, string Key, long Bytes) : KeptObject(Table, Key, Bytes)
+{
+    /// <summary>The object that all callers get, unless there is a <see cref="Payload"/>.</summary>
+    public T? Value { get; init; }
+
+    /// <summary>The serialized form of an object that callers may change, from which each caller gets its own.</summary>
+    public ReadOnlyMemory<byte>? Payload { get; init; }
+}
+
+/// <summary>A moment by two clocks, since an application's tests may move its clock without moving the timestamps.</summary>
+/// <param name="Timestamp">By the timestamps of the node.</param>
+/// <param name="Time">By the application's clock.</param>
+internal readonly record struct Deadline(long Timestamp, DateTimeOffset Time)
+{
+    public static Deadline In(double milliseconds, TimeProvider time)
+    {
+        var now = time.GetUtcNow();
+        return new Deadline(
+            Entries.Expiration.AddSaturated(time.GetTimestamp(), (long)Math.Min(milliseconds / 1000 * time.TimestampFrequency, long.MaxValue / 2)),
+            milliseconds < (DateTimeOffset.MaxValue - now).TotalMilliseconds - 1 ? now.AddMilliseconds(milliseconds) : DateTimeOffset.MaxValue);
+    }
+
+    public Deadline OrEarlier(Deadline other) => new(Math.Min(Timestamp, other.Timestamp), Time < other.Time ? Time : other.Time);
+}

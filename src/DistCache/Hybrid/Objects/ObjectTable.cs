@@ -1,0 +1,190 @@
+using System.Collections.Concurrent;
+using DistCache.Diagnostics;
+using DistCache.Entries;
+
+namespace DistCache.Hybrid;
+
+/// <summary>
+/// The local cache of a <see cref="ClusterHybridCache"/>: the objects that this process has made or read lately. An object of an
+/// immutable type is kept itself, any other in its serialized form. It is in one of three states:
+/// <list type="bullet">
+/// <item>Confirmed: its ticket says that the entry is unchanged. It is used without a message.</item>
+/// <item>Unconfirmed: it was just made, or its ticket has ended. It is used and confirmed if a read finds that the entry still has it.</item>
+/// <item>Local only: a flag has kept it out of the cluster.</item>
+/// </list>
+/// </summary>
+/// <param name="store">What the caches of a node share.</param>
+/// <param name="everything">The tag that each object of the cache has.</param>
+internal sealed class ObjectTable(HybridStore store, ulong everything)
+{
+    /// <summary>After this time the entry is read again, so that an object does not outlive an evicted entry for long.</summary>
+    private const int LongestTrustMilliseconds = 10_000;
+
+    /// <summary>What an object takes besides its content and its key, roughly.</summary>
+    private const int ObjectBytes = 384;
+
+    private readonly ConcurrentDictionary<string, KeptObject> _objects = new();
+
+    /// <summary>Whatever is kept for a key, of any type and in any state.</summary>
+    public KeptObject? Peek(string key) => _objects.TryGetValue(key, out var kept) ? kept : null;
+
+    /// <inheritdoc cref="Peek(string)"/>
+    public KeptObject? Peek(ReadOnlySpan<char> key) => _objects.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(key, out var kept) ? kept : null;
+
+    /// <summary>Whether a caller may have the object without a look at its entry. True counts as a use.</summary>
+    /// <param name="kept">The object.</param>
+    /// <param name="readsCluster">The caller also wants what other nodes have written since a local-only object was made.</param>
+    public bool TryUse(KeptObject kept, bool readsCluster)
+    {
+        // One reading of the clock serves expiration and lease.
+        var now = store.Time.GetTimestamp();
+        return IsBefore(kept.TrustEnd, now)
+            && (kept.IsLocalOnly ? !readsCluster : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound))
+            && HasItsTags(kept)
+            && MarkUsed(kept);
+    }
+
+    /// <summary>Whether a caller who has read the entry may have the object. True counts as a use.</summary>
+    /// <param name="kept">The object.</param>
+    /// <param name="fresh">The present entry; null if there is no fresh one, or if it is unknown.</param>
+    /// <param name="readsCluster">The caller also wants what the factories of other nodes have made since.</param>
+    /// <param name="trustMilliseconds">For how long further callers need not read the entry.</param>
+    public bool TryConfirm(KeptObject kept, in HybridEntry? fresh, bool readsCluster, double trustMilliseconds)
+    {
+        if (!IsBefore(kept.End, store.Time.GetTimestamp()) || !HasItsTags(kept))
+        {
+            return false;
+        }
+
+        if (kept.IsLocalOnly)
+        {
+            return !(readsCluster && fresh?.StartedAt > kept.StartedAt) && MarkUsed(kept);
+        }
+
+        if (fresh is not { } entry || entry.Origin != kept.Origin)
+        {
+            return false;
+        }
+
+        if (entry.StartedAt != kept.StartedAt || HashOf(entry) != kept.PayloadHash)
+        {
+            // Another factory has replaced the object, but no caller has set or removed the key.
+            return !readsCluster && MarkUsed(kept);
+        }
+
+        MarkUsed(kept);
+        if (entry.Ticket != default && trustMilliseconds > 0)
+        {
+            store.Objects.Replace(kept, kept with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(kept.End, trustMilliseconds), Place = null });
+        }
+
+        return true;
+    }
+
+    /// <summary>Keeps the object that was read from an entry, unless the key has got another object during the read.</summary>
+    /// <param name="key">The key as the caller gave it.</param>
+    /// <param name="value">The object.</param>
+    /// <param name="entry">The entry.</param>
+    /// <param name="lifetime">For how many milliseconds it may be kept, at most.</param>
+    /// <param name="trustMilliseconds">For how long further callers need not read the entry.</param>
+    /// <param name="before">What <see cref="Peek(string)"/> gave before the read.</param>
+    public void KeepRead<T>(string key, T value, in HybridEntry entry, long lifetime, double trustMilliseconds, KeptObject? before)
+    {
+        var bytes = BytesOf(key, entry);
+        if (lifetime > 0 && store.Objects.MayKeepCopy(bytes) && (FactoryRequest<T>.IsShared || before is not null || store.Objects.Admits(bytes)))
+        {
+            var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
+            var kept = Describe(key, value, entry, entry, entry.Payload, end) with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(end, trustMilliseconds) };
+            store.Objects.Replace(before, kept);
+        }
+        else if (before is not null)
+        {
+            store.Objects.Remove(before);
+        }
+    }
+
+    /// <summary>Keeps an object that a factory has made or a caller has set, in the place of what the key has.</summary>
+    /// <param name="key">The key as the caller gave it.</param>
+    /// <param name="value">The object.</param>
+    /// <param name="serialized">The object as an entry.</param>
+    /// <param name="stored">What the cluster has for it: the same entry or a placeholder. Null if the object is local only.</param>
+    /// <param name="lifetime">For how many milliseconds it may be kept.</param>
+    public void KeepMade<T>(string key, T value, in HybridEntry serialized, in HybridEntry? stored, long lifetime)
+    {
+        var bytes = BytesOf(key, serialized);
+        var isOnlyCopy = stored is not { HasObject: true };
+        if (lifetime > 0 && (isOnlyCopy ? bytes <= store.Objects.SizeLimit : store.Objects.MayKeepCopy(bytes)))
+        {
+            // The serializer's buffer may be twice as long as what it holds.
+            var (end, payload) = (Deadline.In(lifetime, store.Time), FactoryRequest<T>.IsShared ? [] : serialized.Payload.ToArray());
+            var kept = Describe(key, value, serialized, stored ?? serialized, payload, end);
+            store.Objects.Add(stored is null ? kept with { IsLocalOnly = true, TrustEnd = end } : kept);
+            return;
+        }
+
+        Forget(key);
+        if (lifetime > 0 && isOnlyCopy && store.LargeLocalObjects.TryPass())
+        {
+            Log.LocalObjectTooLarge(store.Logger, bytes, store.Objects.SizeLimit);
+        }
+    }
+
+    public void Forget(string key)
+    {
+        // A confirmation may replace the object in between.
+        while (Peek(key) is { } kept && !store.Objects.Remove(kept))
+        {
+        }
+    }
+
+    /// <summary>The key is there twice: as text, and in UTF-8 in the ticket.</summary>
+    private static long BytesOf(string key, in HybridEntry entry) => ObjectBytes + (3L * key.Length) + entry.Tags.Length + entry.Payload.Length;
+
+    private static ulong HashOf(in HybridEntry entry) => StableHash.Compute(entry.Payload.Span, entry.IsNull ? 1UL : entry.IsPlaceholder ? 2UL : 0UL);
+
+    private static bool MarkUsed(KeptObject kept)
+    {
+        // Read before written: otherwise each hit on each thread would claim the cache line.
+        if (!kept.IsUsed)
+        {
+            kept.IsUsed = true;
+        }
+
+        return true;
+    }
+
+    private KeptObject<T> Describe<T>(string key, T value, in HybridEntry serialized, in HybridEntry stored, ReadOnlyMemory<byte> payload, Deadline end) =>
+        new(_objects, key, BytesOf(key, serialized))
+        {
+            Value = FactoryRequest<T>.IsShared ? value : default,
+            Payload = FactoryRequest<T>.IsShared || serialized.IsNull ? default(ReadOnlyMemory<byte>?) : payload,
+            PayloadHash = HashOf(stored),
+            StartedAt = stored.StartedAt,
+            Origin = stored.Origin,
+            Tags = stored.Tags.ToArray(),
+            End = end,
+        };
+
+    private Deadline TrustEndOf(Deadline end, double milliseconds) =>
+        Deadline.In(Math.Clamp(milliseconds, 0, LongestTrustMilliseconds), store.Time).OrEarlier(end);
+
+    private bool IsBefore(in Deadline end, long now) => now < end.Timestamp && (store.HasSystemTime || store.Time.GetUtcNow() < end.Time);
+
+    private bool HasItsTags(KeptObject kept)
+    {
+        // The count is read before the tags are checked, so that a removal during the check makes the next use check again.
+        var removals = store.TagRemovals;
+        if (kept.CheckedRemovals == removals)
+        {
+            return true;
+        }
+
+        if (store.IsRemoved(kept.StartedAt, kept.Tags.Span, everything))
+        {
+            return false;
+        }
+
+        kept.CheckedRemovals = removals;
+        return true;
+    }
+}

@@ -1,0 +1,424 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Net;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Membership;
+
+/// <summary>
+/// Runs <see cref="Swim"/>: passes it the time, messages and replies, and sends its requests. Each step holds a lock, which is released before requests are
+/// sent or events are raised. Time, network and randomness are injected, so that the simulation can run the loop on one thread.
+/// </summary>
+internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
+{
+    private static readonly PeerFault NotAMember = new(FaultKind.Failed, "This node has left its cluster, or has not joined it yet.");
+
+    private readonly Lock _lock = new();
+    private readonly Swim _swim;
+    private readonly SwimTiming _timing;
+    private readonly MembershipSettings _settings;
+    private readonly IPeerTransport _transport;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly TimeProvider _time;
+    private readonly long _startedAt;
+    private readonly SeedConnector _seedConnector;
+    private readonly MembershipLog _log;
+    private readonly ViewPublisher _views;
+    private readonly ConcurrentDictionary<NodeName, long> _heard = new();
+    private readonly PushPullCoalescer _exchanges;
+    private readonly TaskCompletionSource _met = new();
+    private readonly TaskCompletionSource _joined = new();
+    private readonly ITimer _timer;
+    private bool _isStarted;
+    private bool _isStopped;
+
+    public GossipLoop(
+        MembershipSettings settings, IPeerTransport transport, TimeProvider time, Random random, ISeedSource seeds, ILogger logger)
+    {
+        _transport = transport;
+        _time = time;
+        _startedAt = time.GetTimestamp();
+        _timing = SwimTiming.Of(settings.Profile);
+        _settings = settings;
+        _swim = new Swim(settings, time.GetUtcNow().ToUnixTimeMilliseconds(), random, Now());
+        _log = new MembershipLog(logger);
+        _views = new ViewPublisher(_swim.BuildView(Now()), logger);
+        _seedConnector = new SeedConnector(seeds, logger);
+        _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
+        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        {
+            _timer = time.CreateTimer(static loop => ((GossipLoop)loop!).Tick(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        }
+
+        transport.Broken += Broke;
+        transport.Connected += Connected;
+    }
+
+    /// <summary>Raised in order, one at a time and outside all locks. <see cref="View"/> is at least as new as the raised view.</summary>
+    public event Action<MembershipView>? ViewChanged
+    {
+        add => _views.Changed += value;
+        remove => _views.Changed -= value;
+    }
+
+    public MembershipView View => _views.Current;
+
+    /// <summary>This node's name and current incarnation, which may be higher than at its start.</summary>
+    public NodeIdentity Self => View.Self.Record.Identity;
+
+    /// <summary>A node responds at a seed's address and rejects this one.</summary>
+    public bool IsRejected => _seedConnector.IsRejected;
+
+    /// <summary>Why no other node was found; null if the seeds lead only to this one.</summary>
+    public string? SeedProblem => _seedConnector.FindProblem(View.Self.Address);
+
+    /// <summary>
+    /// Starts the loop. Completes when the first of these is true:
+    /// <list type="bullet">
+    /// <item>this node has found a live member that the slot map includes;</item>
+    /// <item>it has found other members, and all seeds have replied or had one probe timeout to do so: the members found so far may be as new as this node, and
+    /// not know of an existing cluster;</item>
+    /// <item>no other node is at any of the seeds' addresses;</item>
+    /// <item>the join timeout is over.</item>
+    /// </list>
+    /// The node keeps looking for its seeds in the background.
+    /// </summary>
+    public async Task JoinAsync(CancellationToken cancellationToken)
+    {
+        var over = Task.WhenAny(_joined.Task, LookRoundAsync(), Delay(_settings.JoinTimeout));
+        Step(_ => _isStarted = true);
+        do
+        {
+            var dialled = DialSeedsAsync(cancellationToken);
+            await Task.WhenAny(over, dialled).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (over.IsCompleted || await dialled.ConfigureAwait(false) || _met.Task.IsCompleted)
+            {
+                break;
+            }
+
+            await Task.WhenAny(over, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+        while (!over.IsCompleted);
+
+        Step(_swim.EndJoin);
+    }
+
+    /// <summary>Tells every member directly that this node is about to leave. Completes when each has replied or timed out.</summary>
+    public Task LeaveAsync(CancellationToken cancellationToken) => AnnounceAsync(MemberState.Leaving, cancellationToken);
+
+    /// <summary>Tells every member directly that this node has left. After that the node takes no part in the protocol.</summary>
+    public Task LeftAsync(CancellationToken cancellationToken) => AnnounceAsync(MemberState.Left, cancellationToken);
+
+    /// <summary>Takes a new incarnation, which tells the others that this node has cleared its data.</summary>
+    public void ResetAndRejoin() => Step(now => _swim.ResetAndRejoin(now));
+
+    /// <summary>The member replied on a data connection, which counts as an answered probe.</summary>
+    public void Heard(NodeName name)
+    {
+        var now = Elapsed;
+
+        // Called for each reply. An accuracy of a quarter of the probe interval is enough, and saves most writes.
+        if (!_heard.TryGetValue(name, out var at) || now - at > _timing.ProbeInterval / 4)
+        {
+            _heard[name] = now;
+        }
+    }
+
+    /// <summary>Exchanges all member records with the node at this address, see <see cref="PushPullCoalescer"/>. Does nothing after this node has left.</summary>
+    public ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken) => _exchanges.ExchangeAsync(address, cancellationToken);
+
+    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken)
+    {
+        if (request is IndirectProbeRequest indirect)
+        {
+            return ProbeForAsync(from, indirect);
+        }
+
+        PeerReply reply = NotAMember;
+        Step(now =>
+        {
+            if (_swim.IsTakingPart && _swim.MayAnswer(request))
+            {
+                reply = request switch
+                {
+                    ProbeRequest probe => _swim.Probed(from, probe, now),
+                    GossipRequest gossip => _swim.Gossiped(from, gossip, now),
+                    ExchangeRequest exchange => _swim.Exchanged(from, exchange, now),
+                    _ => new PeerFault(FaultKind.Unsupported, $"{request.GetType().Name} is not a membership message."),
+                };
+            }
+        });
+        return new ValueTask<PeerReply>(reply);
+    }
+
+    /// <summary>Stops the loop at once. To the others this looks like a crash, unless <see cref="LeftAsync"/> was called before.</summary>
+    [SuppressMessage("Performance", "CA1849:Call async methods when in an async method", Justification = "CancelAsync would run the callbacks on another thread, which the simulation cannot replay.")]
+    public ValueTask DisposeAsync()
+    {
+        _transport.Broken -= Broke;
+        _transport.Connected -= Connected;
+        lock (_lock)
+        {
+            _isStopped = true;
+        }
+
+        _timer.Dispose();
+        _joined.TrySetResult();
+        _stopping.Cancel();
+        return default;
+    }
+
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "An exception on the timer's thread would end the process.")]
+    private void Tick()
+    {
+        try
+        {
+            Step(now =>
+            {
+                // Sorted, so that a simulation can be replayed: the dictionary's order depends on string hashes, which differ between processes.
+                foreach (var (name, at) in _heard.ToArray().OrderBy(static heard => heard.Key))
+                {
+                    _swim.Heard(name, at);
+                    _heard.TryRemove(new KeyValuePair<NodeName, long>(name, at));
+                }
+
+                _swim.Tick(now);
+            });
+            if (_seedConnector.HasChanged)
+            {
+                Forget(DialSeedsAsync(_stopping.Token));
+            }
+        }
+        catch (Exception exception)
+        {
+            _log.LoopFailed(exception);
+
+            // The step may have failed before it set the timer again.
+            _timer.Change(TimeSpan.FromMilliseconds(_timing.ProbeInterval), Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    /// <summary>Runs on the thread of the handshake, which continues with the address and name that are decided here.</summary>
+    private void Connected(IPAddress local, bool isDialled)
+    {
+        if (_settings.OwnAddress is null || _met.Task.IsCompleted)
+        {
+            return;
+        }
+
+        Step(_ =>
+        {
+            if (_settings.OwnAddress.Decide(local, isDialled) is { } address && _swim.TryMove(address))
+            {
+                _log.Moved(_swim.Self);
+            }
+        });
+    }
+
+    private void Broke(PeerAddress address) => Step(now => _swim.Broke(address, now));
+
+    /// <summary>Runs one step of <see cref="Swim"/> under the lock, and executes the resulting actions outside of it.</summary>
+    private void Step(Action<SwimTime> decide)
+    {
+        SwimActions actions;
+        NodeName self;
+        bool hasMet;
+        bool hasJoined;
+        lock (_lock)
+        {
+            if (_isStopped)
+            {
+                return;
+            }
+
+            var now = Now();
+            _swim.NoticePause(now.Elapsed);
+            decide(now);
+            actions = _swim.TakeEffects();
+            self = _swim.Self.Identity.Name;
+            if (actions.IsViewStale)
+            {
+                _views.Enqueue(_swim.BuildView(now));
+            }
+
+            hasMet = _swim.HasMet;
+            hasJoined = _swim.HasJoined || !_swim.IsTakingPart;
+            var due = _isStarted ? _swim.NextDue(now) : long.MaxValue;
+            _timer.Change(due == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(due - now.Elapsed), Timeout.InfiniteTimeSpan);
+        }
+
+        _log.Write(actions, self);
+        _views.Raise();
+        foreach (var send in actions.Sends)
+        {
+            Forget(SendAsync(send));
+        }
+
+        if (hasMet)
+        {
+            _met.TrySetResult();
+        }
+
+        if (hasJoined)
+        {
+            _joined.TrySetResult();
+        }
+
+        if (actions.IsRedialDue)
+        {
+            Forget(DialSeedsAsync(_stopping.Token));
+        }
+    }
+
+    /// <summary>Completes one probe timeout after the first member was found, so that the other seeds have had time to reply.</summary>
+    private async Task LookRoundAsync()
+    {
+        await _met.Task.ConfigureAwait(false);
+        await Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout)).ConfigureAwait(false);
+    }
+
+    private async Task<PeerReply> SendAsync(SwimRequest send)
+    {
+        if (send.Kind == SendKind.Exchange && !_met.Task.IsCompleted && (_settings.OwnAddress is not null || !_settings.IsNamedByAddress))
+        {
+            if (await IntroduceAsync(send).ConfigureAwait(false) is { } obstacle)
+            {
+                Step(now => _swim.Replied(send, obstacle, now));
+                return obstacle;
+            }
+
+            Step(now => send = _swim.ExchangeWith(send.To, now));
+        }
+
+        var reply = await RequestAsync(send).ConfigureAwait(false);
+        Step(now => _swim.Replied(send, reply, now));
+        return reply;
+    }
+
+    /// <summary>Dials every seed that is not a member yet. True if no other node is there: each address refused the connection or belongs to this node.</summary>
+    private async Task<bool> DialSeedsAsync(CancellationToken cancellationToken)
+    {
+        var seeds = await _seedConnector.ResolveAsync(cancellationToken).ConfigureAwait(false);
+        IReadOnlyList<SwimRequest> sends = [];
+        Step(now =>
+        {
+            sends = _swim.IsTakingPart ? _swim.Dial(seeds.Addresses, now) : [];
+            _settings.OwnAddress?.BeginRound();
+        });
+        var replies = await Task.WhenAll(sends.Select(SendAsync)).ConfigureAwait(false);
+        Step(_ => _settings.OwnAddress?.EndRound());
+        var isNoOtherNodeThere = seeds.IsComplete;
+        Step(_ => isNoOtherNodeThere &= !_swim.HasOthers);
+        for (var i = 0; i < replies.Length; i++)
+        {
+            // Replies of dead members, which are dialled as well, do not count.
+            isNoOtherNodeThere &= !seeds.Addresses.Contains(sends[i].To) || _seedConnector.IsNobodyThere(sends[i].To, replies[i]);
+        }
+
+        return isNoOtherNodeThere;
+    }
+
+    /// <summary>
+    /// Asks for the members before the first exchange, without a record of this node. The connection shows this node's own address (<see cref="OwnAddress"/>), which
+    /// the exchange must contain. And the members show whether this node's name is free. Returns the reason not to join, or null.
+    /// </summary>
+    private async Task<PeerFault?> IntroduceAsync(SwimRequest exchange)
+    {
+        var members = await RequestAsync(exchange with { Request = new ExchangeRequest([]) }).ConfigureAwait(false);
+        if (members is PeerFault fault)
+        {
+            return fault;
+        }
+
+        SwimRequest? check = null;
+        Step(_ => check = _swim.CheckName(members));
+        if (check is not { Request: ProbeRequest { Target: var namesake } }
+            || !Prober.IsAnswerOf(namesake, await RequestAsync(check).ConfigureAwait(false)))
+        {
+            return null;
+        }
+
+        return new PeerFault(
+            FaultKind.Refused,
+            $"The node at {check.To} has the name {namesake.Name}, which is also that of this node at {View.Self.Address}. Give each node its own Cluster.NodeName.");
+    }
+
+    private async Task ExchangeOnceAsync(PeerAddress address)
+    {
+        SwimRequest? send = null;
+        Step(now => send = _swim.IsTakingPart ? _swim.ExchangeWith(address, now) : null);
+        if (send is not null)
+        {
+            await SendAsync(send).ConfigureAwait(false);
+        }
+    }
+
+    private async Task AnnounceAsync(MemberState state, CancellationToken cancellationToken)
+    {
+        IReadOnlyList<SwimRequest> sends = [];
+        Step(now => sends = _swim.Leave(state, now));
+        await Task.WhenAll(sends.Select(RequestAsync)).WaitAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private async ValueTask<PeerReply> ProbeForAsync(NodeIdentity from, IndirectProbeRequest request)
+    {
+        SwimRequest? send = null;
+        Step(now => send = _swim.IsTakingPart && _swim.MayAnswer(request) ? _swim.AskedToProbe(from, request, now) : null);
+        if (send is null)
+        {
+            return NotAMember;
+        }
+
+        var heard = await RequestAsync(send).ConfigureAwait(false);
+        PeerReply reply = PeerFault.TimedOut;
+        Step(now => reply = _swim.AnswerFor(from, request.Target, heard, now));
+        return reply;
+    }
+
+    /// <summary>Sends a request. Every failure becomes a <see cref="PeerFault"/>.</summary>
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "A peer's fault, or a transport's, must not stop the loop.")]
+    private async Task<PeerReply> RequestAsync(SwimRequest send)
+    {
+        try
+        {
+            _stopping.Token.ThrowIfCancellationRequested();
+            return await _transport.SendAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds), _stopping.Token).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is OperationCanceledException || _isStopped)
+        {
+            return new PeerFault(FaultKind.Unreachable, "This node has stopped.");
+        }
+        catch (Exception exception)
+        {
+            _log.LoopFailed(exception);
+            return new PeerFault(FaultKind.Failed, exception.Message);
+        }
+    }
+
+    /// <summary>A delay without cancellation, because a cancelled one would continue on another thread.</summary>
+    private Task Delay(TimeSpan time) => Task.Delay(time, _time, CancellationToken.None);
+
+    /// <summary>Runs the task in the background and logs unexpected exceptions.</summary>
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "No caller awaits this task.")]
+    private async void Forget(Task task)
+    {
+        try
+        {
+            await task.ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (_isStopped)
+        {
+        }
+        catch (Exception exception)
+        {
+            _log.LoopFailed(exception);
+        }
+    }
+
+    private long Elapsed => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
+
+    private SwimTime Now() => new(Elapsed, _time.GetUtcNow().ToUnixTimeMilliseconds());
+}

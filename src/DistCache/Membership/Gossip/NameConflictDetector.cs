@@ -1,0 +1,105 @@
+using DistCache.Protocol;
+
+namespace DistCache.Membership;
+
+/// <summary>
+/// Detects another live process with this node's name. When a record has this node's name and a higher incarnation, this node probes the record's address.
+/// If no process with that name responds, the record is from an earlier run of this node, and this node takes a higher incarnation. If one responds, this
+/// node gives up its name and leaves the cluster. Exception: if both advertise the same address and this node is named after it, this node takes another
+/// name and stays a member.
+/// <para>
+/// None of this happens to a member because of a newcomer: a node that has met no other member yet finds out first whether its name is free, and does not
+/// join while another node answers by it (<see cref="FindNamesake"/>).
+/// </para>
+/// </summary>
+internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming timing, SwimActions actions, bool isNamedByAddress)
+{
+    private MemberRecord? _asked;
+
+    /// <summary>Another process has the name, so this node works alone.</summary>
+    public bool IsNameLost { get; private set; }
+
+    /// <summary>
+    /// The live member at another address that has this node's name, if this node has met no member yet. Null for a node that is named after its address:
+    /// another one of that name has the same address.
+    /// </summary>
+    /// <param name="records">The members of the cluster that this node is about to join.</param>
+    public MemberRecord? FindNamesake(IReadOnlyList<MemberRecord> records) => isNamedByAddress || memberTable.HasMet
+        ? null
+        : records.FirstOrDefault(record => record.Identity.Name == memberTable.Self.Name
+            && record.Address != memberTable.Self.Record.Address
+            && record.State is not (MemberState.Dead or MemberState.Left));
+
+    /// <summary>A member probed <paramref name="target"/> at this node's address. A higher incarnation of this node's name there can only be from an earlier run.</summary>
+    public void Addressed(NodeIdentity target, SwimTime now)
+    {
+        if (target.Incarnation > now.Clock + SwimTiming.MaximumIncarnationLead)
+        {
+            actions.Rejections.Add(RecordRejection.IncarnationTooFarAhead);
+            return;
+        }
+
+        if (target.Name == memberTable.Self.Name && target.Incarnation > memberTable.Self.Record.Identity.Incarnation)
+        {
+            memberTable.RefuteWithHigherIncarnation(target.Incarnation, now.Elapsed);
+        }
+    }
+
+    /// <summary>Probes the process that has this node's name and a higher incarnation, unless such a probe is running.</summary>
+    public void Check(SwimTime now)
+    {
+        if (memberTable.Namesake is { } namesake && _asked is null)
+        {
+            Ask(namesake, now);
+        }
+    }
+
+    /// <summary>No message has arrived at the address that this node advertises. Checks whether another node responds there.</summary>
+    public void CheckOwnAddress(SwimTime now)
+    {
+        if (_asked is null)
+        {
+            Ask(memberTable.Self.Record, now);
+        }
+    }
+
+    public void Replied(PeerReply reply, SwimTime now)
+    {
+        var namesake = _asked;
+        _asked = null;
+        if (namesake is null || namesake.Identity.Incarnation < memberTable.Self.Record.Identity.Incarnation)
+        {
+            return;
+        }
+
+        var self = memberTable.Self.Record;
+        var isThere = Prober.IsAnswerOf(namesake.Identity, reply);
+        if (isThere && namesake.Address == self.Address && isNamedByAddress && NodeName.TryParse($"{self.Address}/{self.Identity.Incarnation}", out var name))
+        {
+            memberTable.YieldName(name, now.Elapsed);
+        }
+        else if (isThere && !IsWeaker(namesake))
+        {
+            IsNameLost = true;
+            actions.NameLostTo = namesake.Address;
+            memberTable.Abandon();
+        }
+        else if (namesake.Identity != self.Identity || namesake.Address != self.Address)
+        {
+            memberTable.RefuteWithHigherIncarnation(namesake.Identity.Incarnation, now.Elapsed);
+        }
+    }
+
+    private void Ask(MemberRecord namesake, SwimTime now)
+    {
+        _asked = namesake;
+        IReadOnlyList<MemberRecord> records = [memberTable.Tell(memberTable.Self, now.Elapsed)];
+        actions.Sends.Add(
+            new SwimRequest(SendKind.NameCheck, namesake.Address, new ProbeRequest(namesake.Identity, records), 2 * timing.ProbeTimeout));
+    }
+
+    /// <summary>If two processes started in the same millisecond, the one with the higher address keeps the name.</summary>
+    private bool IsWeaker(MemberRecord namesake) =>
+        namesake.Identity.Incarnation == memberTable.Self.Record.Identity.Incarnation
+        && string.CompareOrdinal(namesake.Address.ToString(), memberTable.Self.Record.Address.ToString()) < 0;
+}

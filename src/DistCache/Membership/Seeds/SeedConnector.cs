@@ -1,0 +1,119 @@
+using System.Collections.Concurrent;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Membership;
+
+/// <summary>Remembers which seeds fail, so that each is logged once when it starts to fail and once when it responds again.</summary>
+internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
+{
+    /// <summary>
+    /// Every third attempt includes addresses that led to this node itself. They may lead to another node later: behind a load balancer, or when the
+    /// address was reassigned.
+    /// </summary>
+    private const int RecheckOwnEvery = 3;
+
+    /// <summary>The last fault of each address that did not lead to another member.</summary>
+    private readonly ConcurrentDictionary<PeerAddress, PeerFault> _faults = new();
+
+    /// <summary>The seeds that were logged as failing: a whole range that does not respond, or the one address that rejects this node.</summary>
+    private readonly ConcurrentDictionary<PeerAddressRange, bool> _reported = new();
+
+    private volatile IReadOnlyList<PeerAddressRange> _ranges = [];
+    private volatile bool _isComplete;
+    private int _dials;
+
+    /// <summary>True if the seeds may have changed since the last attempt.</summary>
+    public bool HasChanged => seeds.HasChanged;
+
+    /// <summary>The seeds' addresses, usually without those that led to this node itself (<see cref="RecheckOwnEvery"/>), and whether these are all.</summary>
+    public async ValueTask<(IReadOnlyList<PeerAddress> Addresses, bool IsComplete)> ResolveAsync(CancellationToken cancellationToken)
+    {
+        var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
+        PeerAddress[] addresses = [.. list.Addresses];
+        (_ranges, _isComplete) = (list.Ranges, list.IsComplete);
+        if (list.IsComplete)
+        {
+            Forget(addresses);
+        }
+
+        var isRecheck = Interlocked.Increment(ref _dials) % RecheckOwnEvery == 0;
+        return (isRecheck ? addresses : [.. addresses.Where(address => !IsOwn(address))], list.IsComplete);
+    }
+
+    /// <summary>True if the reply shows that no other member of this cluster is at the address.</summary>
+    public bool IsNobodyThere(PeerAddress address, PeerReply reply)
+    {
+        var range = _ranges.FirstOrDefault(range => range.Addresses.Contains(address), address);
+        if (reply is not PeerFault fault)
+        {
+            _faults.TryRemove(address, out _);
+            if (_reported.TryRemove(address, out _) | _reported.TryRemove(range, out _))
+            {
+                Log.SeedAnswers(logger, address);
+            }
+
+            return false;
+        }
+
+        _faults[address] = fault;
+        if (fault.Kind is FaultKind.Refused or FaultKind.Unsupported)
+        {
+            if (_reported.TryAdd(address, true))
+            {
+                Log.SeedRejectsNode(logger, address, fault.Reason);
+            }
+        }
+        else if (range.Addresses.All(HasFailed) && _reported.TryAdd(range, true))
+        {
+            Log.SeedDoesNotAnswer(logger, range, fault.Kind, fault.Reason);
+        }
+
+        return fault.Kind is FaultKind.NotListening or FaultKind.Refused or FaultKind.Self;
+    }
+
+    /// <summary>A node responds at a seed's address and rejects this one.</summary>
+    public bool IsRejected => _faults.Values.Any(static fault => fault.Kind == FaultKind.Refused);
+
+    /// <summary>Why the seeds led to no other node; null if they lead only to this one. Free ports of a range that includes this node are no problem.</summary>
+    public string? FindProblem(PeerAddress self)
+    {
+        if (!_isComplete || _ranges.Count == 0)
+        {
+            return "Not all seeds could be read.";
+        }
+
+        foreach (var range in _ranges)
+        {
+            var others = range.Addresses.Where(address => address != self && !IsOwn(address)).ToArray();
+            var faults = others.Select(address => (Address: address, Fault: _faults.GetValueOrDefault(address))).ToArray();
+            if (others.Length == range.Count || faults.Any(static seed => seed.Fault?.Kind != FaultKind.NotListening))
+            {
+                var (address, fault) = faults.OrderBy(static seed => seed.Fault?.Kind == FaultKind.NotListening).First();
+                var reason = fault?.Reason ?? "no answer yet.";
+                return reason.Contains(address.ToString(), StringComparison.Ordinal) ? reason : $"{address}: {reason}";
+            }
+        }
+
+        return null;
+    }
+
+    private bool IsOwn(PeerAddress address) => _faults.TryGetValue(address, out var fault) && fault.Kind == FaultKind.Self;
+
+    private bool HasFailed(PeerAddress address) => _faults.TryGetValue(address, out var fault) && fault.Kind != FaultKind.Self;
+
+    /// <summary>Removes addresses that are no longer seeds. Otherwise the state would grow with each pod that was ever replaced.</summary>
+    private void Forget(PeerAddress[] addresses)
+    {
+        foreach (var address in _faults.Keys.Except(addresses))
+        {
+            _faults.TryRemove(address, out _);
+        }
+
+        foreach (var range in _reported.Keys.Where(range => !range.Addresses.Intersect(addresses).Any()))
+        {
+            _reported.TryRemove(range, out _);
+        }
+    }
+}

@@ -1,0 +1,60 @@
+using System.Collections.Concurrent;
+using DistCache.Protocol;
+
+namespace DistCache.Messaging;
+
+/// <summary>
+/// Runs the callbacks of subscribers on the thread pool. However many wait, as a million do after a loss, the pool has one work item for them, so that requests do not
+/// wait behind them. The next work item is queued before a callback begins, so that one that blocks delays no other.
+/// </summary>
+internal sealed class CallbackQueue(TimeProvider time)
+{
+    /// <summary>After this time a thread goes back to the pool's other work.</summary>
+    private static readonly TimeSpan Turn = TimeSpan.FromMilliseconds(2);
+
+    private readonly ConcurrentQueue<Action> _waiting = new();
+    private bool _isScheduled;
+
+    /// <summary>The callback must not throw.</summary>
+    public void Add(Action callback)
+    {
+        _waiting.Enqueue(callback);
+        Schedule();
+    }
+
+    private void Schedule()
+    {
+        if (_waiting.IsEmpty || Interlocked.Exchange(ref _isScheduled, true))
+        {
+            return;
+        }
+
+        // The subscriber's code does not belong to the caller who publishes.
+        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        {
+            ThreadPoolHop.Run(time, Run);
+        }
+    }
+
+    private void Run()
+    {
+        Interlocked.Exchange(ref _isScheduled, false);
+        var startedAt = time.GetTimestamp();
+        var context = ExecutionContext.Capture();
+        while (_waiting.TryDequeue(out var callback))
+        {
+            Schedule();
+            callback();
+            if (time.GetElapsedTime(startedAt) >= Turn)
+            {
+                return;
+            }
+
+            // What one subscriber has left in an AsyncLocal is not for the next.
+            if (context is not null)
+            {
+                ExecutionContext.Restore(context);
+            }
+        }
+    }
+}

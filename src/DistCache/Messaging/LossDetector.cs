@@ -1,0 +1,265 @@
+using DistCache.Membership;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Messaging;
+
+/// <summary>
+/// Notices within two seconds that messages of another member were lost, while anything on this node subscribes.
+/// <list type="number">
+/// <item>Each member numbers its messages. Every second it is asked for the last number. What has not arrived a moment after the reply counts as lost.</item>
+/// <item>A member that does not answer, or is a member no more, may have sent something before: that counts as a loss too.</item>
+/// <item>A dead member that may only be cut off can send at any time: that counts as a loss every two seconds. See
+/// <see cref="CutOffMembers"/>.</item>
+/// <item>After members were away, or the slot map has changed, owners import entries that they did not have. A read before that may have given an older value, so what was
+/// kept of it must go: that counts as lost changes until the import is over, and a round longer.</item>
+/// <item>Numbers begin with 1, and so a member that has sent something before the first contact counts as a loss by the same rule.</item>
+/// </list>
+/// </summary>
+/// <param name="routingManager">Has the members.</param>
+/// <param name="peerClient">Asks them.</param>
+/// <param name="isWatching">Whether a subscriber on this node watches keys.</param>
+/// <param name="messagesLost">Called when published messages may be missing.</param>
+/// <param name="changesLost">Called when changed keys may be missing.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">The logger.</param>
+internal sealed class LossDetector(
+    RoutingManager routingManager, PeerClient peerClient, Func<bool> isWatching, Action messagesLost, Action changesLost, TimeProvider time, ILogger logger)
+{
+    // The sum is less than the two seconds that are promised.
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
+    private static readonly TimeSpan ArrivalTimeout = TimeSpan.FromMilliseconds(300);
+
+    /// <summary>The numbers of a sender that is no member are kept for so long, since it may return, and a message may arrive twice.</summary>
+    private const int MaximumRoundsAway = 60;
+
+    /// <summary>Each report makes subscribers drop what they keep, so a cut-off member causes no more than the promise needs.</summary>
+    private const int RoundsPerCutOffReport = 2;
+
+    private readonly Lock _lock = new();
+    private readonly CutOffMembers _cutOff = new(routingManager, peerClient, time);
+    private readonly Dictionary<NodeIdentity, Sender> _senders = [];
+    private BackgroundTasks? _tasks;
+    private SlotImportState? _import;
+    private int _unsettledRounds;
+    private int _subscribers;
+    private uint _rounds;
+    private bool _isClosed;
+
+    /// <summary>One more subscriber. The first one starts the questions, and so does the first one that watches keys: members do not report changes yet.</summary>
+    public void Enter(bool isFirstWatch)
+    {
+        BackgroundTasks? started = null;
+        lock (_lock)
+        {
+            _subscribers++;
+            if (_tasks is null && !_isClosed)
+            {
+                _tasks = started = new BackgroundTasks(time, logger);
+                _import = routingManager.Current.Import;
+                routingManager.RoutingChanged += Follow;
+            }
+        }
+
+        // It does not belong to the caller who subscribes.
+        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        {
+            if (started is not null || isFirstWatch)
+            {
+                Follow(asksAll: true);
+            }
+
+            if (started is not null)
+            {
+                _cutOff.AskWhetherEnded();
+                _ = started.RepeatAsync(nameof(LossDetector), Interval, AskAllAsync);
+            }
+        }
+    }
+
+    /// <summary>One subscriber less. After the last one nothing runs.</summary>
+    public void Leave()
+    {
+        lock (_lock)
+        {
+            if (--_subscribers == 0)
+            {
+                StopLocked();
+            }
+        }
+    }
+
+    /// <summary>The node stops.</summary>
+    public void Close()
+    {
+        lock (_lock)
+        {
+            _isClosed = true;
+            _cutOff.Close();
+            StopLocked();
+        }
+    }
+
+    /// <summary>A published message has arrived. False if it has before.</summary>
+    public bool TakeMessage(NodeIdentity from, long number) => Take(from, static sender => sender.Messages, number);
+
+    /// <summary>Changed keys have arrived. False if they have before.</summary>
+    public bool TakeChanges(NodeIdentity from, long number) => Take(from, static sender => sender.Changes, number);
+
+    private bool Take(NodeIdentity from, Func<Sender, ReceivedNumbers> numbersOf, long number)
+    {
+        lock (_lock)
+        {
+            return _tasks is not null && numbersOf(SenderOfLocked(from)).Add(number);
+        }
+    }
+
+    private void StopLocked()
+    {
+        routingManager.RoutingChanged -= Follow;
+        _tasks?.Stop();
+        _tasks = null;
+        _senders.Clear();
+    }
+
+    private Task AskAllAsync()
+    {
+        // Does not wait for the replies: a silent member must not delay the next round.
+        Follow(asksAll: true);
+        if (Interlocked.Increment(ref _rounds) % RoundsPerCutOffReport == 0 && _cutOff.TakeReport())
+        {
+            messagesLost();
+            changesLost();
+        }
+
+        _cutOff.AskWhetherEnded();
+        return Task.CompletedTask;
+    }
+
+    private void Follow() => Follow(asksAll: false);
+
+    /// <summary>Compares the members with those that were known, and asks the new ones or all of them.</summary>
+    private void Follow(bool asksAll)
+    {
+        var routing = routingManager.Current;
+        List<(Member Member, Sender Sender)> asked = [];
+        bool isOneGone, isImporting;
+        lock (_lock)
+        {
+            if (_tasks is null)
+            {
+                return;
+            }
+
+            foreach (var member in routing.LiveMembers)
+            {
+                var sender = SenderOfLocked(member.Record.Identity);
+                if (!routing.IsSelf(member) && (asksAll || !sender.IsMember))
+                {
+                    asked.Add((member, sender));
+                }
+
+                (sender.IsMember, sender.RoundsAway) = (true, 0);
+            }
+
+            // This node is one of the members: with a new incarnation it has dropped its entries, and subscribers may have kept something of them.
+            isOneGone = HasOneGoneLocked([.. routing.LiveMembers.Select(static member => member.Record.Identity)]);
+            isImporting = asksAll && IsImportingLocked(routing.Import);
+        }
+
+        if (isOneGone)
+        {
+            messagesLost();
+        }
+
+        if (isOneGone || isImporting)
+        {
+            changesLost();
+        }
+
+        asked.ForEach(one => _ = AskAsync(one.Member, one.Sender, routing.View.Self.Record.Identity));
+    }
+
+    private bool HasOneGoneLocked(HashSet<NodeIdentity> members)
+    {
+        var isOneGone = false;
+        foreach (var (identity, sender) in _senders.Where(known => !members.Contains(known.Key)).ToArray())
+        {
+            isOneGone |= sender.IsMember;
+            sender.IsMember = false;
+            if (++sender.RoundsAway > MaximumRoundsAway)
+            {
+                _senders.Remove(identity);
+            }
+        }
+
+        return isOneGone;
+    }
+
+    private bool IsImportingLocked(SlotImportState import)
+    {
+        if (!ReferenceEquals(_import, import) || !import.IsComplete)
+        {
+            (_import, _unsettledRounds) = (import, 2);
+        }
+
+        return _unsettledRounds > 0 && _unsettledRounds-- > 0;
+    }
+
+    /// <summary>The sender may be one that this node does not know as a member yet.</summary>
+    private Sender SenderOfLocked(NodeIdentity identity)
+    {
+        if (!_senders.TryGetValue(identity, out var sender))
+        {
+            _senders[identity] = sender = new Sender();
+        }
+
+        return sender;
+    }
+
+    private async Task AskAsync(Member member, Sender sender, NodeIdentity self)
+    {
+        var watches = isWatching();
+        var reply = await peerClient.SendAsync(member.Address, new LastNumbersRequest(self, watches), AnswerTimeout, CancellationToken.None).ConfigureAwait(false);
+        var (areMessagesLost, areChangesLost) = (true, true);
+        if (reply is LastNumbersReply last && last.Sender == member.Record.Identity)
+        {
+            await Task.Delay(ArrivalTimeout, time).ConfigureAwait(false);
+            lock (_lock)
+            {
+                areMessagesLost = sender.Messages.Settle(last.Published);
+                areChangesLost = watches && sender.Changes.Settle(last.Changed);
+            }
+        }
+        else if (reply is PeerFault { Kind: FaultKind.Unsupported })
+        {
+            // A node of the first release publishes nothing, and does not report what it writes.
+            areMessagesLost = false;
+        }
+
+        if (areMessagesLost)
+        {
+            messagesLost();
+        }
+
+        if (areChangesLost)
+        {
+            changesLost();
+        }
+    }
+
+    /// <summary>What has arrived from one member.</summary>
+    private sealed class Sender
+    {
+        public ReceivedNumbers Messages { get; } = new();
+
+        public ReceivedNumbers Changes { get; } = new();
+
+        public bool IsMember { get; set; }
+
+        public int RoundsAway { get; set; }
+    }
+}

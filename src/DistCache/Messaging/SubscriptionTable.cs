@@ -1,0 +1,92 @@
+using System.Runtime.InteropServices;
+
+namespace DistCache.Messaging;
+
+/// <summary>The subscriptions of one node by name: that of a channel, or the prefix of the keys that are watched. Thread-safe.</summary>
+/// <typeparam name="T">What the subscribers receive.</typeparam>
+internal sealed class SubscriptionTable<T>
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, List<Subscription<T>>> _byName = [];
+
+    /// <summary>How many names there are of each length. So a key is looked up once for each length, and not compared with every prefix.</summary>
+    private readonly Dictionary<int, int> _lengths = [];
+    private volatile bool _isEmpty = true;
+
+    public bool IsEmpty => _isEmpty;
+
+    public void Add(string name, Subscription<T> subscription)
+    {
+        lock (_lock)
+        {
+            ref var named = ref CollectionsMarshal.GetValueRefOrAddDefault(_byName, name, out var isKnown);
+            (named ??= []).Add(subscription);
+            if (!isKnown)
+            {
+                CollectionsMarshal.GetValueRefOrAddDefault(_lengths, name.Length, out _)++;
+            }
+
+            _isEmpty = false;
+        }
+    }
+
+    public void Remove(string name, Subscription<T> subscription)
+    {
+        lock (_lock)
+        {
+            if (!_byName.TryGetValue(name, out var named) || !named.Remove(subscription) || named.Count > 0)
+            {
+                return;
+            }
+
+            _byName.Remove(name);
+            if (--CollectionsMarshal.GetValueRefOrAddDefault(_lengths, name.Length, out _) == 0)
+            {
+                _lengths.Remove(name.Length);
+            }
+
+            _isEmpty = _byName.Count == 0;
+        }
+    }
+
+    /// <summary>Those with exactly this name.</summary>
+    public Subscription<T>[] Find(string name)
+    {
+        lock (_lock)
+        {
+            return _byName.TryGetValue(name, out var named) ? [.. named] : [];
+        }
+    }
+
+    /// <summary>Those whose name is the key or a prefix of it.</summary>
+    public IReadOnlyList<Subscription<T>> FindPrefixesOf(string key)
+    {
+        List<Subscription<T>> found = [];
+        lock (_lock)
+        {
+            var byPrefix = _byName.GetAlternateLookup<ReadOnlySpan<char>>();
+            foreach (var length in _lengths.Keys)
+            {
+                if (length <= key.Length && byPrefix.TryGetValue(key.AsSpan(0, length), out var named))
+                {
+                    found.AddRange(named);
+                }
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Those that may watch a key with this prefix.</summary>
+    public Subscription<T>[] FindOverlapping(string prefix)
+    {
+        lock (_lock)
+        {
+            return
+            [
+                .. _byName.Where(named => named.Key.StartsWith(prefix, StringComparison.Ordinal) || prefix.StartsWith(named.Key, StringComparison.Ordinal))
+                    .SelectMany(static named => named.Value),
+            ];
+        }
+    }
+}

@@ -1,0 +1,162 @@
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Messaging;
+
+/// <summary>
+/// Reports the keys that callers on this node have changed to the members that watch keys. Several changes go in one request. While no member watches, a change costs
+/// no more than a look at a flag.
+/// </summary>
+internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient peerClient, TimeProvider time)
+{
+    /// <summary>A member that watches asks for the last numbers each second. One that has not asked for so long watches no more.</summary>
+    private static readonly TimeSpan WatchLease = TimeSpan.FromSeconds(3);
+
+    private static readonly TimeSpan SendTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>From one request to the next, unless it is full already. The first change after a rest goes at once.</summary>
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>Fits into a message of the data channel, with a key of any length more.</summary>
+    private const int RequestBytes = 64 << 10;
+
+    /// <summary>Beyond this, changes come faster than they can be sent: all watchers hear that they miss some.</summary>
+    private const int MaximumWaitingBytes = 16 << 20;
+
+    /// <summary>What a key takes besides its bytes.</summary>
+    private const int KeyBytes = 64;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<NodeIdentity, long> _watchers = [];
+    private readonly Queue<(byte[] Key, bool IsPrefix)> _waiting = new();
+    private int _waitingBytes;
+    private long _number;
+    private bool _isSending;
+    private volatile bool _isWatched;
+    private volatile bool _hasUnreported;
+
+    /// <summary>A member watches keys.</summary>
+    public bool IsWatched => _isWatched;
+
+    /// <summary>A key was written or removed, or all keys with a prefix were.</summary>
+    public void Add(ReadOnlySpan<byte> key, bool isPrefix)
+    {
+        if (!_isWatched)
+        {
+            // Read before written: otherwise each write on each thread would claim the flag's cache line.
+            if (!_hasUnreported)
+            {
+                _hasUnreported = true;
+            }
+
+            return;
+        }
+
+        lock (_lock)
+        {
+            _waiting.Enqueue((key.ToArray(), isPrefix));
+            _waitingBytes += key.Length + KeyBytes;
+            if (_waitingBytes > MaximumWaitingBytes)
+            {
+                DropLocked();
+            }
+
+            if (_isSending)
+            {
+                return;
+            }
+
+            _isSending = true;
+        }
+
+        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        {
+            _ = SendAllAsync();
+        }
+    }
+
+    /// <summary>A member asks for the number of the last request. If it watches, it gets the next ones.</summary>
+    /// <remarks>
+    /// Changes that were not reported count as one request that got lost. A change that finds the flag unset, just when the first watcher comes, is counted at the
+    /// watcher's next question.
+    /// </remarks>
+    public long LastNumberFor(NodeIdentity member, bool watches)
+    {
+        lock (_lock)
+        {
+            if (watches)
+            {
+                _watchers[member] = time.GetTimestamp();
+                _isWatched = true;
+            }
+
+            if (_hasUnreported)
+            {
+                _hasUnreported = false;
+                _number++;
+            }
+
+            return _number;
+        }
+    }
+
+    private async Task SendAllAsync()
+    {
+        while (TakeNext() is var (request, watchers))
+        {
+            // Does not wait for the replies: a silent watcher must not delay the others. It finds the gap in the numbers.
+            foreach (var member in routingManager.Current.LiveMembers)
+            {
+                if (watchers.Contains(member.Record.Identity))
+                {
+                    _ = peerClient.SendAsync(member.Address, request, SendTimeout, CancellationToken.None).AsTask();
+                }
+            }
+
+            if (Volatile.Read(ref _waitingBytes) < RequestBytes)
+            {
+                await Task.Delay(Interval, time).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private (KeysChangedRequest Request, HashSet<NodeIdentity> Watchers)? TakeNext()
+    {
+        lock (_lock)
+        {
+            foreach (var (member, _) in _watchers.Where(watcher => time.GetElapsedTime(watcher.Value) > WatchLease).ToArray())
+            {
+                _watchers.Remove(member);
+            }
+
+            if (_watchers.Count == 0)
+            {
+                _isWatched = false;
+                DropLocked();
+            }
+
+            if (_waiting.Count == 0)
+            {
+                _isSending = false;
+                return null;
+            }
+
+            List<ReadOnlyMemory<byte>> keys = [];
+            List<ReadOnlyMemory<byte>> prefixes = [];
+            for (var bytes = 0; bytes < RequestBytes && _waiting.TryDequeue(out var next); bytes += next.Key.Length + KeyBytes)
+            {
+                (next.IsPrefix ? prefixes : keys).Add(next.Key);
+                _waitingBytes -= next.Key.Length + KeyBytes;
+            }
+
+            return (new KeysChangedRequest(routingManager.Current.View.Self.Record.Identity, ++_number, keys, prefixes), [.. _watchers.Keys]);
+        }
+    }
+
+    private void DropLocked()
+    {
+        _hasUnreported |= _waiting.Count > 0;
+        _waiting.Clear();
+        _waitingBytes = 0;
+    }
+}

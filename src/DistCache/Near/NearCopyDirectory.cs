@@ -1,0 +1,214 @@
+using System.Collections.Concurrent;
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// Knows which members may keep copies of the entries that this node leads, as the directory of a cache-coherence protocol does.
+/// <list type="number">
+/// <item>A member with a lease (see <see cref="LeaseRequest"/>) names its number in its reads. The answer marks the key's bucket for it.</item>
+/// <item>A write to a marked bucket tells those members to drop their copies. It is acknowledged when they have answered or their lease has ended.</item>
+/// <item>The messages to each member are numbered, and each lease names the last one: a member that lacks one cannot use the lease.</item>
+/// <item>A node that begins to lead asks first: see <see cref="NearCopyRecall"/>.</item>
+/// </list>
+/// </summary>
+/// <param name="routingManager">Knows the members.</param>
+/// <param name="peerClient">Reaches them.</param>
+/// <param name="time">The monotonic clock.</param>
+/// <param name="timeout">The timeout of a write.</param>
+/// <param name="isOn">Whether this cluster keeps such copies at all. If not, nothing here costs anything.</param>
+internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, TimeSpan timeout, bool isOn)
+{
+    /// <summary>One bit of a mark for each.</summary>
+    private const int MaximumHolders = 64;
+
+    private readonly Lock _lock = new();
+    private readonly Holder?[] _holders = new Holder?[MaximumHolders];
+
+    /// <summary>The drops that are not confirmed yet, by bucket. Each later write to the bucket waits for them too.</summary>
+    private readonly ConcurrentDictionary<int, Task> _underWay = [];
+
+    private volatile long[]? _marks;
+    private int _dropping;
+    private ulong _lastSession;
+
+    /// <summary>How long a lease lasts for its holder. With the tenth that the primary adds, a silent holder delays a write by less than a fifth of the timeout.</summary>
+    public TimeSpan Lease { get; } = timeout / 6;
+
+    public NearCopyRecall Recall { get; } = new(routingManager, peerClient, time, 1.1 * timeout / 6, timeout);
+
+    private TimeSpan LongestLease => 1.1 * Lease;
+
+    /// <summary>Tells the members this node's slot map at once, since until all have named the same one there are no leases.</summary>
+    public void FollowMembers()
+    {
+        if (isOn)
+        {
+            Recall.FollowMembers();
+        }
+    }
+
+    /// <summary>Gives a member a lease, or none.</summary>
+    public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
+    {
+        var routing = routingManager.Current;
+        if (!isOn || routing.SelfIndex < 0 || routing.IsDataPossiblyStale || !routing.Import.IsComplete || request.SlotMapHash != routing.SlotMap.Hash
+            || routing.LiveMembers.FirstOrDefault(member => member.Record.Identity == to) is not { } member
+            || !Recall.AnnounceAsync().IsCompleted || !AllowsCopies(routing))
+        {
+            return LeaseReply.None;
+        }
+
+        _marks ??= new long[KeyBucket.Count];
+        var now = time.GetTimestamp();
+        lock (_lock)
+        {
+            var number = Array.FindIndex(_holders, holder => holder?.Identity == to);
+            number = number >= 0 ? number : Array.FindIndex(_holders, holder => holder is null || holder.LeaseEnd < now);
+            if (number < 0)
+            {
+                return LeaseReply.None;
+            }
+
+            if (_holders[number] is not { } known || known.Identity != to || !ReferenceEquals(known.Import, routing.Import))
+            {
+                // The mark of the one before stays, which costs at most a message in vain.
+                _holders[number] = known = new Holder(to, member.Address, routing.Import, ++_lastSession);
+            }
+
+            known.LeaseEnd = now + Ticks(LongestLease);
+            return new LeaseReply((uint)number + 1, known.Session, known.Drops, (int)Lease.TotalMilliseconds);
+        }
+    }
+
+    /// <summary>All members understand leases, no node of an earlier release is among them, and none has named another slot map.</summary>
+    public bool AllowsCopies(RoutingSnapshot routing) => isOn && Recall.IsAgreed(routing) && peerClient.AllUnderstand(PeerFeatures.NearCopies, routing);
+
+    /// <summary>Called before the entry is read for a member that may keep it: a write that comes later finds the mark.</summary>
+    public void Mark(ReadOnlySpan<byte> key, uint holder)
+    {
+        if (holder is 0 or > MaximumHolders || _marks is not { } marks)
+        {
+            return;
+        }
+
+        ref var mark = ref marks[KeyBucket.Of(key)];
+        var bit = 1L << (int)(holder - 1);
+        if ((Volatile.Read(ref mark) & bit) == 0)
+        {
+            Interlocked.Or(ref mark, bit);
+        }
+    }
+
+    /// <summary>Called after this node has stored a write. Completes when no member can serve an older value.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="slot">Its slot.</param>
+    /// <param name="isLeading">This node coordinates the write, and perhaps in place of a silent primary.</param>
+    public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading)
+    {
+        // Whoever reads the entry here from now on finds the new version, so what was made from an earlier one ends.
+        Recall.Near?.Forget(key);
+        if (!isOn || routingManager.Current is not { LiveMembers.Length: > 1, SelfIndex: >= 0 } routing)
+        {
+            return Task.CompletedTask;
+        }
+
+        var dropped = DropAsync(key);
+        var position = routing.SlotMap.Owners(slot).IndexOf((ushort)routing.SelfIndex);
+        var recalled = position == 0 ? Recall.AnnounceAsync()
+            : isLeading ? Recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
+            : Task.CompletedTask;
+        return dropped.IsCompleted && recalled.IsCompleted ? Task.CompletedTask : Task.WhenAll(dropped, recalled);
+    }
+
+    private Task DropAsync(ReadOnlySpan<byte> key)
+    {
+        if (_marks is not { } marks)
+        {
+            return Task.CompletedTask;
+        }
+
+        // The store's lock has made the new version visible to all threads: a reader that marks later finds that. Whoever clears a mark counts itself before.
+        var bucket = KeyBucket.Of(key);
+        return Volatile.Read(ref marks[bucket]) == 0 && Volatile.Read(ref _dropping) == 0 ? Task.CompletedTask : DropMarkedAsync(bucket, ref marks[bucket]);
+    }
+
+    private Task DropMarkedAsync(int bucket, ref long mark)
+    {
+        var done = new TaskCompletionSource();
+        List<(Holder Holder, DropRequest Request, long LeaseEnd)> drops = [];
+        Task earlier;
+        lock (_lock)
+        {
+            earlier = _underWay.GetValueOrDefault(bucket, Task.CompletedTask);
+            if (Volatile.Read(ref mark) == 0)
+            {
+                return earlier;
+            }
+
+            Interlocked.Increment(ref _dropping);
+            var holders = Interlocked.Exchange(ref mark, 0);
+            var now = time.GetTimestamp();
+            for (var number = 0; number < MaximumHolders; number++)
+            {
+                if ((holders >> number & 1) == 0 || _holders[number] is not { } holder)
+                {
+                    continue;
+                }
+
+                // One without a lease is not told: by the number in its next one it knows that it missed something.
+                holder.Drops++;
+                if (holder.LeaseEnd > now)
+                {
+                    drops.Add((holder, new DropRequest(holder.Session, holder.Drops, (uint)bucket), holder.LeaseEnd));
+                }
+            }
+
+            _underWay[bucket] = done.Task;
+        }
+
+        Metrics.NearDropped(drops.Count);
+        _ = EndAsync();
+        return done.Task;
+
+        async Task EndAsync()
+        {
+            await Task.WhenAll(drops.Select(drop => TellAsync(drop.Holder, drop.Request, drop.LeaseEnd)).Append(earlier)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _underWay.TryRemove(new(bucket, done.Task));
+            Interlocked.Decrement(ref _dropping);
+            done.SetResult();
+        }
+    }
+
+    /// <summary>Completes when the holder has dropped its copies, or may not use them any more.</summary>
+    private async Task TellAsync(Holder holder, DropRequest request, long leaseEnd)
+    {
+        if (Left() is var left && left > TimeSpan.Zero
+            && await peerClient.SendAsync(holder.Address, request, left, CancellationToken.None).ConfigureAwait(false) is not Ack)
+        {
+            Metrics.NearWaited();
+
+            // A timer may ring a little early.
+            while (Left() is var rest && rest > TimeSpan.Zero)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(rest.TotalMilliseconds)), time).ConfigureAwait(false);
+            }
+        }
+
+        TimeSpan Left() => time.GetElapsedTime(time.GetTimestamp(), leaseEnd);
+    }
+
+    private long Ticks(TimeSpan span) => (long)(span.TotalSeconds * time.TimestampFrequency);
+
+    /// <summary>A member with a lease. Its import tells the time before a change of the slot map or a pause of this node from the time after it.</summary>
+    private sealed record Holder(NodeIdentity Identity, PeerAddress Address, SlotImportState Import, ulong Session)
+    {
+        public ulong Drops { get; set; }
+
+        /// <summary>By this node's clock.</summary>
+        public long LeaseEnd { get; set; }
+    }
+}

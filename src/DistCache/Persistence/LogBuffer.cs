@@ -1,0 +1,196 @@
+using System.Buffers;
+using System.Runtime.InteropServices;
+using DistCache.Entries;
+
+namespace DistCache.Persistence;
+
+/// <summary>
+/// The changes that the disk does not have yet, as records. If the disk falls too far behind, or all entries were dropped, the buffer is emptied: then only a new snapshot
+/// has them.
+/// </summary>
+internal sealed class LogBuffer : IEntryJournal
+{
+    /// <summary>How far the disk may fall behind.</summary>
+    public const long MaximumBytes = 64 << 20;
+
+    private const int ChunkBytes = 64 << 10;
+
+    /// <summary>The chunks that are kept for later changes, 8 MiB.</summary>
+    private const int MaximumUnused = 128;
+
+    private readonly Lock _lock = new();
+    private readonly Stack<byte[]> _unused = [];
+    private List<ReadOnlyMemory<byte>> _full = [];
+    private byte[] _chunk = new byte[ChunkBytes];
+    private int _used;
+    private long _bytes;
+    private volatile bool _hasGap;
+    private bool _isClosed;
+
+    public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
+    {
+        var length = RecordFormat.EntryBytes(key.Length, info, (int)value.Length);
+        if (length > ChunkBytes / 4)
+        {
+            // Copied before the lock is taken, because a large value takes milliseconds.
+            var record = GC.AllocateUninitializedArray<byte>(length);
+            value.CopyTo(RecordFormat.WriteEntry(record, key, info));
+            AddWhole(record);
+            return;
+        }
+
+        lock (_lock)
+        {
+            if (TryReserve(length, out var record))
+            {
+                value.CopyTo(RecordFormat.WriteEntry(record, key, info));
+            }
+        }
+    }
+
+    public void Used(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess)
+    {
+        lock (_lock)
+        {
+            if (TryReserve(RecordFormat.UseBytes(key.Length), out var record))
+            {
+                RecordFormat.WriteUse(record, key, version, lastAccess);
+            }
+        }
+    }
+
+    public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version) => AddKey(RecordKind.Forget, key, version);
+
+    public void Cleared(in PrefixClear clear) => AddKey(RecordKind.Clear, clear.Prefix.Span, clear.Version);
+
+    public void ClearedAll()
+    {
+        lock (_lock)
+        {
+            BeginGapLocked();
+        }
+    }
+
+    /// <summary>Nothing is recorded any more.</summary>
+    public void Close()
+    {
+        lock (_lock)
+        {
+            _isClosed = true;
+            BeginGapLocked();
+        }
+    }
+
+    /// <summary>Changes were dropped, and none are recorded until <see cref="EndGap"/>.</summary>
+    public bool HasGap => _hasGap;
+
+    /// <summary>Records changes again. A snapshot that begins after this call has all earlier ones.</summary>
+    public void EndGap()
+    {
+        lock (_lock)
+        {
+            _hasGap = false;
+        }
+    }
+
+    /// <summary>Takes the changes; null if some were dropped. Each piece has whole records.</summary>
+    public IReadOnlyList<ReadOnlyMemory<byte>>? Take()
+    {
+        lock (_lock)
+        {
+            if (_hasGap)
+            {
+                return null;
+            }
+
+            EndChunkLocked();
+            var taken = _full;
+            (_full, _bytes) = ([], 0);
+            return taken;
+        }
+    }
+
+    /// <summary>Gives pieces back that are written.</summary>
+    public void Return(IEnumerable<ReadOnlyMemory<byte>> pieces)
+    {
+        lock (_lock)
+        {
+            foreach (var piece in pieces)
+            {
+                if (_unused.Count < MaximumUnused && MemoryMarshal.TryGetArray(piece, out var array) && array.Array!.Length == ChunkBytes)
+                {
+                    _unused.Push(array.Array);
+                }
+            }
+        }
+    }
+
+    private void AddKey(RecordKind kind, ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        lock (_lock)
+        {
+            if (TryReserve(RecordFormat.KeyBytes(key.Length), out var record))
+            {
+                RecordFormat.WriteKey(record, kind, key, version);
+            }
+        }
+    }
+
+    private void AddWhole(byte[] record)
+    {
+        lock (_lock)
+        {
+            if (HasRoomLocked(record.Length))
+            {
+                EndChunkLocked();
+                _full.Add(record);
+            }
+        }
+    }
+
+    private bool TryReserve(int length, out Span<byte> record)
+    {
+        record = default;
+        if (!HasRoomLocked(length))
+        {
+            return false;
+        }
+
+        if (length > ChunkBytes - _used)
+        {
+            EndChunkLocked();
+        }
+
+        record = _chunk.AsSpan(_used, length);
+        _used += length;
+        return true;
+    }
+
+    private bool HasRoomLocked(int length)
+    {
+        if (_hasGap || _isClosed)
+        {
+            return false;
+        }
+
+        if (_bytes > MaximumBytes)
+        {
+            BeginGapLocked();
+            return false;
+        }
+
+        _bytes += length;
+        return true;
+    }
+
+    private void EndChunkLocked()
+    {
+        if (_used > 0)
+        {
+            _full.Add(_chunk.AsMemory(0, _used));
+            (_chunk, _used) = (_unused.TryPop(out var unused) ? unused : new byte[ChunkBytes], 0);
+        }
+    }
+
+    private void BeginGapLocked() => (_full, _used, _bytes, _hasGap) = ([], 0, 0, true);
+}

@@ -1,0 +1,162 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Sends a change of a caller on this node to the node that leads the key: the first owner in ring order that is likely to answer.
+/// <list type="bullet">
+/// <item>It asks again only if the request never left, or was refused before anything was stored. A second increment would count.</item>
+/// <item>The request has a <see cref="ChangeRequest.Deadline"/>. If no answer comes, the caller learns of that only after the deadline, so
+/// each write that begins afterwards has a higher version than the change can get.</item>
+/// <item>A caller that cancels does not wait for that. This node's next writes of the key do: see <see cref="WriteOrder"/>.</item>
+/// </list>
+/// </summary>
+internal sealed class ChangeCoordinator(
+    RoutingManager routingManager, ChangeLeader leader, WriteCoordinator writes, RunningWrites runningWrites, PeerClient peerClient, HybridClock clock, TimeProvider time, ReplicationOptions options)
+{
+    /// <summary>The first member that is known not to support changes; null if there is none.</summary>
+    public Member? FindOutdatedMember()
+    {
+        var routing = routingManager.Current;
+        return peerClient.AllUnderstand(PeerFeatures.Changes, routing)
+            ? null
+            : routing.LiveMembers.FirstOrDefault(member => !routing.IsSelf(member) && peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false);
+    }
+
+    /// <summary>Whether a miss of this key may prove nothing, so that only its leader can say that there is no entry.</summary>
+    public bool HasSilentOwners(ReadOnlySpan<byte> key) =>
+        options.MinimumMembers > 1 && routingManager.Silent.DoubtOf(Slot.Of(key), routingManager.Current) is not null;
+
+    /// <summary>Makes a change. If the caller cancels, it may still be made, and the request's memory is still read.</summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
+    {
+        var change = writes.Order.MustWait(request.Key.Span) ? RunInTurnAsync(request, cancellationToken) : RunAsync(request, cancellationToken);
+        return change.IsCompleted || !cancellationToken.CanBeCanceled ? change : WaitAsync(request, change, cancellationToken);
+    }
+
+    private Task<ChangeReply> RunInTurnAsync(ChangeRequest request, CancellationToken cancellationToken) =>
+        writes.Order.BeginInTurnAsync(request.Key, () => RunAsync(request, cancellationToken));
+
+    private async Task<ChangeReply> WaitAsync(ChangeRequest request, Task<ChangeReply> change, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await change.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (!change.IsCompleted)
+        {
+            writes.Order.HoldUntil(request.Key.Span, change);
+            throw;
+        }
+    }
+
+    /// <summary>Cancellation prevents the next request. It does not end the wait for one that was sent.</summary>
+    private async Task<ChangeReply> RunAsync(ChangeRequest request, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        runningWrites.Begin();
+        var outcome = ChangeOutcome.Unknown;
+        writes.Near?.Forget(request.Key.Span);
+        try
+        {
+            var reply = runningWrites.IsClosed ? new ChangeReply(ChangeOutcome.Refused, 0)
+                : FindOutdatedMember() is not null ? new ChangeReply(ChangeOutcome.NotUpgraded, 0)
+                : await AskLeaderAsync(request, cancellationToken).ConfigureAwait(false);
+            outcome = reply.Outcome;
+            return reply;
+        }
+        finally
+        {
+            if (outcome is ChangeOutcome.Changed or ChangeOutcome.Unknown)
+            {
+                writes.ReportWritten(request.Key.Span, outcome == ChangeOutcome.Changed);
+            }
+
+            runningWrites.End();
+        }
+    }
+
+    private async ValueTask<ChangeReply> AskLeaderAsync(ChangeRequest request, CancellationToken cancellationToken)
+    {
+        var startedAt = time.GetTimestamp();
+        var search = new CoordinatorSelector(Slot.Of(request.Key.Span), peerClient, time, mayGuess: false);
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var routing = routingManager.Current;
+
+            // The clock before the time that is left: a pause between the two makes the deadline earlier, not later.
+            var id = new EntryVersion(clock.Next(), routing.Origin);
+            var left = options.Timeout - time.GetElapsedTime(startedAt);
+            var target = left > TimeSpan.Zero ? search.Find(routing) : null;
+            if (target is null && await search.TryRestAsync(left, valueLength: 0, cancellationToken).ConfigureAwait(false))
+            {
+                continue;
+            }
+
+            if (target is null)
+            {
+                return new ChangeReply(ChangeOutcome.Refused, routing.SlotMap.Hash);
+            }
+
+            var sent = request with { SlotMapHash = routing.SlotMap.Hash, Id = id, Deadline = HybridClock.Add(id.Clock, left + request.ExtraTime) };
+            var reply = await AskAsync(target, routing, sent, left).ConfigureAwait(false);
+            switch (reply)
+            {
+                case ChangeReply { AreOwnersSilent: true } final:
+                    return final;
+                case ChangeReply { Outcome: ChangeOutcome.Refused } when clock.Current > sent.Deadline:
+                    // The leader's clock is ahead. Its reply has advanced this node's clock, so the next deadline lies in its future.
+                    break;
+                case ChangeReply { Outcome: ChangeOutcome.NotMine or ChangeOutcome.Refused } refusal:
+                    // It has another slot map, or lacks an answer of another member. Both may change in a moment.
+                    search.Refuses(target, routing, refusal.SlotMapHash);
+                    break;
+                case ChangeReply answer:
+                    return answer;
+                case PeerFault { Kind: FaultKind.Unsupported }:
+                    return new ChangeReply(ChangeOutcome.NotUpgraded, routing.SlotMap.Hash);
+                case PeerFault { IsUnsent: true }:
+                    search.GiveUp(target, reply);
+                    break;
+                default:
+                    await WaitForDeadlineAsync(sent, startedAt).ConfigureAwait(false);
+                    return new ChangeReply(ChangeOutcome.Unknown, routing.SlotMap.Hash);
+            }
+        }
+    }
+
+    private async ValueTask<PeerReply> AskAsync(Member target, RoutingSnapshot routing, ChangeRequest request, TimeSpan left)
+    {
+        if (!routing.IsSelf(target))
+        {
+            return await peerClient.SendAsync(target, request, routing, left, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        try
+        {
+            return await leader.RunAsync(request).WaitAsync(left + request.ExtraTime, time).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            return PeerFault.TimedOut;
+        }
+    }
+
+    /// <summary>A request may outlive its connection, in the buffers of a proxy or of a paused leader.</summary>
+    private async Task WaitForDeadlineAsync(ChangeRequest sent, long startedAt)
+    {
+        var left = options.Timeout + sent.ExtraTime - time.GetElapsedTime(startedAt);
+        if (left > TimeSpan.Zero)
+        {
+            await Task.Delay(left, time).ConfigureAwait(false);
+        }
+
+        // The hybrid clock stands still while it is ahead of the wall clock, so it has not passed the deadline by itself in every case.
+        clock.TryMerge(sent.Deadline);
+    }
+}

@@ -1,0 +1,71 @@
+using System.Buffers.Binary;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Acquires and releases locks, and leaves none behind that no caller holds. A lock is an entry whose value is the id of the call that took
+/// it. So a call that was cancelled or got no answer can release its lock without knowing whether it has one.
+/// </summary>
+internal sealed class LockCoordinator(
+    RoutingManager routingManager, ChangeCoordinator changes, RunningWrites runningWrites, BackgroundTasks tasks, HybridClock clock)
+{
+    /// <summary>The request that takes a lock if it is free, with a new id.</summary>
+    public CompareAndSetRequest NewAcquire(byte[] key, TimeSpan lease)
+    {
+        var id = new byte[sizeof(ulong) + sizeof(uint)];
+        BinaryPrimitives.WriteUInt64LittleEndian(id, clock.Next());
+        BinaryPrimitives.WriteUInt32LittleEndian(id.AsSpan(sizeof(ulong)), routingManager.Current.Origin);
+        var remaining = new RemainingTime((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0);
+        return new CompareAndSetRequest(key, ChangeCondition.Nothing, default, Remove: false, KeepsExpiration: false, remaining, id, 0);
+    }
+
+    /// <summary>Tries to take a lock once. If the caller cancels or the outcome is unknown, the lock is released in the background.</summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async Task<ChangeReply> AcquireAsync(CompareAndSetRequest acquire, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        var outcome = ChangeOutcome.Unknown;
+        try
+        {
+            var reply = await changes.ChangeAsync(acquire, cancellationToken).ConfigureAwait(false);
+            outcome = reply.Outcome;
+            return reply;
+        }
+        finally
+        {
+            if (outcome == ChangeOutcome.Unknown)
+            {
+                // The release cannot overtake the acquire: that is past its deadline, or the release waits for it in the WriteOrder.
+                ReleaseInBackground(ReleaseOf(acquire, ChangeCondition.Nothing, default), acquire);
+            }
+        }
+    }
+
+    /// <summary>Releases a lock that was acquired with this version. If this attempt fails, further ones follow in the background.</summary>
+    public async Task<ChangeReply> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
+    {
+        // By the version too, because a leader of release 0.2 does not compare the id.
+        var release = ReleaseOf(acquire, ChangeCondition.Version, version);
+        var reply = await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false);
+        if (!IsFinal(reply))
+        {
+            ReleaseInBackground(release, acquire);
+        }
+
+        return reply;
+    }
+
+    private static CompareAndSetRequest ReleaseOf(CompareAndSetRequest acquire, ChangeCondition condition, EntryVersion version) =>
+        new(acquire.Key, condition, version, Remove: true, KeepsExpiration: false, default, default, 0) { LockId = acquire.Value };
+
+    private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire) => tasks.Retry(
+        nameof(LockCoordinator),
+        within: TimeSpan.FromMilliseconds(acquire.Remaining.Absolute),
+        async () => IsFinal(await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false)));
+
+    private bool IsFinal(ChangeReply reply) =>
+        runningWrites.IsClosed || reply.Outcome is not (ChangeOutcome.Unknown or ChangeOutcome.Refused or ChangeOutcome.TooFewMembers);
+}

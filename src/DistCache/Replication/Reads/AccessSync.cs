@@ -1,0 +1,265 @@
+using System.Collections.Concurrent;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Tells the other owners and the temporary replicas, in batches, which entries are used here.
+/// <list type="bullet">
+/// <item>For expiration: of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire
+/// up to a tenth of its window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
+/// <item>For eviction: of every entry, one use in each of the <see cref="UseRounds"/>. An owner that gets no reads would otherwise
+/// evict just the hottest entries. These uses are sent once, since an entry that stays in use is in the next round too.</item>
+/// </list>
+/// </summary>
+internal sealed class AccessSync
+{
+    /// <summary>How long uses are collected before they are sent. This is short against a tenth of any window that waits for it.</summary>
+    public static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(200);
+
+    private const int PartsOfWindow = 10;
+
+    /// <summary>Each use of an entry with a shorter window than this is sent at once. In milliseconds.</summary>
+    private const long ShortWindow = 10_000;
+
+    /// <summary>The number of uses of entries with sliding expiration that are sent at once.</summary>
+    private const int MaximumBatch = 1_024;
+
+    /// <summary>A member may have been silent for this long before it is declared dead. In milliseconds.</summary>
+    private const long SilenceBeforeDeath = 60_000;
+
+    /// <summary>How often this node checks whether an owner that missed uses is back.</summary>
+    private static readonly TimeSpan CatchUpInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan PauseAfterPage = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Since when each member may have missed uses. That is enough, since the entries know when they were last used.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, long> _missedSince = new();
+    private readonly Lock _lock = new();
+    private readonly RoutingManager _routingManager;
+    private readonly EntryStore _store;
+    private readonly PeerClient _peerClient;
+    private readonly BackgroundTasks _tasks;
+    private readonly TimeProvider _time;
+    private readonly TimeSpan _timeout;
+    private readonly UseRounds _rounds;
+    private List<EntryUse> _gathered = [];
+
+    public AccessSync(
+        RoutingManager routingManager, EntryStore store, PeerClient peerClient, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
+    {
+        (_routingManager, _store, _peerClient, _tasks, _time, _timeout) = (routingManager, store, peerClient, tasks, time, options.Timeout);
+        _rounds = new UseRounds(time, SendOnce);
+
+        // Owners get about equally many writes, so this node's turnover tells how soon the other owners would evict.
+        store.Turnover.Advanced += _rounds.Hurry;
+    }
+
+    public void Start() => _ = _tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync);
+
+    /// <summary>A dead member misses all uses from now on, and has missed those just before.</summary>
+    public void Follow(MembershipView view)
+    {
+        foreach (var member in view.Members.Where(static member => member.State == MemberState.Dead))
+        {
+            _missedSince.TryAdd(member.Record.Identity, Now - SilenceBeforeDeath);
+        }
+    }
+
+    /// <summary>Records a read of this node's own entry; <paramref name="before"/> is its state before that use.</summary>
+    public void Used(ReadOnlySpan<byte> key, in EntryInfo before)
+    {
+        var now = before.Expiration.Window == 0 ? 0 : Now;
+        if (MovesExpiration(before, now))
+        {
+            _store.Journal?.Used(key, before.Version, now);
+            if (HasOtherHolders(key))
+            {
+                Gather(key, before, now);
+            }
+        }
+        else if (HasOtherHolders(key) && _rounds.TryEnter(key))
+        {
+            _rounds.Enqueue(key, before.Version, now);
+        }
+    }
+
+    /// <summary>
+    /// Records a use of a near copy, or of an object that was made from an entry. This node may be an owner too, and its store has not seen
+    /// that use. <paramref name="before"/> is the state of the copy before the use.
+    /// </summary>
+    public void UsedCopy(ReadOnlySpan<byte> key, in EntryInfo before)
+    {
+        var now = before.Expiration.Window == 0 ? 0 : Now;
+        if (MovesExpiration(before, now))
+        {
+            Renew(key, before.Version, now);
+            Gather(key, before, now);
+        }
+        else if (_rounds.TryEnter(key))
+        {
+            Renew(key, before.Version, now);
+            if (HasOtherHolders(key))
+            {
+                _rounds.Enqueue(key, before.Version, now);
+            }
+        }
+    }
+
+    /// <inheritdoc cref="UseRounds.Round"/>
+    public uint Round => _rounds.Round;
+
+    /// <summary>Applies the uses that another node has seen.</summary>
+    public Ack Handle(TouchRequest request)
+    {
+        var now = Now;
+        foreach (var renewal in request.Renewals)
+        {
+            Renew(renewal.Key.Span, renewal.Version, now - Math.Max(0, renewal.Idle));
+        }
+
+        return Ack.Instance;
+    }
+
+    private long Now => _time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>
+    /// Whether the entry has a sliding expiration, and this is its first use in this part of the window. An earlier use in this very
+    /// millisecond was most likely by the same read, which has found that its value needs a larger buffer.
+    /// </summary>
+    private static bool MovesExpiration(in EntryInfo before, long at)
+    {
+        var window = before.Expiration.Window;
+        return window != 0
+            && before.LastAccess != at
+            && (window < ShortWindow || before.LastAccess / (window / PartsOfWindow) != at / (window / PartsOfWindow));
+    }
+
+    /// <summary>The use of a near copy is told also where there are no replicas.</summary>
+    private bool HasOtherHolders(ReadOnlySpan<byte> key) => _routingManager.Current is { IsAlone: false } routing
+        && (routing.SlotMap.OwnerCount > 1 || routing.HasTemporaryReplicas || routing.SlotMap.Owners(Slot.Of(key))[0] != routing.SelfIndex);
+
+    /// <summary>Applies a use to this node's own entry, if it has one. The journal gets only uses that matter for expiration.</summary>
+    private void Renew(ReadOnlySpan<byte> key, EntryVersion version, long at)
+    {
+        if (_store.Renew(key, version, at, out var before) && MovesExpiration(before, at))
+        {
+            _store.Journal?.Used(key, version, at);
+        }
+    }
+
+    private void Gather(ReadOnlySpan<byte> key, in EntryInfo before, long now)
+    {
+        int count;
+        lock (_lock)
+        {
+            _gathered.Add(new EntryUse(key.ToArray(), before.Version, now));
+            count = _gathered.Count;
+        }
+
+        if (count >= MaximumBatch || before.Expiration.Window < ShortWindow)
+        {
+            Send();
+        }
+        else if (count == 1)
+        {
+            // The message does not belong to the caller that happened to be the first: do not pass on its execution context.
+            using (ExecutionContext.SuppressFlow())
+            {
+                _ = SendLaterAsync();
+            }
+        }
+    }
+
+    private async Task SendLaterAsync()
+    {
+        await Task.Delay(BatchDelay, _time).ConfigureAwait(false);
+        Send();
+    }
+
+    private void Send()
+    {
+        List<EntryUse> batch;
+        lock (_lock)
+        {
+            (batch, _gathered) = (_gathered, []);
+        }
+
+        var routing = _routingManager.Current;
+        foreach (var (holder, uses) in routing.ByHolder(batch, static use => Slot.Of(use.Key.Span)))
+        {
+            // The store has recorded each use a little earlier than this class, but within the time of the read.
+            _ = TryTellAsync(holder, uses, since: uses[0].At - (long)_timeout.TotalMilliseconds, routing);
+        }
+    }
+
+    private void SendOnce(List<EntryUse> batch)
+    {
+        foreach (var (holder, uses) in _routingManager.Current.ByHolder(batch, static use => Slot.Of(use.Key.Span)))
+        {
+            // Sent without the circuit breaker: no caller waits for the reply, so a missing one must not mark the owner as failed.
+            if (_peerClient.IsUsable(holder))
+            {
+                _ = _peerClient.SendAsync(holder.Address, RequestFor(uses), _timeout, CancellationToken.None).AsTask();
+            }
+        }
+    }
+
+    /// <summary>
+    /// Tells owners that were away which entries with sliding expiration were used meanwhile, as soon as they are in the slot map again. They
+    /// have the entries in the same version, so nothing else would update them, and their copies would expire early.
+    /// </summary>
+    private async Task CatchUpAsync()
+    {
+        // In a fixed order, so that a simulation can be replayed.
+        foreach (var identity in _missedSince.Keys.OrderBy(static identity => identity.Name))
+        {
+            var routing = _routingManager.Current;
+            if (routing.View.Find(identity.Name) is not { } owner || owner.Record.Identity != identity)
+            {
+                // The member is forgotten, or has a new incarnation, which imports everything.
+                _missedSince.TryRemove(identity, out _);
+            }
+            else if (routing.Knows(identity) && _peerClient.IsUsable(owner) && _missedSince.TryRemove(identity, out var since))
+            {
+                var pages = ScanPage<EntryUse>.Scan(
+                    _store,
+                    RoutingSnapshot.SlotsOf(owner, routing.SlotMap, routing.OwnSlots()),
+                    (_, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since,
+                    static (key, info) => new(key, info.Version, info.LastAccess));
+                foreach (var (uses, _) in pages)
+                {
+                    if (uses.Count > 0 && !await TryTellAsync(owner, uses, since, routing).ConfigureAwait(false))
+                    {
+                        break;
+                    }
+
+                    await Task.Delay(PauseAfterPage, _time).ConfigureAwait(false);
+                    _tasks.Stopping.ThrowIfCancellationRequested();
+                }
+            }
+        }
+    }
+
+    /// <summary>If the member does not confirm the uses, it later gets all from <paramref name="since"/> on.</summary>
+    private async Task<bool> TryTellAsync(Member holder, List<EntryUse> uses, long since, RoutingSnapshot routing)
+    {
+        if (_peerClient.IsUsable(holder) && await _peerClient.SendAsync(holder, RequestFor(uses), routing, _timeout, CancellationToken.None).ConfigureAwait(false) is Ack)
+        {
+            return true;
+        }
+
+        _missedSince.AddOrUpdate(holder.Record.Identity, since, (_, before) => Math.Min(before, since));
+        return false;
+    }
+
+    private TouchRequest RequestFor(List<EntryUse> uses)
+    {
+        var now = Now;
+        return new(uses.ConvertAll(use => new Renewal(use.Key, use.Version, use.At == 0 ? 0 : Math.Max(0, now - use.At))));
+    }
+}

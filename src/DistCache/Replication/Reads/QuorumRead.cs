@@ -1,0 +1,283 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Asks the owners of a slot, if the primary has not settled a read at once.
+/// <list type="number">
+/// <item>Owners that are likely to answer come first, in ring order; then the others, except dead ones.</item>
+/// <item>The next owner is asked too when one fails, gives an answer that does not settle the read, or is silent for
+/// <see cref="HedgeDelay"/>.</item>
+/// <item>The primary's answer settles the read alone. A replica's hit does when so many owners have answered that one of them has each
+/// acknowledged write.</item>
+/// <item>Otherwise a hit or tombstone beats a miss, and the higher version wins.</item>
+/// <item>If the owner with the best answer is still importing, the members that it imports from are asked too.</item>
+/// <item>Owners with an older answer get the best one: see <see cref="ReadRepair"/>.</item>
+/// <item>If no owner answers and one refuses the slot, the owners in the newest slot map are asked; in the end all live members.</item>
+/// </list>
+/// </summary>
+internal sealed class QuorumRead(
+    PendingRead pending,
+    RoutingSnapshot routing,
+    RoutingManager routingManager,
+    Func<ReadRequest, PeerReply> askSelf,
+    PeerClient peerClient,
+    ReadRepair repair,
+    TimeProvider time,
+    ReplicationOptions options,
+    CancellationToken cancellationToken)
+{
+    /// <summary>How often a read is tried again because the nodes that it asked use another slot map.</summary>
+    private const int MaximumRetries = 2;
+
+    /// <summary>How long an owner may be silent before the next one is asked too.</summary>
+    public static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(20);
+
+    private readonly List<(Member Owner, Task<PeerReply> Reply)> _asked = [];
+    private readonly List<(Member Owner, EntryVersion Version)> _heard = [];
+
+    /// <summary>The owners that have used up their time. A retry would spend the rest of it on them.</summary>
+    private readonly List<NodeIdentity> _silent = [];
+
+    private long _startedAt = pending.StartedAt;
+    private ReadReply? _best;
+    private bool _hasRestarted;
+
+    /// <summary>A node that owns the slot in this node's slot map answered that it does not own it.</summary>
+    private bool _wasDisowned;
+
+    /// <summary>The best answer; null if there was none.</summary>
+    /// <param name="primary">The slot's primary.</param>
+    /// <param name="reply">Its reply, if it was asked already. That is still missing if it was silent for the hedge delay.</param>
+    public async ValueTask<ReadReply?> RunAsync(Member primary, Task<PeerReply>? reply)
+    {
+        if (reply is not null)
+        {
+            _asked.Add((primary, reply));
+        }
+
+        try
+        {
+            var wasPaused = RestartAfterPause();
+            for (var retry = 0; RequestTimeout > TimeSpan.Zero; retry++)
+            {
+                await AskOwnersAsync().ConfigureAwait(false);
+                if (_best is not null)
+                {
+                    return Repaired(_best);
+                }
+
+                if (!(RestartAfterPause() || wasPaused || _wasDisowned) || retry == MaximumRetries)
+                {
+                    // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died meanwhile.
+                    // And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
+                    return _wasDisowned || routing.HasTemporaryReplicas ? await AskEverybodyAsync().ConfigureAwait(false) : null;
+                }
+
+                (routing, wasPaused, _wasDisowned) = (routingManager.Current, false, false);
+            }
+
+            return null;
+        }
+        finally
+        {
+            _asked.ForEach(static asked => _ = ReleaseAsync(asked.Reply));
+        }
+    }
+
+    /// <summary>Whether this first reply settles the read. If it does, it must not be released.</summary>
+    public static bool IsSettledBy(PeerReply reply, ulong slotMapHash, ReplicationOptions options) =>
+        options.ReadFrom != ReadFrom.Majority && reply is ReadReply { Role: SlotRole.Primary } read && Counts(read, slotMapHash);
+
+    /// <summary>A hit counts whatever slot map its sender uses; a miss counts only under the same slot map.</summary>
+    private static bool Counts(ReadReply reply, ulong slotMapHash) =>
+        reply.Outcome is ReadOutcome.Hit or ReadOutcome.Tombstone || (reply.Outcome == ReadOutcome.Miss && reply.SlotMapHash == slotMapHash);
+
+    private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.SlotMap.Owners(pending.Slot).Length / 2) + 1 : 1;
+
+    private TimeSpan TimeLeft => options.Timeout + (pending.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero) - time.GetElapsedTime(_startedAt);
+
+    /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
+    private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeout / 2 ? left : options.Timeout / 2;
+
+    /// <summary>
+    /// No read takes much more than its time, unless the process was paused in the middle of it. Then the other nodes had no time to answer,
+    /// and the read starts again, once.
+    /// </summary>
+    private bool RestartAfterPause()
+    {
+        if (_hasRestarted || TimeLeft >= -options.Timeout / 4)
+        {
+            return false;
+        }
+
+        (_startedAt, _hasRestarted) = (time.GetTimestamp(), true);
+        return true;
+    }
+
+    /// <summary>Asks owners until an answer settles the read. If none does, asks the members that an importing owner has named.</summary>
+    private async ValueTask AskOwnersAsync()
+    {
+        var request = pending.Request with { SlotMapHash = routing.SlotMap.Hash };
+        var owners = new Queue<Member>(routing.SlotMap.Owners(pending.Slot).ToArray().Select(index => routing[index])
+            .Where(owner => routing.IsSelf(owner) || RoutingManager.CanHoldData(owner))
+            .Where(owner => !_asked.Exists(asked => asked.Owner == owner) && (_hasRestarted || !_silent.Contains(owner.Record.Identity)))
+            .OrderByDescending(owner => peerClient.IsReachable(owner, routing)));
+        var atOnce = AnswersWanted + _asked.Count(static asked => !asked.Reply.IsCompleted);
+        while (owners.Count + _asked.Count > 0)
+        {
+            while (_asked.Count < atOnce && owners.TryDequeue(out var owner))
+            {
+                _asked.Add((owner, routing.IsSelf(owner)
+                    ? Task.FromResult(askSelf(request))
+                    : peerClient.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()));
+            }
+
+            var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
+            var mayHedge = owners.Count > 0 && !any.IsCompleted;
+            await (mayHedge ? Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None)) : (Task)any).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (_asked.Find(static asked => asked.Reply.IsCompleted) is not ({ } answered, var reply))
+            {
+                atOnce++;
+                continue;
+            }
+
+            _asked.Remove((answered, reply));
+            Consider(await reply.ConfigureAwait(false), answered);
+            if (IsSettled())
+            {
+                return;
+            }
+        }
+
+        var holders = (_best?.Holders ?? []).ToLookup(IsUsable);
+        await AskHoldersAsync(holders[true]).ConfigureAwait(false);
+        if (_best?.Outcome == ReadOutcome.Miss)
+        {
+            // A silent member costs the whole timeout, so ask those only if nothing was found.
+            await AskHoldersAsync(holders[false]).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Releases a reply for which the read no longer waits.</summary>
+    private static async Task ReleaseAsync(Task<PeerReply> late)
+    {
+        await ((Task)late).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (late.IsCompletedSuccessfully)
+        {
+            (await late.ConfigureAwait(false)).Release();
+        }
+    }
+
+    private ReadReply Repaired(ReadReply best)
+    {
+        if (pending.Request.WithValue && _heard.FindAll(answer => answer.Version < best.Version) is [_, ..] behind)
+        {
+            repair.Repair(routing, pending.Request.Key, best, behind.Select(static answer => answer.Owner));
+        }
+
+        return best;
+    }
+
+    /// <summary>Takes a reply into account. <paramref name="owner"/> is its sender, if that was asked as an owner.</summary>
+    private void Consider(PeerReply reply, Member? owner = null)
+    {
+        switch (reply)
+        {
+            case PeerFault { Kind: FaultKind.TimedOut } when owner is not null:
+                _silent.Add(owner.Record.Identity);
+                break;
+            case ReadReply { Outcome: ReadOutcome.NotMine }:
+                _wasDisowned = true;
+                break;
+            case ReadReply read:
+                // An importing owner gets all entries anyway. It does not count for a majority, since it may lack writes that others had to
+                // accept.
+                if (owner is not null && read.Role is SlotRole.Primary or SlotRole.Replica)
+                {
+                    _heard.Add((owner, read.Version));
+                }
+
+                _best = _best is null ? read : Better(_best, read);
+                break;
+        }
+    }
+
+    private bool IsSettled() => options.ReadFrom switch
+    {
+        _ when _best is null or { Role: SlotRole.NonOwner or SlotRole.Importing } => false,
+        ReadFrom.Majority => _heard.Count >= AnswersWanted,
+        _ when _best.Role == SlotRole.Primary => Counts(_best, routing.SlotMap.Hash),
+        ReadFrom.Nearest => _best.Outcome != ReadOutcome.Miss,
+        _ => _best.Outcome != ReadOutcome.Miss && HasMetEveryAcknowledgedWrite,
+    };
+
+    /// <summary>
+    /// The owners that have answered and those that must store a write for its acknowledgement are more than all owners together, so at
+    /// least one answer includes each acknowledged write.
+    /// </summary>
+    /// <remarks>
+    /// Not exact if a temporary replica's copy counted for the acknowledgement instead of an owner's: until the hint is replayed, a hedged
+    /// read may return the older value. Asking temporary replicas too would cost a third request for each hedged read, just when nodes are
+    /// slow.
+    /// </remarks>
+    private bool HasMetEveryAcknowledgedWrite =>
+        _heard.Count + Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount) > routing.SlotMap.OwnerCount;
+
+    /// <summary>
+    /// Asks all live members, because no owner in the slot map has answered. A member may have the entry because it owns the slot under
+    /// another slot map, owned it before, or is a temporary replica. A miss counts only from an owner with the same slot map, which has
+    /// refused before because it is still starting; and not from a single owner, which has that map before it knows any member.
+    /// </summary>
+    private async ValueTask<ReadReply?> AskEverybodyAsync()
+    {
+        var usable = routing.LiveMembers.Where(member => peerClient.IsReachable(member, routing)).Select(static member => member.Address).ToArray();
+        await AskHoldersAsync(usable).ConfigureAwait(false);
+        if (_best?.Outcome == ReadOutcome.Miss)
+        {
+            var silent = routing.View.Members.Where(member => _silent.Contains(member.Record.Identity)).Select(static member => member.Address);
+            await AskHoldersAsync(_best.Holders.Except(usable).Except(silent)).ConfigureAwait(false);
+        }
+
+        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Role == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.SlotMapHash != routing.SlotMap.Hash))
+        {
+            _best.Release();
+            _best = null;
+        }
+
+        return _best;
+    }
+
+    private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders)
+    {
+        var asHolder = pending.Request with { SlotMapHash = routing.SlotMap.Hash, AsHolder = true };
+        var asked = holders.Select(holder => holder == routing.View.Self.Address
+            ? Task.FromResult(askSelf(asHolder))
+            : peerClient.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask());
+        foreach (var reply in await Task.WhenAll(asked).ConfigureAwait(false))
+        {
+            Consider(reply);
+        }
+    }
+
+    private bool IsUsable(PeerAddress address) =>
+        routing.LiveMembers.FirstOrDefault(member => member.Address == address) is not { } member || peerClient.IsReachable(member, routing);
+
+    /// <summary>
+    /// Prefers, in this order: an answer with a version; the higher version; the stronger role; a hit over a tombstone of the same version.
+    /// Such a tombstone is a copy that has expired because its node did not hear of later uses.
+    /// </summary>
+    private static ReadReply Better(ReadReply best, ReadReply other)
+    {
+        var otherWins = other.Version != best.Version ? other.Version > best.Version
+            : other.Role != best.Role ? other.Role > best.Role
+            : other.Outcome == ReadOutcome.Hit;
+        var (winner, loser) = otherWins ? (other, best) : (best, other);
+        loser.Release();
+        return winner.Holders.Count == 0 && loser.Holders.Count > 0 ? winner with { Holders = loser.Holders } : winner;
+    }
+}

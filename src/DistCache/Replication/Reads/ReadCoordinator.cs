@@ -1,0 +1,266 @@
+using System.Runtime.CompilerServices;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Coordinates a read.
+/// <list type="number">
+/// <item>A primary answers from its own memory. So does any owner with <see cref="ReadFrom.Nearest"/>, and a node without other
+/// members.</item>
+/// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
+/// <item>If their slot maps differ, the nodes exchange their members and the read is tried again.</item>
+/// </list>
+/// No node forwards a request. If no owner answers, <paramref name="unanswered"/> gets the reason, and gives the result (null is a miss) or throws.
+/// </summary>
+internal sealed class ReadCoordinator(
+    RoutingManager routingManager, EntryStore store, PeerClient peerClient, ReadRepair repair, AccessSync accesses, PauseDetector pauseDetector, NearCopyDirectory nearDirectory, TimeProvider time, ReplicationOptions options,
+    Func<string, ReadReply?> unanswered)
+{
+    /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
+    private const int FirstRentBytes = 4_096;
+
+    private readonly PendingReads _pool = new(time);
+    private volatile bool _isClosed;
+
+    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
+    public INearCopies? Near { get; set; }
+
+    /// <summary>No read of a caller on this node waits for other nodes: no object is in use.</summary>
+    public bool IsIdle => _pool.IsIdle;
+
+    /// <summary>Later reads ask no other node. Reads in progress continue.</summary>
+    public void Close()
+    {
+        _isClosed = true;
+
+        // A read takes its object before it checks the flag, so IsIdle sees each read that is not refused.
+        Interlocked.MemoryBarrier();
+    }
+
+    /// <summary>Whether this node may answer from its own memory. Otherwise <paramref name="slot"/> is the slot of the key.</summary>
+    public bool CanReadLocally(ReadOnlySpan<byte> key, out Slot slot)
+    {
+        slot = default;
+        if (routingManager.Current.IsAlone)
+        {
+            return true;
+        }
+
+        slot = Slot.Of(key);
+        return CanReadLocally(slot);
+    }
+
+    /// <summary>The same for any key of a slot.</summary>
+    public bool CanReadLocally(Slot slot)
+    {
+        // Spares the check for a pause, which reads the clock: no pause makes this node an owner, and leases of near copies end by themselves.
+        if (routingManager.Current is { IsAlone: false } current && current.RoleOf(slot) == SlotRole.NonOwner)
+        {
+            return false;
+        }
+
+        var role = RoleOf(slot, out var routing);
+        if (routing.IsAlone)
+        {
+            return true;
+        }
+
+        // After this node has stopped, the other nodes no longer tell it what they write.
+        return !_isClosed && role switch
+        {
+            SlotRole.Primary => options.ReadFrom != ReadFrom.Majority,
+            SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
+            _ => false,
+        };
+    }
+
+    /// <summary>
+    /// Reads this node's memory, and tells the other owners about the use. A use also counts if <paramref name="destination"/> is too small
+    /// for the value, or the caller wants none.
+    /// </summary>
+    public LookupOutcome ReadLocal(ReadOnlySpan<byte> key, Span<byte> destination, bool renew, out EntryInfo info, out int valueLength)
+    {
+        var outcome = store.Read(key, destination, renew, out info, out valueLength);
+        if (renew && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
+        {
+            accesses.Used(key, info);
+        }
+
+        return outcome;
+    }
+
+    /// <summary>Reads the copy that this node keeps of another node's entry; a miss if it has none that is certainly up to date.</summary>
+    public LookupOutcome ReadNear(ReadOnlySpan<byte> key, Slot slot, Span<byte> destination, out EntryInfo info, out int valueLength, out EntryTicket ticket)
+    {
+        (info, valueLength, ticket) = (default, 0, default);
+        if (Near is not { } near || options.ReadFrom == ReadFrom.Majority)
+        {
+            return LookupOutcome.Miss;
+        }
+
+        var outcome = near.Read(key, slot, destination, out info, out valueLength, out ticket);
+        if (outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
+        {
+            accesses.UsedCopy(key, info);
+        }
+
+        return outcome;
+    }
+
+    /// <summary>Reads a key that this node does not answer itself. Null if no owner could be reached and that counts as a miss.</summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public ValueTask<ReadReply?> ReadAsync(ReadOnlySpan<byte> key, Slot slot, bool renew, bool withValue, CancellationToken cancellationToken) =>
+        RunAsync(Begin(key, slot, renew, withValue), cancellationToken);
+
+    /// <summary>Prepares a read for <see cref="RunAsync"/>, which must follow.</summary>
+    public PendingRead Begin(ReadOnlySpan<byte> key, Slot slot, bool renew, bool withValue)
+    {
+        var read = _pool.Take();
+        read.Begin(key, slot, renew, withValue, time.GetTimestamp());
+        return read;
+    }
+
+    /// <summary>Runs a read: first the primary, then the other owners.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<ReadReply?> RunAsync(PendingRead read, CancellationToken cancellationToken)
+    {
+        var isReusable = false;
+        try
+        {
+            if (_isClosed)
+            {
+                return unanswered(Silence);
+            }
+
+            var routing = routingManager.Current;
+            var primary = routing[routing.SlotMap.Owners(read.Slot)[0]];
+            Task<PeerReply>? asked = null;
+            if (options.ReadFrom != ReadFrom.Majority && !routing.IsSelf(primary) && peerClient.IsUsable(primary))
+            {
+                read.Ticket = read.Request.WithValue && Near is { } near ? near.Begin(read.Request.Key.Span, read.Slot, routing) : default;
+                var reply = await read.AskAsync(primary, routing.SlotMap.Hash, peerClient, options.Timeout / 2, cancellationToken).ConfigureAwait(false);
+                if (reply is not null && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, options))
+                {
+                    // Nearly every remote read ends here: one request and one reply.
+                    await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
+                    isReusable = true;
+                    return (ReadReply)reply;
+                }
+
+                cancellationToken.ThrowIfCancellationRequested();
+                asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
+            }
+
+            var quorum = new QuorumRead(read, routing, routingManager, Handle, peerClient, repair, time, options, cancellationToken);
+            return await quorum.RunAsync(primary, asked).ConfigureAwait(false) ?? unanswered(Silence);
+        }
+        finally
+        {
+            // Before the caller continues: it may block until no read is in progress. Other owners may still use the key of a read that
+            // asked them.
+            _pool.Return(read, isReusable);
+        }
+    }
+
+    /// <summary>The reason why no owner answered.</summary>
+    private string Silence => _isClosed ? "this node has stopped" : "no owner of the key could be reached";
+
+    /// <summary>Evaluates the primary's reply and keeps a near copy, also of one that came after the hedge delay: a busy node needs copies most.</summary>
+    private Task RecordAsync(PeerReply reply, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
+    {
+        if (read.Ticket.Holder != 0 && reply is ReadReply { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } hit && hit.SlotMapHash == routing.SlotMap.Hash)
+        {
+            Near!.Keep(read.Ticket, read.Request.Key.Span, hit, age: time.GetElapsedTime(read.StartedAt));
+        }
+
+        return peerClient.RecordOutcomeAsync(primary, reply, routing, read.IsFollowing ? PeerChannel.Bulk : PeerChannel.Data, read.StartedAt, options.Timeout / 2, cancellationToken);
+    }
+
+    private async Task<PeerReply> RecordAsync(Task<PeerReply> late, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
+    {
+        var reply = await late.ConfigureAwait(false);
+        await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
+        return reply;
+    }
+
+    /// <summary>The value of a hit. Releases the reply.</summary>
+    public static byte[]? ToArray(ReadReply? reply)
+    {
+        byte[]? value = null;
+        if (reply?.Outcome == ReadOutcome.Hit)
+        {
+            value = GC.AllocateUninitializedArray<byte>(reply.Value.Length);
+            ValueBufferPool.Copy(reply.Value.Span, value);
+        }
+
+        reply?.Release();
+        return value;
+    }
+
+    /// <summary>Answers a read from this node's memory, with the value in a pooled buffer.</summary>
+    public PeerReply Handle(ReadRequest request)
+    {
+        var key = request.Key.Span;
+        var slot = Slot.Of(key);
+        var role = RoleOf(slot, out var routing);
+        if (role == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale))
+        {
+            return NotMine(routing);
+        }
+
+        if (role == SlotRole.Primary)
+        {
+            nearDirectory.Mark(key, request.Holder);
+        }
+
+        // The transport gives the buffer of an inline read back at once.
+        var buffer = request.WithValue ? ValueBufferPool.Rent(request.IsInline ? PeerLimits.InlineBytes : FirstRentBytes) : [];
+        var found = ReadLocal(key, buffer, request.Renew, out var info, out var length);
+        while (found == LookupOutcome.TooSmall && request.WithValue)
+        {
+            ValueBufferPool.Return(buffer);
+            if (request.IsInline)
+            {
+                return PeerFault.ForBulk;
+            }
+
+            buffer = ValueBufferPool.Rent(length);
+            found = ReadLocal(key, buffer, request.Renew, out info, out length);
+        }
+
+        var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall;
+        var outcome = isHit ? ReadOutcome.Hit : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone : ReadOutcome.Miss;
+        var remaining = !isHit ? default : info.Expiration == Expiration.None ? RemainingTime.Unlimited : info.ToRemaining(Now);
+        return new ReadReply(outcome, role, routing.SlotMap.Hash, info.Version, remaining, buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0))
+        {
+            Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
+            Rented = buffer,
+        };
+    }
+
+    /// <summary>The answer of a node that does not own the slot in its slot map.</summary>
+    public static ReadReply NotMine(RoutingSnapshot routing) => new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.SlotMap.Hash, default, default, default);
+
+    /// <summary>
+    /// This node's role for the slot, after a check for a pause. The routing is read after that check: the thread that notices a pause,
+    /// this one or another, has changed it by then.
+    /// </summary>
+    private SlotRole RoleOf(Slot slot, out RoutingSnapshot routing)
+    {
+        if (!routingManager.Current.IsAlone)
+        {
+            pauseDetector.CheckForPause();
+        }
+
+        routing = routingManager.Current;
+        return routing.RoleOf(slot);
+    }
+
+    private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
+}

@@ -1,0 +1,48 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Sends the newest version to owners that answered a read with an older one. <see cref="HintedHandoff"/> or <see cref="AntiEntropy"/>
+/// would bring it too, but later. The read does not wait for it.
+/// </summary>
+internal sealed class ReadRepair(RoutingManager routingManager, ReplicaWriteHandler replicaWrites, PeerClient peerClient, StableTimestamp stable, ReplicationOptions options)
+{
+    /// <param name="routing">The routing that the read used.</param>
+    /// <param name="key">The key; copied.</param>
+    /// <param name="newest">The winning answer, with its value; copied.</param>
+    /// <param name="behind">The owners that answered with an older version or none.</param>
+    public void Repair(RoutingSnapshot routing, ReadOnlyMemory<byte> key, ReadReply newest, IEnumerable<Member> behind)
+    {
+        // If the slot map has changed, this node may have reset and rejoined. The owner that answered may then be a stale member.
+        if (!routingManager.IsCurrent(routing))
+        {
+            return;
+        }
+
+        // A write that is in flight completes its copies itself.
+        var isUnderWay = newest.Version.Clock > stable.UpTo(options.Timeout);
+        if (isUnderWay || newest.Outcome is not (ReadOutcome.Hit or ReadOutcome.Tombstone))
+        {
+            return;
+        }
+
+        var isTombstone = newest.Outcome == ReadOutcome.Tombstone;
+        var remaining = isTombstone ? new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0) : newest.Remaining;
+        var flags = isTombstone ? EntryFlags.Tombstone : EntryFlags.None;
+        var entry = new EntryRecord(key.ToArray(), newest.Version, remaining, flags, newest.Value.ToArray());
+        foreach (var owner in behind)
+        {
+            if (routing.IsSelf(owner))
+            {
+                replicaWrites.Take(entry, out _);
+                continue;
+            }
+
+            _ = peerClient.SendAsync(owner, new ReplicateRequest(entry, routing.SlotMap.Hash, IsTemporary: false), routing, options.Timeout, CancellationToken.None).AsTask();
+        }
+    }
+}

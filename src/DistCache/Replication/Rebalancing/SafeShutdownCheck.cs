@@ -1,0 +1,65 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Checks that this node may stop, even by a crash, without losing a write that was acknowledged by all copies:
+/// <list type="number">
+/// <item>All members, and all nodes in the slot map, are alive and none is leaving. The slot map has more than one node, unless there is
+/// only one member: otherwise the next write would have one copy.</item>
+/// <item>Each member, asked now, uses the same slot map and has imported all slots that it owns.</item>
+/// <item>Each slot with entries on this node has another owner.</item>
+/// <item>This node has no hints to replay, and holds no entries that only other nodes own. A temporary replica keeps such entries,
+/// in a quarantine for minutes: there it is enough that the owners have them.</item>
+/// </list>
+/// </summary>
+internal sealed class SafeShutdownCheck(RoutingManager routingManager, EntryStore store, PeerClient peerClient, HintedHandoff hints, SlotHandoff handoff, ReplicationOptions options)
+{
+    public async Task<bool> IsSafeAsync(CancellationToken cancellationToken)
+    {
+        var routing = routingManager.Current;
+        if (!IsSafeHere(routing))
+        {
+            return false;
+        }
+
+        var asked = routing.LiveMembers
+            .Where(member => !routing.IsSelf(member))
+            .Select(member => peerClient.SendAsync(member, new SlotInventoryRequest(routing.SlotMap.Hash), routing, options.Timeout, cancellationToken).AsTask());
+        var replies = await Task.WhenAll(asked).ConfigureAwait(false);
+        return replies.All(reply => reply is SlotInventoryReply { IsWhole: true } holdings && holdings.SlotMapHash == routing.SlotMap.Hash)
+            && ReferenceEquals(routingManager.Current.SlotMap, routing.SlotMap)
+            && IsSafeHere(routingManager.Current);
+    }
+
+    private bool IsSafeHere(RoutingSnapshot routing)
+    {
+        // A node that has died stays in the slot map for a while, but has no copies.
+        if (!routing.Import.IsComplete || !routing.LiveMembers.All(IsAlive) || !routing.Owners.All(IsAlive) || (routing.Owners.Length == 1 && routing.LiveMembers.Length > 1))
+        {
+            return false;
+        }
+
+        if (routing.IsTemporaryReplica && !routing.IsDataPossiblyStale && handoff.AreOwnersUpToDate)
+        {
+            // Writes since that comparison have a copy at an owner, or they were not acknowledged.
+            return hints.AreNone;
+        }
+
+        foreach (var slot in store.HeldSlots())
+        {
+            var owners = routing.SlotMap.Owners(slot);
+            if (!owners.Contains((ushort)routing.SelfIndex) || owners.Length < 2)
+            {
+                return false;
+            }
+        }
+
+        return hints.AreNone && handoff.IsDone;
+    }
+
+    private static bool IsAlive(Member member) => member.State == MemberState.Alive;
+}

@@ -1,0 +1,110 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Drops entries that this node does not own: after a change of the slot map, after it was a temporary replica, and before it leaves. It
+/// offers each batch to every owner under the same slot map, and drops only what all of them have. While this node replaces missing owners
+/// it drops nothing. A leaving node also offers its entries to the temporary replicas that stay.
+/// </summary>
+/// <remarks>
+/// New owners import from this node as well. This node compares nevertheless, because a write that is in flight under the old slot map may
+/// arrive here after a new owner has finished its import.
+/// </remarks>
+internal sealed class SlotHandoff(RoutingManager routingManager, EntryStore store, SlotSync sync, StableTimestamp stable, BackgroundTasks tasks, ILogger logger)
+{
+    /// <summary>How often this node checks whether it has entries that it does not own.</summary>
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The same for a leaving node, since its host waits for it.</summary>
+    private static readonly TimeSpan LeavingInterval = TimeSpan.FromMilliseconds(50);
+
+    private int _isReleasing;
+    private long _released;
+
+    /// <summary>
+    /// For a temporary replica: the clock up to which the owners have its entries, and the import that was current then. It changes with an
+    /// owner's incarnation.
+    /// </summary>
+    private (SlotImportState? Under, ulong UpTo) _offered;
+
+    /// <summary>Whether this node owns all slots of which it has entries.</summary>
+    public bool IsDone => Foreign(routingManager.Current).IsEmpty;
+
+    /// <summary>Whether the last round found all entries that this node does not own at each of their present owners.</summary>
+    public bool AreOwnersUpToDate => ReferenceEquals(_offered.Under, routingManager.Current.Import);
+
+    /// <summary>How many entries this node has dropped since its start, because all their owners have them.</summary>
+    public long Released => Volatile.Read(ref _released);
+
+    public void Start() => _ = tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync);
+
+    /// <summary>This node leaves: rounds follow each other closely until no such entry is left.</summary>
+    public void Hurry() => _ = tasks.RepeatAsync(nameof(SlotHandoff), LeavingInterval, ReleaseOnceAsync, isDone: () => IsDone);
+
+    private SlotSet Foreign(RoutingSnapshot routing) => [.. store.HeldSlots().Where(slot => routing.RoleOf(slot) == SlotRole.NonOwner)];
+
+    /// <summary>Runs one round at a time: two would offer everything twice.</summary>
+    private async Task ReleaseOnceAsync()
+    {
+        // A node with possibly stale data has no role for any slot, and its offers would be empty.
+        var routing = routingManager.Current;
+        if (routing.IsDataPossiblyStale || Interlocked.Exchange(ref _isReleasing, 1) != 0)
+        {
+            return;
+        }
+
+        try
+        {
+            await ReleaseAllAsync(routing).ConfigureAwait(false);
+        }
+        finally
+        {
+            Volatile.Write(ref _isReleasing, 0);
+        }
+    }
+
+    private async Task ReleaseAllAsync(RoutingSnapshot routing)
+    {
+        var (limit, areAllHeld) = (stable.Limit, true);
+        var offered = routing.IsTemporaryReplica && ReferenceEquals(_offered.Under, routing.Import) ? _offered.UpTo : 0;
+        var releasedBefore = Released;
+        var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
+        foreach (var (entries, _) in pages.TakeWhile(_ => routingManager.IsCurrent(routing)))
+        {
+            var offers = routing.ByHolder(entries, static entry => Slot.Of(entry.Key.Span)).Select(offer => OfferAsync(offer.Key, [.. offer.Value], routing));
+            var lacking = (await Task.WhenAll(offers).ConfigureAwait(false)).SelectMany(static lacking => lacking).ToHashSet();
+            foreach (var entry in entries)
+            {
+                // In a new slot map this node may own the entry.
+                var isHeld = !lacking.Contains(entry) && routingManager.IsCurrent(routing);
+                areAllHeld &= isHeld;
+                if (isHeld && !routing.IsTemporaryReplica && store.Forget(entry.Key.Span, entry.Version))
+                {
+                    Interlocked.Increment(ref _released);
+                }
+            }
+        }
+
+        _offered = areAllHeld ? (routing.Import, limit) : default;
+
+        if (Released > releasedBefore)
+        {
+            Log.EntriesReleased(logger, (int)(Released - releasedBefore));
+        }
+    }
+
+    /// <summary>Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets none from another one.</summary>
+    private async Task<IReadOnlyList<KeyVersion>> OfferAsync(Member holder, KeyVersion[] entries, RoutingSnapshot routing)
+    {
+        var isOwner = routing.Knows(holder.Record.Identity);
+        var (lacking, _) = await sync.OfferAsync(holder, isOwner || !routing.IsTemporaryReplica ? entries : [], routing).ConfigureAwait(false);
+        return isOwner ? lacking : [];
+    }
+}

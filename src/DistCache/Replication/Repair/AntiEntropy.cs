@@ -1,0 +1,193 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Makes the copies of a slot equal on all its owners: after a copy that did not arrive, a temporary replica's copy that came late, or a
+/// crash between two copies. Every <see cref="Interval"/> each owner does this with each other owner:
+/// <list type="number">
+/// <item>It sends the digests of the slots that both own, and learns which differ.</item>
+/// <item>For those it offers its entries above the version up to which both agreed last time.</item>
+/// <item>It records the version up to which they agree now.</item>
+/// </list>
+/// If all owners of a slot agree up to a version, no other member has entries of it and no member is away, no older copy can return: see
+/// <see cref="ConfirmAsync"/>. An entry below the agreed version was on both sides. If one lacks it now, it was evicted there, or was a
+/// tombstone that has gone. That is no difference, so two full nodes that evict differently exchange nothing. Versions younger than
+/// <see cref="MinimumAge"/> are left out, since they may be in flight: see <see cref="StableTimestamp"/>.
+/// </summary>
+internal sealed class AntiEntropy(
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    SlotSync sync,
+    HintedHandoff hints,
+    DepartedMembers departed,
+    StableTimestamp stable,
+    BackgroundTasks tasks,
+    TimeProvider time,
+    Random random,
+    ILogger logger)
+{
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(30);
+
+    /// <summary>Longer if <see cref="ReplicationOptions.Timeout"/> requires it: see <see cref="StableTimestamp"/>.</summary>
+    public static readonly TimeSpan MinimumAge = TimeSpan.FromSeconds(10);
+
+    /// <summary>The limit for keys and values that are sent. After a batch this node pauses for as long as the limit demands.</summary>
+    private const int MaximumBytesPerSecond = 1 << 20;
+
+    /// <summary>
+    /// The shortest pause after a batch. A batch costs each side about a millisecond, so this limits the work to a hundredth of a core.
+    /// </summary>
+    private static readonly TimeSpan BatchPause = TimeSpan.FromMilliseconds(100);
+
+    private Dictionary<NodeIdentity, Dictionary<Slot, ulong>> _agreedClocks = [];
+    private NodeIdentity _agreedAs;
+
+    public async Task RunAsync()
+    {
+        // Nodes that start together must not all compare at the same moment.
+        await Task.Delay(Interval / 4 * random.NextDouble(), time, CancellationToken.None).ConfigureAwait(false);
+        await tasks.RepeatAsync(nameof(AntiEntropy), Interval, CompareWithAllAsync).ConfigureAwait(false);
+    }
+
+    /// <summary>Runs one round with each other owner.</summary>
+    public async Task CompareWithAllAsync()
+    {
+        stable.Note();
+        var isNobodyMissing = departed.IsNone;
+        var routing = routingManager.Current;
+        if (routing.SelfIndex < 0 || !routing.Import.IsComplete)
+        {
+            return;
+        }
+
+        // An agreement ends with the incarnation of either side, which may lack the agreed entries after it.
+        var self = routing.View.Self.Record.Identity;
+        _agreedClocks = _agreedClocks.Where(agreed => _agreedAs == self && routing.Knows(agreed.Key)).ToDictionary();
+        _agreedAs = self;
+
+        var upTo = stable.Limit;
+        var own = routing.OwnSlots();
+        var differing = new HashSet<NodeName>();
+        foreach (var owner in routing.Owners.Where(owner => !routing.IsSelf(owner)))
+        {
+            tasks.Stopping.ThrowIfCancellationRequested();
+            var shared = RoutingSnapshot.SlotsOf(owner, routing.SlotMap, own);
+            if (!shared.IsEmpty && !(CanCompare(owner, routing) && await TryAgreeAsync(owner, shared, routing).ConfigureAwait(false)))
+            {
+                differing.Add(owner.Name);
+            }
+        }
+
+        hints.HaveCompared(upTo, except: differing);
+        await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Tells the store, for each slot, up to which version no member can have an older copy. That is the lowest agreement with the other
+    /// owners, if
+    /// <list type="number">
+    /// <item>every member has answered, and uses the same slot map,</item>
+    /// <item>the members that do not own the slot have no entries of it,</item>
+    /// <item>and no member is away, neither before the round, since it might return in the middle of it, nor after it.</item>
+    /// </list>
+    /// One watermark for a slot costs 4 bytes and no messages for single keys. A member that left properly does not count as away, although
+    /// it may start again with a partitioned group: otherwise nothing would be confirmed for <c>TombstoneLifetime</c> after each
+    /// scale-down.
+    /// </summary>
+    private async ValueTask ConfirmAsync(ulong upTo, SlotSet slots, RoutingSnapshot routing, bool isNobodyMissing)
+    {
+        foreach (var member in routing.Others)
+        {
+            if (await sync.AskAsync(member, routing).ConfigureAwait(false) is not { } holdings || holdings.SlotMapHash != routing.SlotMap.Hash)
+            {
+                return;
+            }
+
+            var strays = holdings.Held.Copy();
+            strays.ExceptWith(RoutingSnapshot.SlotsOf(member, routing.SlotMap, slots));
+            slots.ExceptWith(strays);
+        }
+
+        if (!isNobodyMissing || !departed.IsNone || routing.IsDataPossiblyStale || !routingManager.IsCurrent(routing) || routingManager.Current.LiveMembers.Any(IsNew))
+        {
+            return;
+        }
+
+        foreach (var slot in slots)
+        {
+            store.Confirm(slot, AgreedByAll(slot, upTo, routing));
+        }
+
+        bool IsNew(Member member) => !routing.LiveMembers.Any(asked => asked.Record.Identity == member.Record.Identity);
+    }
+
+    private ulong AgreedByAll(Slot slot, ulong upTo, RoutingSnapshot routing)
+    {
+        foreach (var owner in routing.SlotMap.Owners(slot))
+        {
+            if (owner != routing.SelfIndex)
+            {
+                upTo = Math.Min(upTo, AgreedWith(routing[owner]).GetValueOrDefault(slot));
+            }
+        }
+
+        return upTo;
+    }
+
+    /// <summary>Offers the entries about which both sides may disagree; false if it did not complete.</summary>
+    private async ValueTask<bool> TryAgreeAsync(Member owner, SlotSet slots, RoutingSnapshot routing)
+    {
+        var upTo = stable.Limit;
+        if (await sync.FindDifferingAsync(owner, slots, routing).ConfigureAwait(false) is not { } differing)
+        {
+            return false;
+        }
+
+        var agreed = AgreedWith(owner);
+        var isComplete = true;
+        var pages = sync.Scan(differing, (key, info) => info.Version.Clock <= upTo && info.Version.Clock > agreed.GetValueOrDefault(Slot.Of(key)));
+        foreach (var (entries, isLast) in pages)
+        {
+            var (lacking, bytes) = await sync.OfferAsync(owner, entries, routing).ConfigureAwait(false);
+            Metrics.EntriesCompared(entries.Count);
+            isComplete &= lacking.Count == 0;
+
+            // An owner without room for what must not be evicted still takes the other entries.
+            if (lacking.Any(entry => store.IsEvictable(entry.Key.Span)) || (!isComplete && !CanCompare(owner, routing)))
+            {
+                return false;
+            }
+
+            if (!isLast || bytes > MaximumBytesPerSecond)
+            {
+                var pause = TimeSpan.FromSeconds((double)bytes / MaximumBytesPerSecond);
+                await Task.Delay(pause > BatchPause ? pause : BatchPause, time, CancellationToken.None).ConfigureAwait(false);
+            }
+        }
+
+        if (!differing.IsEmpty)
+        {
+            Log.SlotsCompared(logger, owner.Record.Identity, differing.Count);
+        }
+
+        foreach (var slot in isComplete ? slots : [])
+        {
+            agreed[slot] = upTo;
+        }
+
+        return isComplete;
+    }
+
+    private bool CanCompare(Member owner, RoutingSnapshot routing) => routingManager.IsCurrent(routing) && peerClient.IsUsable(owner);
+
+    private Dictionary<Slot, ulong> AgreedWith(Member owner) =>
+        _agreedClocks.TryGetValue(owner.Record.Identity, out var agreed) ? agreed : _agreedClocks[owner.Record.Identity] = [];
+}

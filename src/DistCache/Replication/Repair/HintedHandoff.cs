@@ -1,0 +1,134 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Keeps a hint for each copy that an owner did not store, because it was unreachable for a time too short to be suspected. The hints are
+/// replayed as soon as the owner answers again: otherwise it would serve the old version until the next round of <see cref="AntiEntropy"/>.
+/// While there are hints, this node probes the owner and does not wait for the next read or write. An owner that stays away is left to
+/// <see cref="AntiEntropy"/> and <see cref="SlotRebalancer"/>. A temporary replica in the place of a missing owner gets hints too.
+/// </summary>
+internal sealed class HintedHandoff(RoutingManager routingManager, PeerClient peerClient, SlotSync sync, BackgroundTasks tasks, TimeProvider time)
+{
+    public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>
+    /// The maximum number of hints for each owner. Beyond that only the newest clock is kept, and <see cref="AntiEntropy"/> repairs the
+    /// rest.
+    /// </summary>
+    public const int MaximumHints = 10_000;
+
+    private const int BatchSize = 1_000;
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<NodeName, List<KeyVersion>> _hints = [];
+
+    /// <summary>For each owner, the newest clock of the copies that it lacks and that have no hint.</summary>
+    private Dictionary<NodeName, ulong> _forgotten = [];
+
+    /// <summary>No owner is known to lack a copy. A hint counts until its replay has succeeded.</summary>
+    public bool AreNone
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _hints.Count == 0 && _forgotten.Count == 0;
+            }
+        }
+    }
+
+    public void AddHint(Member owner, KeyVersion entry)
+    {
+        bool isNew;
+        List<KeyVersion>? hints;
+        lock (_lock)
+        {
+            isNew = !_hints.TryGetValue(owner.Name, out hints);
+            hints ??= _hints[owner.Name] = [];
+            if (hints.Count < MaximumHints)
+            {
+                hints.Add(entry);
+            }
+            else
+            {
+                _forgotten[owner.Name] = Math.Max(_forgotten.GetValueOrDefault(owner.Name), entry.Version.Clock);
+            }
+        }
+
+        if (isNew)
+        {
+            // Each owner has a task of its own, so that a silent one does not delay the others. No timer runs while there are no hints.
+            _ = tasks.RepeatAsync(nameof(HintedHandoff), Interval, () => ReplayAsync(owner.Name, hints), () => IsReplayed(owner.Name, hints));
+        }
+    }
+
+    /// <summary>Anti-entropy has brought all owners except these up to date with each version up to a clock.</summary>
+    public void HaveCompared(ulong upTo, IReadOnlySet<NodeName> except)
+    {
+        lock (_lock)
+        {
+            _forgotten = _forgotten.Where(forgotten => forgotten.Value > upTo || except.Contains(forgotten.Key)).ToDictionary();
+        }
+    }
+
+    /// <summary>Whether no hint is left. A later hint starts a new list.</summary>
+    private bool IsReplayed(NodeName name, List<KeyVersion> hints)
+    {
+        lock (_lock)
+        {
+            return hints.Count == 0 && _hints.Remove(name);
+        }
+    }
+
+    private async Task ReplayAsync(NodeName name, List<KeyVersion> hints)
+    {
+        IReadOnlyList<KeyVersion> lacking = [];
+        while (lacking.Count == 0 && First(hints) is { Count: > 0 } oldest)
+        {
+            // Read the routing after the hints: a hint that comes later may be for an owner in a later slot map.
+            var routing = routingManager.Current;
+            var holder = routing.View.Find(name);
+
+            // If another node owns the slot by now, that node imports everything, and this one would never accept the copy.
+            var batch = holder is null ? [] : routing.ByHolder(oldest, static entry => Slot.Of(entry.Key.Span)).GetValueOrDefault(holder) ?? [];
+            lacking = batch.Count > 0 && await IsBackAsync(holder!, routing).ConfigureAwait(false)
+                ? (await sync.OfferAsync(holder!, batch, routing).ConfigureAwait(false)).Lacking
+                : batch;
+            lock (_lock)
+            {
+                // Only the replay removes hints, so these are still the first.
+                hints.RemoveRange(0, oldest.Count);
+                hints.AddRange(lacking);
+            }
+        }
+    }
+
+    private List<KeyVersion> First(List<KeyVersion> hints)
+    {
+        lock (_lock)
+        {
+            return [.. hints.Take(BatchSize)];
+        }
+    }
+
+    /// <summary>
+    /// An answer closes the circuit breaker. A missing one does not open it again, since this asks more often than the breaker lets other
+    /// requests try. A suspected owner gets no hints until the membership has heard from it too.
+    /// </summary>
+    private async ValueTask<bool> IsBackAsync(Member owner, RoutingSnapshot routing)
+    {
+        // A member that was declared dead keeps its hints: it may return before the slot map changes, with the same or a new incarnation.
+        var startedAt = time.GetTimestamp();
+        if (RoutingManager.CanHoldData(owner) && !peerClient.IsUsable(owner)
+            && await peerClient.SendAsync(owner.Address, new TouchRequest([]), Interval, tasks.Stopping).ConfigureAwait(false) is Ack reply)
+        {
+            await peerClient.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, Interval, tasks.Stopping).ConfigureAwait(false);
+        }
+
+        return peerClient.IsUsable(owner);
+    }
+}

@@ -1,0 +1,165 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Compares this node's copies with another member's, and sends what that member lacks:
+/// <list type="number">
+/// <item>The digests of slots tell which slots differ. <see cref="SlotRebalancer"/> then imports those, since a new owner lacks most of
+/// their entries.</item>
+/// <item>The keys and versions of entries tell which of them the other member lacks. It gets those. <see cref="SlotHandoff"/>,
+/// <see cref="AntiEntropy"/> and <see cref="HintedHandoff"/> do this.</item>
+/// </list>
+/// Doing it twice changes nothing.
+/// </summary>
+internal sealed class SlotSync(
+    RoutingManager routingManager, EntryStore store, PeerClient peerClient, DepartedMembers departed, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
+{
+    private const int FirstRentBytes = 4_096;
+
+    private const int ConcurrentSends = 16;
+
+    /// <summary>Says when this node takes no entries of the slots that it imports.</summary>
+    public ImportPause ImportPause { get; } = new(store, time);
+
+    /// <summary>Asks a member of which slots it has entries, and which members it misses; null if it does not answer.</summary>
+    public async ValueTask<SlotInventoryReply?> AskAsync(Member member, RoutingSnapshot routing)
+    {
+        var askedAt = time.GetTimestamp();
+        if (await SendAsync(member, new SlotInventoryRequest(routing.SlotMap.Hash), routing).ConfigureAwait(false) is not SlotInventoryReply reply)
+        {
+            return null;
+        }
+
+        routingManager.MergeReport(member.Record.Identity, reply, askedAt);
+        return reply;
+    }
+
+    public SlotInventoryReply Handle(SlotInventoryRequest request)
+    {
+        var routing = routingManager.Current;
+        var (missing, tombstoneLifetime) = departed.Report(routing.View.Self.Record.Identity);
+        return new(routing.SlotMap.Hash, store.HeldSlots(), missing, routing.Import.IsComplete && !routing.IsDataPossiblyStale, tombstoneLifetime);
+    }
+
+    /// <summary>Returns the slots whose digests differ; null if the member does not answer or has another slot map.</summary>
+    public async ValueTask<SlotSet?> FindDifferingAsync(Member member, SlotSet slots, RoutingSnapshot routing)
+    {
+        var reply = await SendAsync(member, new DigestRequest(slots, [.. slots.Select(store.DigestOf)], routing.SlotMap.Hash), routing).ConfigureAwait(false);
+        return reply is DigestReply { IsSameTable: true } digest ? digest.Differing : null;
+    }
+
+    public DigestReply Handle(DigestRequest request)
+    {
+        var isSameTable = request.SlotMapHash == routingManager.Current.SlotMap.Hash;
+        var differing = request.Slots.Take(request.Digests.Count).Where((slot, i) => store.DigestOf(slot) != request.Digests[i]);
+        return new DigestReply(isSameTable, isSameTable ? [.. differing] : []);
+    }
+
+    /// <summary>The keys and versions of this node's entries, in pages for <see cref="OfferAsync"/>.</summary>
+    public IEnumerable<(List<KeyVersion> Entries, bool IsLast)> Scan(SlotSet slots, Func<ReadOnlySpan<byte>, EntryInfo, bool> isWanted) =>
+        ScanPage<KeyVersion>.Scan(store, slots, isWanted, static (key, info) => new(key, info.Version));
+
+    /// <summary>
+    /// Sends a member those of the entries that it lacks. Returns the entries that it still lacks then, and how many bytes of keys and values
+    /// were sent.
+    /// </summary>
+    public async Task<(IReadOnlyList<KeyVersion> Lacking, long Bytes)> OfferAsync(Member member, IReadOnlyList<KeyVersion> entries, RoutingSnapshot routing)
+    {
+        if (entries.Count == 0 || routing.IsDataPossiblyStale)
+        {
+            return (entries, 0);
+        }
+
+        var bytes = entries.Sum(static entry => (long)entry.Key.Length);
+        if (await SendAsync(member, new CompareRequest(entries, routing.SlotMap.Hash), routing).ConfigureAwait(false) is not CompareReply { IsOwner: true } reply)
+        {
+            return (entries, bytes);
+        }
+
+        // A few at a time: each value takes memory until it is sent.
+        List<KeyVersion> lacking = [];
+        var isAnswering = true;
+        foreach (var few in reply.Lacking.Distinct().Where(position => position >= 0 && position < entries.Count).Select(position => entries[position]).Chunk(ConcurrentSends))
+        {
+            // If the member no longer answers, each of the remaining entries would wait for it too.
+            var sent = isAnswering ? await Task.WhenAll(few.Select(entry => SendAsync(member, entry, routing))).ConfigureAwait(false) : new int?[few.Length];
+            isAnswering = isAnswering && peerClient.IsUsable(member);
+            bytes += sent.Sum(static length => length ?? 0);
+            lacking.AddRange(few.Where((_, i) => sent[i] is null));
+        }
+
+        return (lacking, bytes);
+    }
+
+    /// <summary>Says which entries of another node this one lacks, as an owner or a temporary replica.</summary>
+    public CompareReply Handle(CompareRequest request)
+    {
+        var routing = routingManager.Current;
+        if (request.SlotMapHash != routing.SlotMap.Hash
+            || (!routing.IsTemporaryReplica && request.Held.Any(held => routing.RoleOf(Slot.Of(held.Key.Span)) == SlotRole.NonOwner)))
+        {
+            return new CompareReply(IsOwner: false, []);
+        }
+
+        int[] lacking = [.. Enumerable.Range(0, request.Held.Count).Where(position => IsLacking(request.Held[position]))];
+        var mustWait = lacking.Any(position => routing.Import.IsPending(Slot.Of(request.Held[position].Key.Span))) && ImportPause.IsOn(routing);
+        return mustWait ? new CompareReply(IsOwner: false, []) : new CompareReply(IsOwner: true, lacking);
+    }
+
+    private bool IsLacking(KeyVersion entry) =>
+        store.Read(entry.Key.Span, [], renew: false, out var info, out _) == LookupOutcome.Miss || info.Version < entry.Version;
+
+    /// <summary>
+    /// Sends an entry. Returns the length of its value; 0 if this node no longer has that version and so has nothing to send; null if the
+    /// member did not take it.
+    /// </summary>
+    private async Task<int?> SendAsync(Member member, KeyVersion entry, RoutingSnapshot routing)
+    {
+        var buffer = ValueBufferPool.Rent(FirstRentBytes);
+        try
+        {
+            var outcome = store.Read(entry.Key.Span, buffer, renew: false, out var info, out var length);
+            while (outcome == LookupOutcome.TooSmall)
+            {
+                ValueBufferPool.Return(buffer);
+                buffer = ValueBufferPool.Rent(length);
+                outcome = store.Read(entry.Key.Span, buffer, renew: false, out info, out length);
+            }
+
+            if (outcome == LookupOutcome.Miss || info.Version != entry.Version)
+            {
+                return 0;
+            }
+
+            var remaining = info.ToRemaining(time.GetUtcNow().ToUnixTimeMilliseconds());
+            var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, buffer.AsMemory(0, length));
+            var request = new ReplicateRequest(record, routing.SlotMap.Hash, IsTemporary: routing.SlotMap.IndexOf(member.Name) < 0);
+            return await SendAsync(member, request, routing).ConfigureAwait(false) switch
+            {
+                ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => length,
+                ReplicateReply { Outcome: ReplicateOutcome.Refused } refusal when !IsOfferedAgain(entry, refusal.Held, routing) => length,
+                _ => null,
+            };
+        }
+        finally
+        {
+            ValueBufferPool.Return(buffer);
+        }
+    }
+
+    /// <summary>
+    /// A refused entry counts as evicted at that member. One that must not be evicted is offered again if it waits for a database, if this node would otherwise drop it, or
+    /// if the member still has an older version. Not in other cases: a full owner would get the same values without end, and no repair behind them.
+    /// </summary>
+    private bool IsOfferedAgain(KeyVersion entry, EntryVersion held, RoutingSnapshot routing) =>
+        !store.IsEvictable(entry.Key.Span)
+        && (EntryKey.IsRecord(entry.Key.Span) || routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner || (held != default && held < entry.Version.Previous()));
+
+    private ValueTask<PeerReply> SendAsync(Member member, PeerRequest request, RoutingSnapshot routing) =>
+        peerClient.SendAsync(member, request, routing, options.Timeout, tasks.Stopping);
+}

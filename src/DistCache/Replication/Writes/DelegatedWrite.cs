@@ -1,0 +1,151 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Asks the acting primary to coordinate a write that could not go to the owners directly, or that not all of them have stored. The acting
+/// primary is the first owner in ring order that is likely to answer: see <see cref="CoordinatorSelector"/>.
+/// <list type="number">
+/// <item>It stores the entry, and sends it to all other owners at once: see <see cref="ReplicaWriteHandler.LeadAsync"/>.</item>
+/// <item>For an owner that does not store its copy it keeps a hint, and uses the next node on the ring as a temporary replica.</item>
+/// <item>The write is acknowledged when enough copies exist. It never needs more copies than there are reachable members.</item>
+/// <item>If all owners refuse because they do not own the slot, the writer asks them again after a delay. If their slot maps differ, a node
+/// that owns the slot in its own one coordinates.</item>
+/// <item>If the writer's slot map has changed meanwhile, the entry also goes to the owners in the new one before the write is
+/// acknowledged.</item>
+/// <item>If an owner has a higher version and the caller still waits, the writer tries again with a new version above that.</item>
+/// </list>
+/// </summary>
+internal sealed class DelegatedWrite(
+    PendingWrite write, RoutingManager routingManager, ReplicaWriteHandler replicaWrites, PeerClient peerClient, HybridClock clock, TimeProvider time, ReplicationOptions options)
+{
+    /// <summary>How many versions a write gets, if owners have higher ones, before another owner is asked to coordinate it.</summary>
+    private const int MaximumVersions = 3;
+
+    private readonly CoordinatorSelector _selector = new(Slot.Of(write.Entry.Key.Span), peerClient, time, mayGuess: write.Entry.Value.Length <= PeerLimits.InlineBytes);
+    private bool _needsNewVersion = write.NeedsNewVersion;
+    private int _rejectedVersions = write.NeedsNewVersion ? 1 : 0;
+    private string? _cause = write.Cause;
+
+    /// <summary>The write has enough copies under an earlier slot map. That counts if no owner of the present one answers.</summary>
+    private WriteReply? _acknowledged;
+
+    /// <summary>The last reply of a coordinator that made too few copies.</summary>
+    private WriteReply? _incomplete;
+
+    /// <summary>Asks coordinators until the write is acknowledged, or cannot be acknowledged any more.</summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async ValueTask<WriteReply> RunAsync(CancellationToken cancellationToken)
+    {
+        var entry = write.Entry;
+        var request = new WriteRequest(
+            entry.Key, entry.Flags == EntryFlags.Tombstone, entry.Version, entry.Remaining, entry.Value, options.WriteAck, SlotMapHash: 0, SkipsPrimary: false);
+        var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
+        var total = WriteCoordinator.TimeoutFor(entry.Value.Length, options);
+        if (write.Lost is var (primary, fault))
+        {
+            _selector.GiveUp(primary, fault);
+        }
+
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var routing = routingManager.Current;
+
+            // The extra time in this sum is for earlier attempts. The next request adds its own extra time to its timeout.
+            var left = total + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
+            var target = left > TimeSpan.Zero ? _selector.Find(routing) : null;
+            if (target is null && _acknowledged is null && await _selector.TryRestAsync(left, entry.Value.Length, cancellationToken).ConfigureAwait(false))
+            {
+                _needsNewVersion |= isSmall && _selector.ForgetWhoIsAhead();
+                continue;
+            }
+
+            if (_acknowledged is null && isSmall && left > TimeSpan.Zero && (target is null || !peerClient.IsReachable(target, routing)) && _selector.ForgetWhoIsAhead())
+            {
+                // No other node can confirm this version or a newer one. Retry with a new version until a coordinator has made enough
+                // copies.
+                _needsNewVersion = true;
+                continue;
+            }
+
+            if (target is null)
+            {
+                var needed = WriteCoordinator.CopiesNeeded(request.Ack, routing.SlotMap.ReplicaCount);
+                return _acknowledged ?? (_incomplete ?? new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, needed, 0)) with { Cause = _cause };
+            }
+
+            request = request with { Version = NextVersion(request.Version, routing), SlotMapHash = routing.SlotMap.Hash, SkipsPrimary = _selector.HasWaited };
+            var reply = routing.IsSelf(target)
+                ? await replicaWrites.LeadAsync(routing, Slot.Of(entry.Key.Span), request, left + request.ExtraTime).WaitAsync(cancellationToken).ConfigureAwait(false)
+                : await peerClient.SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, total), cancellationToken).ConfigureAwait(false);
+            if (Consider(reply, target, routing) is { } result)
+            {
+                return result;
+            }
+        }
+    }
+
+    /// <summary>
+    /// A write that was acknowledged or cancelled gets no new version, since later writes may exist. The new version is made before the
+    /// check: if the caller cancels after it, the caller's next write is above it.
+    /// </summary>
+    private EntryVersion NextVersion(EntryVersion last, RoutingSnapshot routing)
+    {
+        var next = _needsNewVersion ? new EntryVersion(clock.Next(), routing.Origin) : last;
+        _needsNewVersion = false;
+        return write.IsAwaited ? next : last;
+    }
+
+    /// <summary>
+    /// Half of the total for the first attempt, then three quarters of what is left, in which a coordinator can wait for one silent
+    /// replica. If no other node can be asked, all that is left.
+    /// </summary>
+    private TimeSpan TimeoutOfAttempt(Member target, RoutingSnapshot routing, TimeSpan left, TimeSpan total) =>
+        _selector.IsLastResort(target, routing) ? left
+        : _selector.HasWaited ? left * 0.75
+        : left > total / 2 ? total / 2
+        : left;
+
+    /// <summary>The result of the write; null if another attempt follows.</summary>
+    private WriteReply? Consider(PeerReply reply, Member target, RoutingSnapshot routing)
+    {
+        switch (reply)
+        {
+            case WriteReply { Outcome: WriteOutcome.Older } when _acknowledged is null && write.IsAwaited && ++_rejectedVersions < MaximumVersions:
+                // The reply has advanced the clock, so the next version is above the one that the owner has.
+                _needsNewVersion = true;
+                return null;
+            case WriteReply { Outcome: WriteOutcome.Older } superseded
+                when write.IsAwaited && Math.Max(superseded.Copies, _selector.IsAhead(target, routing)) < superseded.NeededCopies:
+                // Others write this key all the time. Their later version may win, since they wrote while this write was waiting. But
+                // it may still be on its way to the other owners, and both would be lost if the coordinator died now: so enough owners
+                // must have that version or this one.
+                return null;
+            case WriteReply { Outcome: WriteOutcome.Acknowledged or WriteOutcome.Older } written:
+                // The slot map may have changed: a joining node learns of some members later than of others, and the primary may be one
+                // of those.
+                _acknowledged = written with { Outcome = WriteOutcome.Acknowledged };
+                return routingManager.IsCurrent(routing) ? _acknowledged : null;
+            case WriteReply { Outcome: WriteOutcome.NotMine } refusal:
+                _selector.Refuses(target, routing, refusal.SlotMapHash);
+                return null;
+            case WriteReply { Outcome: WriteOutcome.Unavailable, Copies: > 0 } incomplete:
+                // A reachable owner has not stored its copy. Most likely it has restarted, and the call ended with its earlier
+                // incarnation.
+                _incomplete = incomplete;
+                _cause ??= incomplete.Cause ?? $"Node {target.Name} at {target.Address} could not send a copy to another owner.";
+                _selector.Refuses(target, routing, incomplete.SlotMapHash);
+                return null;
+            case WriteReply last:
+                return _acknowledged ?? last;
+            default:
+                _selector.GiveUp(target, reply);
+                _cause ??= ReplicaWriter.CauseOf(target, reply);
+                return null;
+        }
+    }
+}

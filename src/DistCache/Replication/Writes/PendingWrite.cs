@@ -1,0 +1,123 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Counts the copies of a write that its writer sends to all owners itself. It is acknowledged when the primary and enough other owners have
+/// stored the entry. A caller that cancels does not end the calls.
+/// </summary>
+/// <param name="coordinator">Ends the write when all calls have ended.</param>
+/// <param name="entry">The entry to write.</param>
+/// <param name="routing">The routing in which the owners were found.</param>
+/// <param name="needed">The number of owners that must store it, including the primary.</param>
+/// <param name="token">The caller's token.</param>
+internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord entry, RoutingSnapshot routing, int needed, CancellationToken token)
+    : TaskCompletionSource<WriteReply>
+{
+    private readonly Lock _lock = new();
+    private int _ended;
+    private int _copies;
+    private bool _isAtPrimary;
+
+    /// <summary>The entry as it is sent to each owner.</summary>
+    public ReplicateRequest Request { get; } = new(entry, routing.SlotMap.Hash, IsTemporary: false);
+
+    public EntryRecord Entry => Request.Entry;
+
+    public RoutingSnapshot Routing => routing;
+
+    public required long StartedAt { get; init; }
+
+    /// <summary>The pooled array with the entry's bytes; empty if they are elsewhere.</summary>
+    public required byte[] Rented { get; init; }
+
+    /// <summary>The primary and its fault, if it did not answer.</summary>
+    public (Member Primary, PeerFault Fault)? Lost { get; private set; }
+
+    /// <summary>An owner that did not store its copy, the primary if it is one of them, and why.</summary>
+    public string? Cause { get; private set; }
+
+    /// <summary>An owner has a higher version, or cannot store this one.</summary>
+    public bool NeedsNewVersion { get; set; }
+
+    public bool IsAcknowledged { get; private set; }
+
+    /// <summary>The caller is still waiting.</summary>
+    public bool IsAwaited => !IsAcknowledged && !token.IsCancellationRequested;
+
+    /// <summary>This node is an owner and has stored the entry. Its copy counts when the near copies of the older value have gone.</summary>
+    public async Task HoldAsync(Task dropped, bool isPrimary)
+    {
+        await dropped.ConfigureAwait(false);
+        Count(routing.View.Self, isPrimary, reply: null);
+    }
+
+    /// <summary>Sends the entry to another owner.</summary>
+    public void Send(Member owner, bool isPrimary, PeerClient peerClient, TimeSpan timeout) =>
+        peerClient.Send(owner, new CopyCall(this, owner, isPrimary), timeout, CancellationToken.None);
+
+    /// <summary>Counts the reply of an owner; without one, this node's own copy.</summary>
+    private void Count(Member owner, bool isPrimary, PeerReply? reply)
+    {
+        if (reply is not null)
+        {
+            coordinator.Record(this, owner, isPrimary, reply);
+        }
+
+        bool isLast, isEnough;
+        lock (_lock)
+        {
+            switch (reply)
+            {
+                // If the owner uses another slot map, the copy may be on the wrong node and does not count.
+                case ReplicateReply { Outcome: ReplicateOutcome.Applied } stored when stored.SlotMapHash == Request.SlotMapHash:
+                case null:
+                    _copies++;
+                    _isAtPrimary |= isPrimary;
+                    break;
+                case ReplicateReply { Outcome: ReplicateOutcome.Older or ReplicateOutcome.Refused }:
+                    NeedsNewVersion = true;
+                    break;
+                case PeerFault fault when isPrimary || Cause is null:
+                    Lost = isPrimary ? (owner, fault) : null;
+                    Cause = ReplicaWriter.CauseOf(owner, fault);
+                    break;
+            }
+
+            // If the slot map has changed, the new owners must store the entry too before the write is acknowledged.
+            isEnough = !IsAcknowledged && _isAtPrimary && _copies >= needed && !NeedsNewVersion && coordinator.IsCurrent(routing);
+            IsAcknowledged |= isEnough;
+            isLast = ++_ended == routing.SlotMap.OwnerCount;
+        }
+
+        var led = isLast ? coordinator.End(this, isComplete: IsAcknowledged && _copies == _ended) : null;
+        if (led is not null && !IsAcknowledged)
+        {
+            _ = FollowAsync(led);
+        }
+
+        // Last: it may run the caller's code, which may block until this write has ended.
+        if (isEnough)
+        {
+            SetResult(new WriteReply(WriteOutcome.Acknowledged, Request.SlotMapHash, needed, needed));
+        }
+    }
+
+    private async Task FollowAsync(Task<WriteReply> led)
+    {
+        await ((Task)led).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // A write whose caller has cancelled gets no new version. So an owner's higher one counts, and the reply says nothing about this write.
+        _ = token.IsCancellationRequested ? TrySetCanceled(token) : TrySetFromTask(led);
+    }
+
+    private sealed class CopyCall(PendingWrite write, Member owner, bool isPrimary) : PeerCall
+    {
+        public override ReplicateRequest Request => write.Request;
+
+        // The caller learns of an exception of the transport: it occurs again when the coordinator is asked.
+        protected override void OnEnded(PeerReply? reply, Exception? error) => write.Count(owner, isPrimary, reply ?? PeerClient.FaultOf(error!));
+    }
+}

@@ -1,0 +1,264 @@
+using System.Buffers;
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Handles writes at an owner, for callers on this node and for other nodes. It stores a copy; or, as the acting primary, it coordinates
+/// the write: stores the entry, sends it to all other owners, and reports how many copies exist.
+/// </summary>
+internal sealed class ReplicaWriteHandler(
+    RoutingManager routingManager, EntryStore store, PeerClient peerClient, HintedHandoff hints, NearCopyDirectory nearDirectory, RunningWrites runningWrites, HybridClock clock, TimeProvider time, ReplicationOptions options)
+{
+    /// <summary>The versions of the last changes that this node has stored, each with the version that it was made from.</summary>
+    public RecentVersions<EntryVersion> MadeFrom { get; } = new();
+
+    /// <summary>Decides whether this node may acknowledge writes.</summary>
+    public AnsweringMembers Answering { get; } = new(peerClient, time, options);
+
+    /// <summary>The plain writes that met a change of the same key.</summary>
+    public OvertakenWrites Overtaken { get; } = new();
+
+    /// <summary>Coordinates a write for another node.</summary>
+    public async ValueTask<PeerReply> HandleAsync(WriteRequest request)
+    {
+        var routing = routingManager.Current;
+        var slot = Slot.Of(request.Key.Span);
+        return routing.RoleOf(slot) == SlotRole.NonOwner
+            ? new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, 0, 0)
+            : await LeadAsync(routing, slot, request, WriteCoordinator.TimeoutFor(request.Value.Length, options) + request.ExtraTime).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Completes with the reply when no member can serve an older value from a near copy. A version that this node has already may be one whose copies are still
+    /// being dropped, so that counts too.
+    /// </summary>
+    public ValueTask<PeerReply> AfterDropsAsync(ReadOnlySpan<byte> key, ReplicateReply reply)
+    {
+        var dropped = nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false);
+        return dropped.IsCompletedSuccessfully ? new(reply) : WaitAsync(dropped, reply);
+
+        static async ValueTask<PeerReply> WaitAsync(Task dropped, PeerReply reply)
+        {
+            await dropped.ConfigureAwait(false);
+            return reply;
+        }
+    }
+
+    /// <summary>Stores a copy that another node has sent.</summary>
+    /// <param name="request">The copy.</param>
+    /// <param name="sender">The origin of the sender's versions.</param>
+    public ReplicateReply Handle(ReplicateRequest request, uint sender = 0)
+    {
+        var entry = request.Entry;
+        if (Refuse(entry, request.IsTemporary) is { } refusal)
+        {
+            return refusal;
+        }
+
+        // A write that is rejected for lack of room must leave the older value as it is.
+        var isNew = !store.IsEvictable(entry.Key.Span) && entry.Version.Origin == sender && IsUnderWay(entry);
+        var outcome = (isNew ? Apply(entry, out var held) : Take(entry, out held)) switch
+        {
+            ApplyOutcome.Applied => ReplicateOutcome.Applied,
+            ApplyOutcome.Older when IsIncluded(entry.Version, held, isFromWriter: entry.Version.Origin == sender) => ReplicateOutcome.Applied,
+            ApplyOutcome.Older => ReplicateOutcome.Older,
+            _ => ReplicateOutcome.Refused,
+        };
+
+        // The slot map as it is now: a node that imports the slot under a later one either finds this copy here, or the writer learns of
+        // that slot map.
+        return new ReplicateReply(outcome, held, routingManager.Current.SlotMap.Hash);
+    }
+
+    /// <summary>Whether the caller of this write may still wait for it.</summary>
+    private bool IsUnderWay(EntryRecord entry) =>
+        (clock.Current - entry.Version.Clock) >> HybridClock.CounterBits < WriteCoordinator.TimeoutFor(entry.Value.Length, options).TotalMilliseconds;
+
+    /// <summary>The refusal of a copy that this node must not store; null if it may.</summary>
+    private ReplicateReply? Refuse(EntryRecord entry, bool isTemporary)
+    {
+        var routing = routingManager.Current;
+        if (!isTemporary && routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner)
+        {
+            Metrics.ReplicaRefused("not_mine");
+            return new ReplicateReply(ReplicateOutcome.NotMine, default, routing.SlotMap.Hash);
+        }
+
+        if (!clock.TryMerge(entry.Version.Clock))
+        {
+            Metrics.ReplicaRefused("future_version");
+            return new ReplicateReply(ReplicateOutcome.Refused, default, routing.SlotMap.Hash);
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Whether the held entry is a change that was made from this plain write, or from a later one. Then the write has taken effect. If its writer wrote again, it would undo
+    /// the change.
+    /// </summary>
+    private bool IsIncluded(EntryVersion written, EntryVersion held, bool isFromWriter) =>
+        (MadeFrom.TryGet(held, out var source) && source >= written) || (isFromWriter && !Overtaken.TryRefuse(written));
+
+    /// <summary>Stores the copy of a change that another node leads, unless this node has a third node's version that the change was not made from.</summary>
+    public ReplicateReply Handle(ChangeCopyRequest request)
+    {
+        var entry = request.Entry;
+        if (Refuse(entry, request.IsTemporary) is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (MadeFrom.TryGet(entry.Version, out _))
+        {
+            // It arrives twice. This node may have made another change from it by now, so to refuse it would be wrong.
+            return new ReplicateReply(ReplicateOutcome.Applied, entry.Version, routingManager.Current.SlotMap.Hash);
+        }
+
+        // The leader's own versions are earlier attempts of the same change, or later changes that have overtaken this one. And a change that was made without the
+        // version from which this one was made has failed: otherwise its leader would have got that version from an owner.
+        var outcome = Apply(entry, new ReplaceCondition(request.MadeFrom, entry.Version.Origin), Admission.Copy, out var held);
+        while (outcome == ApplyOutcome.Older && held < entry.Version && MadeFrom.TryGet(held, out var source) && source < request.MadeFrom)
+        {
+            outcome = Apply(entry, new ReplaceCondition(held), Admission.Copy, out held);
+        }
+
+        if (outcome == ApplyOutcome.Applied)
+        {
+            MadeFrom.GetOrAdd(entry.Version, request.MadeFrom);
+        }
+
+        var isStored = outcome == ApplyOutcome.Applied || (outcome == ApplyOutcome.Older && held.Origin == entry.Version.Origin);
+        var result = isStored ? ReplicateOutcome.Applied : outcome == ApplyOutcome.Older ? ReplicateOutcome.Older : ReplicateOutcome.Refused;
+        return new ReplicateReply(result, held, routingManager.Current.SlotMap.Hash);
+    }
+
+    /// <summary>
+    /// Stores a copy that other nodes have too. If it is too large for this node, a tombstone replaces the older version here, as if the
+    /// copy had been evicted. If it must not be evicted, the tombstone stays below its version: this node still lacks the copy, and takes it
+    /// when there is room.
+    /// </summary>
+    public ApplyOutcome Take(EntryRecord entry, out EntryVersion held)
+    {
+        var outcome = Apply(entry, ReplaceCondition.None, Admission.Copy, out held);
+        if (outcome != ApplyOutcome.TooLarge)
+        {
+            return outcome;
+        }
+
+        var isEvictable = store.IsEvictable(entry.Key.Span);
+        if (isEvictable || held != default)
+        {
+            var lifetime = new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0);
+            var version = isEvictable ? entry.Version : entry.Version.Previous();
+            Apply(entry with { Version = version, Remaining = lifetime, Flags = EntryFlags.Tombstone, Value = default }, out held);
+        }
+
+        Metrics.ReplicaRefused("too_large");
+        return outcome;
+    }
+
+    /// <summary>Stores an entry from another node, whose times are given as remaining durations.</summary>
+    public ApplyOutcome Apply(EntryRecord entry, out EntryVersion held) => Apply(entry, ReplaceCondition.None, Admission.New, out held);
+
+    private ApplyOutcome Apply(EntryRecord entry, in ReplaceCondition condition, Admission admission, out EntryVersion held)
+    {
+        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        var info = new EntryInfo(entry.Version, entry.Remaining.ToExpiration(now), entry.Remaining.ToLastAccess(now), entry.Flags);
+        var outcome = store.Apply(entry.Key.Span, info, new ReadOnlySequence<byte>(entry.Value), condition, out held, admission);
+        if (outcome == ApplyOutcome.Applied)
+        {
+            // Also where no caller waits for it, as after a repair.
+            _ = nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false);
+        }
+
+        return outcome;
+    }
+
+    /// <summary>Coordinates a write as the acting primary.</summary>
+    public async Task<PeerReply> LeadAsync(RoutingSnapshot routing, Slot slot, WriteRequest request, TimeSpan left)
+    {
+        // Before anything is awaited: this copies the value, and the caller may cancel and use its buffer again.
+        using var writer = WriterOf(
+            new EntryRecord(request.Key, request.Version, request.Remaining, request.Remove ? EntryFlags.Tombstone : EntryFlags.None, request.Value), madeFrom: null, routing, left);
+        if (options.MinimumMembers > 1 && await Answering.CountAsync(routing, routing.LiveMembers).ConfigureAwait(false) is var reachable && reachable < options.MinimumMembers)
+        {
+            return new WriteReply(WriteOutcome.TooFewMembers, routing.SlotMap.Hash, options.MinimumMembers, reachable);
+        }
+
+        if (!clock.TryMerge(request.Version.Clock))
+        {
+            Metrics.ReplicaRefused("future_version");
+            return new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, 1, 0);
+        }
+
+        var needed = Needed(routing, request.Ack);
+        var applied = Apply(writer.Entry, out var held);
+        var dropped = nearDirectory.DropAsync(writer.Entry.Key.Span, slot, isLeading: true);
+        if (applied != ApplyOutcome.Applied)
+        {
+            await dropped.ConfigureAwait(false);
+            clock.TryMerge(held.Clock);
+            return applied == ApplyOutcome.Older
+                ? new WriteReply(WriteOutcome.Older, routing.SlotMap.Hash, Needed(routing, request.Ack), 1)
+                : new WriteReply(WriteOutcome.TooLarge, routing.SlotMap.Hash, 0, 0);
+        }
+
+        writer.SendToOwners(skipsEarlier: request.SkipsPrimary);
+        await writer.WaitAsync(needed).ConfigureAwait(false);
+        await dropped.ConfigureAwait(false);
+        clock.TryMerge(writer.Newer.Clock);
+        var stored = writer.Stored + writer.Ahead.Count;
+        if (routingManager.Current.SlotMap is var slotMap
+            && (!ReferenceEquals(slotMap, routing.SlotMap) || (runningWrites.IsClosed && stored < WriteCoordinator.CopiesNeeded(request.Ack, slotMap.ReplicaCount))))
+        {
+            // The owners in the new slot map may have finished their import from this node before the write: the copies count only once
+            // those owners have them. And a closed node reaches no other node, which says nothing about how many copies there can be.
+            return new WriteReply(WriteOutcome.NotMine, slotMap.Hash, 0, 0);
+        }
+
+        if (options.MinimumMembers > 1 && await Answering.CountAsync(routing, routing.LiveMembers).ConfigureAwait(false) is var remaining && remaining < options.MinimumMembers)
+        {
+            // The partition began during the write.
+            return new WriteReply(WriteOutcome.TooFewMembers, routing.SlotMap.Hash, options.MinimumMembers, remaining);
+        }
+
+        // A member that failed during the write is no longer reachable, and not needed either.
+        needed = Needed(routing, request.Ack);
+        var outcome = writer.Newer > request.Version ? WriteOutcome.Older
+            : stored >= needed ? WriteOutcome.Acknowledged
+            : writer.CannotReachQuorum ? WriteOutcome.TooLarge
+            : WriteOutcome.Unavailable;
+        return new WriteReply(outcome, routing.SlotMap.Hash, needed, stored) { Cause = writer.Cause };
+    }
+
+    /// <summary>Prepares the copies of an entry that this node coordinates. The entry's bytes are copied.</summary>
+    /// <param name="entry">The entry.</param>
+    /// <param name="madeFrom">For a change, the version from which the entry was computed.</param>
+    /// <param name="routing">The routing in which this node owns the entry.</param>
+    /// <param name="limit">How long a caller waits for the copies.</param>
+    public ReplicaWriter WriterOf(EntryRecord entry, EntryVersion? madeFrom, RoutingSnapshot routing, TimeSpan limit)
+    {
+        var buffer = ValueBufferPool.Rent(entry.Key.Length + entry.Value.Length);
+        entry.Key.CopyTo(buffer);
+        entry.Value.CopyTo(buffer.AsMemory(entry.Key.Length));
+        var copy = entry with { Key = buffer.AsMemory(0, entry.Key.Length), Value = buffer.AsMemory(entry.Key.Length, entry.Value.Length) };
+        return new ReplicaWriter(copy, buffer, madeFrom, routing, limit, peerClient, hints, Overtaken, time, options);
+    }
+
+    /// <summary>
+    /// The copies that the write needs: never more than there are members that are reachable now and not leaving, since no others store
+    /// copies.
+    /// </summary>
+    private int Needed(RoutingSnapshot routing, WriteAck ack)
+    {
+        var reachable = routing.Owners.Concat(routing.Waiting).Count(member => peerClient.IsReachable(member, routing));
+        return Math.Min(WriteCoordinator.CopiesNeeded(ack, routing.SlotMap.ReplicaCount), Math.Max(1, reachable));
+    }
+}

@@ -1,0 +1,268 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Sends the copies of one entry that this node coordinates, and counts them. All owners get theirs at once. If one does not store its copy,
+/// this node keeps a hint for it (<see cref="HintedHandoff"/>), and the next temporary replica takes its place.
+/// </summary>
+/// <remarks>Only one caller at a time. After <see cref="Dispose"/> the copies that are still under way are completed in the background.</remarks>
+/// <param name="entry">The entry, in the buffer.</param>
+/// <param name="buffer">The pooled buffer. A slow replica may read it after the acknowledgement.</param>
+/// <param name="madeFrom">For a change, the version from which the entry was computed. A member refuses its copy if it has another node's later version.</param>
+/// <param name="routing">The routing in which this node owns the entry.</param>
+/// <param name="limit">How long a caller waits for the copies.</param>
+/// <param name="peerClient">Sends the copies.</param>
+/// <param name="hints">Keeps the hints.</param>
+/// <param name="overtaken">Knows which plain writes a change may replace.</param>
+/// <param name="time">The clock.</param>
+/// <param name="options">The timeout of a copy.</param>
+internal sealed class ReplicaWriter(
+    EntryRecord entry,
+    byte[] buffer,
+    EntryVersion? madeFrom,
+    RoutingSnapshot routing,
+    TimeSpan limit,
+    PeerClient peerClient,
+    HintedHandoff hints,
+    OvertakenWrites overtaken,
+    TimeProvider time,
+    ReplicationOptions options) : IDisposable
+{
+    private readonly long _startedAt = time.GetTimestamp();
+    private readonly IEnumerator<Member> _temporaryReplicas = TemporaryReplicas(routing, Slot.Of(entry.Key.Span), peerClient).GetEnumerator();
+    private readonly List<(Copy Copy, Task<PeerReply> Reply)> _sending = [];
+    private readonly List<Member> _ahead = [];
+    private bool _wasRefused;
+
+    /// <summary>The entry, until <see cref="Dispose"/>.</summary>
+    public EntryRecord Entry => entry;
+
+    /// <summary>The members that have stored this version, including this node.</summary>
+    public int Stored { get; private set; } = 1;
+
+    /// <summary>The members that have a later version.</summary>
+    public IReadOnlyList<Member> Ahead => _ahead;
+
+    /// <summary>The highest version that one of them has; default if there is none.</summary>
+    public EntryVersion Newer { get; private set; }
+
+    /// <summary>A member did not answer, so it may have stored its copy or not.</summary>
+    public bool HasFailed { get; private set; }
+
+    /// <summary>A member has refused its copy for good, and no other failed for another reason: no more copies will come.</summary>
+    public bool CannotReachQuorum => _wasRefused && !HasFailed;
+
+    /// <summary>The first node that did not store its copy, and why; null if all have stored theirs so far.</summary>
+    public string? Cause { get; private set; }
+
+    /// <summary>Says which node did not store its copy, and why.</summary>
+    public static string CauseOf(Member member, PeerReply reply) =>
+        $"Node {member.Name} at {member.Address} did not store it: {(reply is PeerFault fault ? fault.Reason : "it refused the entry.")}";
+
+    /// <summary>Sends to all other owners, and to temporary replicas for those that are missing or unlikely to answer.</summary>
+    /// <param name="except">An owner that has the entry already.</param>
+    /// <param name="skipsEarlier">The owners before this node did not answer the writer. They get their copies, but nothing waits for them.</param>
+    public void SendToOwners(Member? except = null, bool skipsEarlier = false)
+    {
+        var isBeforeSelf = true;
+        foreach (var index in routing.SlotMap.Owners(Slot.Of(entry.Key.Span)))
+        {
+            var owner = routing[index];
+            if (routing.IsSelf(owner))
+            {
+                isBeforeSelf = false;
+            }
+            else if (owner != except && peerClient.IsUsable(owner) && !(skipsEarlier && isBeforeSelf))
+            {
+                Send(new Copy(owner, IsAwaited: isBeforeSelf, IsReplaceable: true));
+            }
+            else if (owner != except)
+            {
+                SendToTemporaryReplica();
+                if (RoutingManager.CanHoldData(owner))
+                {
+                    Send(new Copy(owner));
+                }
+                else
+                {
+                    // Declared dead, but still in the slot map. If it returns before the slot map changes, its import may be over before
+                    // this node learns of the return.
+                    AddHint(owner);
+                }
+            }
+        }
+
+        // Anti-entropy compares owners only, so a temporary replica that is passed over would keep its older copy.
+        foreach (var skipped in routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Where(member => !peerClient.IsReachable(member, routing)))
+        {
+            AddHint(skipped);
+        }
+
+        for (var missing = routing.MissingOwners; missing > 0; missing--)
+        {
+            SendToTemporaryReplica();
+        }
+    }
+
+    /// <summary>Sends a copy to a member that need not own the slot, and to no other if it fails.</summary>
+    public void SendToHolder(Member holder) => Send(new Copy(holder, IsTemporary: true));
+
+    /// <summary>
+    /// Completes when <paramref name="needed"/> members have this version or a later one, or when no copy is under way any more. A change
+    /// must be made again on top of a later version, so that ends the wait too.
+    /// </summary>
+    public async ValueTask WaitAsync(int needed)
+    {
+        while (_sending.Count > 0 && !IsEnough(needed))
+        {
+            await TakeReplyAsync().ConfigureAwait(false);
+        }
+    }
+
+    public void Dispose()
+    {
+        _ = CompleteAsync();
+
+        async Task CompleteAsync()
+        {
+            while (_sending.Count > 0)
+            {
+                await TakeReplyAsync().ConfigureAwait(false);
+            }
+
+            _temporaryReplicas.Dispose();
+            ValueBufferPool.Return(buffer);
+        }
+    }
+
+    private bool IsEnough(int needed) => madeFrom is null
+        ? Stored + _ahead.Count >= needed && !_sending.Exists(static sending => sending.Copy.IsAwaited)
+        : Stored >= needed || _ahead.Count > 0;
+
+    private async ValueTask TakeReplyAsync()
+    {
+        var ended = await Task.WhenAny(_sending.Select(static sending => sending.Reply)).ConfigureAwait(false);
+        var copy = _sending.Find(sending => sending.Reply == ended).Copy;
+        _sending.Remove((copy, ended));
+        var reply = await ended.ConfigureAwait(false);
+        switch (reply)
+        {
+            case ReplicateReply { Outcome: ReplicateOutcome.Applied }:
+                Stored++;
+                break;
+            case ReplicateReply { Outcome: ReplicateOutcome.Older } older when MayReplace(copy, older.Held):
+                Send(copy with { Replaces = older.Held });
+                break;
+            case ReplicateReply { Outcome: ReplicateOutcome.Older } older:
+                _ahead.Add(copy.To);
+                Newer = older.Held > Newer ? older.Held : Newer;
+                break;
+            case ReplicateReply { Outcome: ReplicateOutcome.NotMine } when !copy.IsTemporary:
+                // In its own slot map it does not own the slot. It can still hold the copy, and the new owners import it from there.
+                Send(copy with { IsTemporary = true });
+                break;
+            default:
+                HasFailed |= reply is PeerFault;
+                _wasRefused |= reply is not PeerFault;
+                Cause ??= CauseOf(copy.To, reply);
+                if (!copy.IsTemporary || routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Contains(copy.To))
+                {
+                    AddHint(copy.To);
+                }
+
+                if (copy.IsReplaceable)
+                {
+                    SendToTemporaryReplica();
+                }
+
+                break;
+        }
+    }
+
+    /// <summary>A change may replace a plain write that its primary has refused: the writer will write again.</summary>
+    private bool MayReplace(Copy copy, EntryVersion held) =>
+        madeFrom is not null && held < entry.Version && held != (copy.Replaces ?? madeFrom) && !overtaken.TryInclude(held);
+
+    private void SendToTemporaryReplica()
+    {
+        if (TimeLeft > TimeSpan.Zero && _temporaryReplicas.MoveNext())
+        {
+            Send(new Copy(_temporaryReplicas.Current, IsTemporary: true, IsReplaceable: true));
+        }
+    }
+
+    private void Send(Copy copy)
+    {
+        PeerRequest request = madeFrom is { } source
+            ? new ChangeCopyRequest(entry, copy.Replaces ?? source, routing.SlotMap.Hash, copy.IsTemporary)
+            : new ReplicateRequest(entry, routing.SlotMap.Hash, copy.IsTemporary);
+
+        // The node that asked this one to coordinate waits for half of the timeout. A temporary replica must have answered by then too.
+        var quarter = WriteCoordinator.TimeoutFor(entry.Value.Length, options) / 4;
+        var sending = peerClient.SendAsync(copy.To, request, routing, TimeLeft < quarter ? TimeLeft : quarter, CancellationToken.None).AsTask();
+        _sending.Add((copy, sending));
+        if (entry.Value.Length > PeerLimits.InlineBytes)
+        {
+            _ = AskMeanwhileAsync(copy.To, sending);
+        }
+    }
+
+    /// <summary>
+    /// Sends small requests to a member while a large copy is on its way. A late large copy says nothing about the member. A missing reply
+    /// to a small request does: it opens the circuit breaker, and then the member's copy is not needed. The next request comes before the
+    /// breaker closes, but not at once if a request fails immediately.
+    /// </summary>
+    private async Task AskMeanwhileAsync(Member member, Task copy)
+    {
+        var timeout = options.Timeout / 4;
+        var interval = timeout < PeerClient.BreakerOpenTime / 2 ? timeout : PeerClient.BreakerOpenTime / 2;
+        while (!copy.IsCompleted)
+        {
+            var rest = Task.Delay(interval, time);
+            if (await peerClient.SendAsync(member, new TouchRequest([]), routing, timeout, CancellationToken.None).ConfigureAwait(false) is not PeerFault)
+            {
+                return;
+            }
+
+            await rest.ConfigureAwait(false);
+        }
+    }
+
+    private void AddHint(Member owner) => hints.AddHint(owner, new KeyVersion(entry.Key.ToArray(), entry.Version));
+
+    /// <summary>The time that is left for another copy, without the extra time that a large one may take.</summary>
+    private TimeSpan TimeLeft => limit - time.GetElapsedTime(_startedAt) - PeerLimits.TimeFor(entry.Value.Length);
+
+    /// <summary>The nodes that can become temporary replicas, best first: other members in the slot map, then those that wait to enter it.</summary>
+    private static IEnumerable<Member> TemporaryReplicas(RoutingSnapshot routing, Slot slot, PeerClient peerClient)
+    {
+        foreach (var index in routing.SlotMap.Successors(slot))
+        {
+            var member = routing[index];
+            if (!routing.IsSelf(member) && peerClient.IsUsable(member) && !routing.SlotMap.Owners(slot).Contains(index))
+            {
+                yield return member;
+            }
+        }
+
+        foreach (var member in routing.WaitingFrom(slot).Where(peerClient.IsUsable))
+        {
+            yield return member;
+        }
+    }
+
+    /// <summary>One copy that is under way.</summary>
+    /// <param name="To">The receiver.</param>
+    /// <param name="IsTemporary">The receiver need not own the slot.</param>
+    /// <param name="IsAwaited">
+    /// Other nodes read from this owner before they ask this node. Perhaps only the writer has skipped it, and only for a moment: nothing is
+    /// enough until it has stored or refused its copy.
+    /// </param>
+    /// <param name="IsReplaceable">If the receiver does not store its copy, a temporary replica gets one.</param>
+    /// <param name="Replaces">For a change, the plain write that it may replace there.</param>
+    private sealed record Copy(Member To, bool IsTemporary = false, bool IsAwaited = false, bool IsReplaceable = false, EntryVersion? Replaces = null);
+}

@@ -1,0 +1,254 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Coordinates a write.
+/// <list type="number">
+/// <item>The writer gives the entry a version above its clock. A retry keeps the version, so a copy that arrives late or twice changes
+/// nothing.</item>
+/// <item>The writer sends the entry to all owners at once. The write is acknowledged when the primary and enough other owners have stored
+/// it: see <see cref="PendingWrite"/>.</item>
+/// <item>Sometimes an owner must coordinate the write instead: the value is large, the slot map has too few owners, or an owner is unlikely
+/// to answer, fails, uses another slot map or lacks its copy for any other reason. See <see cref="DelegatedWrite"/>.</item>
+/// </list>
+/// No lock is held across a network call, and no replica waits for another.
+/// </summary>
+internal sealed class WriteCoordinator(
+    RoutingManager routingManager, ReplicaWriteHandler replicaWrites, PeerClient peerClient, HintedHandoff hints, NearCopyDirectory nearDirectory, RunningWrites runningWrites, HybridClock clock, TimeProvider time, ReplicationOptions options)
+{
+    /// <summary>The least that a large value may take in all.</summary>
+    public static readonly TimeSpan ShortestLimitOfLarge = TimeSpan.FromSeconds(5);
+
+    private volatile bool _hasSaved;
+
+    /// <summary>The copies that an acknowledgement needs, while all members are reachable.</summary>
+    public static int CopiesNeeded(WriteAck ack, int replicaCount) => ack switch
+    {
+        WriteAck.Primary => 1,
+        WriteAck.All => replicaCount + 1,
+        _ => ((replicaCount + 1) / 2) + 1,
+    };
+
+    /// <summary>
+    /// The time that the write of a large value may take beyond the timeout. The value goes to the primary, and from there to a replica or
+    /// a temporary one; if the primary is silent, all of that happens again with the next owner.
+    /// </summary>
+    public static TimeSpan ExtraTimeFor(int valueLength) => 4 * PeerLimits.TimeFor(valueLength);
+
+    /// <summary>
+    /// The timeout of a write, without <see cref="ExtraTimeFor"/>. Large values come in bursts, and wait for each other on a busy machine. So with the extra time they
+    /// may take five seconds, as long as the usual client of Redis waits.
+    /// </summary>
+    public static TimeSpan TimeoutFor(int valueLength, ReplicationOptions options) =>
+        valueLength > PeerLimits.InlineBytes && ShortestLimitOfLarge - ExtraTimeFor(valueLength) is var timeout && timeout > options.Timeout ? timeout : options.Timeout;
+
+    /// <summary>The longest time that a write takes.</summary>
+    public static TimeSpan LimitFor(int valueLength, ReplicationOptions options) => TimeoutFor(valueLength, options) + ExtraTimeFor(valueLength);
+
+    /// <summary>A write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
+    public event Action<ReadOnlySpan<byte>, bool>? Written;
+
+    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
+    public INearCopies? Near { get; set; }
+
+    /// <summary>The writes for which reads of the same key wait.</summary>
+    public InFlightWrites InFlight { get; } = new();
+
+    /// <summary>The cancelled changes for which writes of the same key wait.</summary>
+    public WriteOrder Order { get; } = new();
+
+    /// <summary>This node has stopped, and has written its last changes to disk. What it acknowledged alone from then on would be lost.</summary>
+    public bool HasSaved { get => _hasSaved; set => _hasSaved = value; }
+
+    /// <summary>
+    /// Adds hints for a write made while this node is alone. A dead member may return and finish its catch-up before this node learns of
+    /// the return.
+    /// </summary>
+    public void AddHints(RoutingSnapshot routing, ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        if (routing.Owners.Length == 1)
+        {
+            return;
+        }
+
+        var entry = new KeyVersion(key.ToArray(), version);
+        foreach (var owner in routing.SlotMap.Owners(Slot.Of(key)))
+        {
+            if (owner != routing.SelfIndex)
+            {
+                hints.AddHint(routing[owner], entry);
+            }
+        }
+    }
+
+    /// <summary>Writes an entry for a caller on this node. If the caller cancels, the write may still succeed.</summary>
+    public ValueTask<WriteReply> WriteAsync(
+        ReadOnlySpan<byte> key, bool remove, RemainingTime remaining, in ReadOnlySequence<byte> value, CancellationToken cancellationToken) =>
+        Order.MustWait(key)
+            ? new(WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), cancellationToken).WaitAsync(cancellationToken))
+            : WriteNowAsync(key, remove, remaining, value, cancellationToken);
+
+    private async Task<WriteReply> WriteInTurnAsync(
+        byte[] key, bool remove, RemainingTime remaining, ReadOnlySequence<byte> value, CancellationToken cancellationToken)
+    {
+        var end = InFlight.Begin(key);
+        try
+        {
+            return await Order.BeginInTurnAsync(key, () => cancellationToken.IsCancellationRequested
+                ? Task.FromCanceled<WriteReply>(cancellationToken)
+                : WriteNowAsync(key, remove, remaining, value, cancellationToken).AsTask()).ConfigureAwait(false);
+        }
+        finally
+        {
+            InFlight.End(key, end);
+        }
+    }
+
+    private ValueTask<WriteReply> WriteNowAsync(
+        ReadOnlySpan<byte> key, bool remove, RemainingTime remaining, in ReadOnlySequence<byte> value, CancellationToken cancellationToken)
+    {
+        Near?.Forget(key);
+        var startedAt = time.GetTimestamp();
+        var routing = routingManager.Current;
+        runningWrites.Begin();
+        if (runningWrites.IsClosed)
+        {
+            // No copy is made, and so none is needed.
+            runningWrites.End();
+            return new(new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
+        }
+
+        var slot = Slot.Of(key);
+        var owners = routing.SlotMap.Owners(slot);
+        var isLarge = value.Length > PeerLimits.InlineBytes;
+        var isDirect = !isLarge && IsWhole(routing, owners);
+        var rented = isDirect ? ArrayPool<byte>.Shared.Rent(key.Length + (int)value.Length) : [];
+        var version = new EntryVersion(clock.Next(), routing.Origin);
+        var flags = remove ? EntryFlags.Tombstone : EntryFlags.None;
+        var entry = isDirect
+            ? CopyOf(key, value, version, remaining, flags, rented)
+            : new EntryRecord(key.ToArray(), version, remaining, flags, isLarge && value.IsSingleSegment ? value.First : value.ToArray());
+        var needed = Math.Min(CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
+        var write = new PendingWrite(this, entry, routing, needed, cancellationToken) { StartedAt = startedAt, Rented = rented };
+
+        // If this node is an owner, it stores the entry before the others do.
+        if (isDirect && owners.Contains((ushort)routing.SelfIndex) && replicaWrites.Apply(entry, out var held) != ApplyOutcome.Applied)
+        {
+            clock.TryMerge(held.Clock);
+            write.NeedsNewVersion = true;
+        }
+
+        if (!isDirect || write.NeedsNewVersion)
+        {
+            return new(DelegateAsync(write, cancellationToken));
+        }
+
+        // To the primary first, so that other owners have a version that it lacks for as short a time as possible.
+        foreach (var owner in owners)
+        {
+            var isPrimary = owner == owners[0];
+            if (owner == routing.SelfIndex)
+            {
+                _ = write.HoldAsync(nearDirectory.DropAsync(key, slot, isLeading: false), isPrimary);
+            }
+            else
+            {
+                write.Send(routing[owner], isPrimary, peerClient, TimeoutOfCopy(isPrimary));
+            }
+        }
+
+        // A read that began before this write was sent may have kept the old value since.
+        Near?.Forget(key);
+        return new(write.Task.WaitAsync(cancellationToken));
+    }
+
+    /// <summary>
+    /// Called when all owners have answered or failed. Unless the write is complete, the acting primary coordinates it, even if the caller has its
+    /// result or has cancelled: returns that task.
+    /// </summary>
+    public Task<WriteReply>? End(PendingWrite write, bool isComplete)
+    {
+        ReportWritten(write.Entry.Key.Span, true);
+        if (!isComplete)
+        {
+            return DelegateAsync(write, CancellationToken.None);
+        }
+
+        ArrayPool<byte>.Shared.Return(write.Rented);
+        runningWrites.End();
+        return null;
+    }
+
+    /// <summary>
+    /// Evaluates an owner's reply. If the slot maps differ the members are exchanged, but the write does not wait for that.
+    /// </summary>
+    public void Record(PendingWrite write, Member owner, bool isPrimary, PeerReply reply)
+    {
+        _ = peerClient.RecordOutcomeAsync(owner, reply, write.Routing, PeerChannel.Data, write.StartedAt, TimeoutOfCopy(isPrimary), CancellationToken.None);
+        if (reply is ReplicateReply { Outcome: ReplicateOutcome.Older } older)
+        {
+            // The next version must be above that.
+            clock.TryMerge(older.Held.Clock);
+        }
+    }
+
+    /// <summary>Raises <see cref="Written"/>.</summary>
+    public void ReportWritten(ReadOnlySpan<byte> key, bool isCertain) => Written?.Invoke(key, isCertain);
+
+    public bool IsCurrent(RoutingSnapshot routing) => routingManager.IsCurrent(routing);
+
+    private TimeSpan TimeoutOfCopy(bool isPrimary) => options.Timeout / (isPrimary ? 2 : 4);
+
+    /// <summary>Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored.</summary>
+    private async Task<WriteReply> DelegateAsync(PendingWrite write, CancellationToken cancellationToken)
+    {
+        var key = write.Entry.Key;
+        var end = InFlight.Begin(key.Span);
+        var isAcknowledged = false;
+        try
+        {
+            var reply = await new DelegatedWrite(write, routingManager, replicaWrites, peerClient, clock, time, options).RunAsync(cancellationToken).ConfigureAwait(false);
+            isAcknowledged = reply.Outcome == WriteOutcome.Acknowledged;
+            return reply;
+        }
+        finally
+        {
+            // Before the caller continues: it may read this key, or block until no write is in progress.
+            InFlight.End(key.Span, end);
+            ReportWritten(key.Span, isAcknowledged);
+            runningWrites.End();
+        }
+    }
+
+    /// <summary>
+    /// Whether a write can go to the owners directly: the slot map has enough of them, all are likely to answer, and enough members are
+    /// reachable.
+    /// </summary>
+    private bool IsWhole(RoutingSnapshot routing, ReadOnlySpan<ushort> owners)
+    {
+        foreach (var index in owners)
+        {
+            if (!peerClient.IsReachable(routing[index], routing))
+            {
+                return false;
+            }
+        }
+
+        return !routing.HasTemporaryReplicas && !routing.IsDataPossiblyStale && replicaWrites.Answering.AreEnough(routing);
+    }
+
+    private static EntryRecord CopyOf(
+        ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, EntryVersion version, RemainingTime remaining, EntryFlags flags, byte[] rented)
+    {
+        key.CopyTo(rented);
+        value.CopyTo(rented.AsSpan(key.Length));
+        return new EntryRecord(rented.AsMemory(0, key.Length), version, remaining, flags, rented.AsMemory(key.Length, (int)value.Length));
+    }
+}

@@ -1,0 +1,93 @@
+using DistCache.Engine;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// Keeps a node from answering while others still read the entries that they saved: "not found" would be wrong until then, and callers would write over entries that are
+/// still on their way.
+/// </summary>
+internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
+{
+    /// <summary>How often the other members are asked.</summary>
+    public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>
+    /// Reading takes no longer than this, or the entries do not count. The other members wait for as long. It is not longer than the shortest lifetime of tombstones: what
+    /// the others remove after that must not come back.
+    /// </summary>
+    public static readonly TimeSpan ReadTimeout = ReplicationOptions.SmallestTombstoneLifetime;
+
+    public static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>
+    /// How long this node waits at most until the slot map has all members. It is longer than three settle windows, after which they are in it. Until then each of the
+    /// first nodes would import the entries of all others.
+    /// </summary>
+    private static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(15);
+
+    /// <summary>How long members that are alive and do not answer are waited for. A node that starts may be too busy for some seconds.</summary>
+    private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(30);
+
+    private long? _silentSince;
+
+    /// <summary>A member did not answer when it was last asked, and is still waited for.</summary>
+    public bool IsReplyAwaited => _silentSince is { } since && time.GetElapsedTime(since) < SilenceTimeout;
+
+    /// <summary>Completes when all members have read what they saved, and are in the slot map.</summary>
+    /// <param name="hasRead">This node has read something.</param>
+    /// <param name="cancellationToken">Ends the start.</param>
+    public async Task WaitAsync(bool hasRead, CancellationToken cancellationToken)
+    {
+        var startedAt = time.GetTimestamp();
+        long? haveAllReadAt = null;
+        while (true)
+        {
+            // While a member is silent, one without a folder can tell too that the cluster runs.
+            var others = await AskAsync(member => IsReplyAwaited || MayHaveFolder(member), cancellationToken).ConfigureAwait(false);
+            var isAnyBusy = others.Any(static other => other.State?.Phase is StartPhase.Deciding or StartPhase.Reading) || (IsReplyAwaited && !IsAnyRunning(others) && IsAnyFolderKnown());
+
+            // A check has a limit of its own, and the time for reading begins after it.
+            startedAt = others.Any(static other => other.State is { IsChecking: true }) ? time.GetTimestamp() : startedAt;
+            if (!isAnyBusy || time.GetElapsedTime(startedAt) > ReadTimeout)
+            {
+                haveAllReadAt ??= time.GetTimestamp();
+                var isAnythingRead = hasRead || others.Any(static other => other.State?.Phase == StartPhase.Read);
+                if (!isAnythingRead || HasAll(engine.Routing.Current) || time.GetElapsedTime(haveAllReadAt.Value) > MapTimeout)
+                {
+                    return;
+                }
+            }
+
+            await Task.Delay(Interval, time, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Asks the other live members how far they are. Members of earlier releases have no files, and do not wait for those of others.</summary>
+    public async Task<IReadOnlyList<(NodeName Name, StartStateReply? State)>> AskAsync(Func<Member, bool> isAsked, CancellationToken cancellationToken)
+    {
+        var routing = engine.Routing.Current;
+        var replies = await Task.WhenAll(routing.Others.Where(member => member.State != MemberState.Leaving && isAsked(member)).Select(async member =>
+        {
+            var reply = await engine.PeerClient.SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken).ConfigureAwait(false);
+            return (member.Name, State: reply is PeerFault { Kind: FaultKind.Unsupported } ? new StartStateReply(StartPhase.Finished, member.Name, 0, []) : reply as StartStateReply);
+        })).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+        _silentSince = replies.Any(static reply => reply.State is null) ? _silentSince ?? time.GetTimestamp() : null;
+        return replies;
+    }
+
+    /// <summary>A member has finished its start, so this is no start of the whole cluster.</summary>
+    public static bool IsAnyRunning(IReadOnlyList<(NodeName Name, StartStateReply? State)> others) => others.Any(static other => other.State?.Phase == StartPhase.Finished);
+
+    /// <summary>Without one there is nothing to wait for, and silent members do not hold up a start.</summary>
+    private bool IsAnyFolderKnown() =>
+        engine.WarmStart is not null || engine.Routing.Current.LiveMembers.Any(member => engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true);
+
+    private bool MayHaveFolder(Member member) => engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) != false;
+
+    private static bool HasAll(RoutingSnapshot routing) =>
+        routing.LiveMembers.All(member => member.State == MemberState.Leaving || member.IsHeldBack || routing.SlotMap.IndexOf(member.Name) >= 0);
+}

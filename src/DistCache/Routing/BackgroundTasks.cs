@@ -1,0 +1,114 @@
+using DistCache.Diagnostics;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Routing;
+
+/// <summary>Repeats the background tasks of the replication until the node stops.</summary>
+internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
+{
+    private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(1);
+
+    private readonly CancellationTokenSource _stopping = new();
+    private string? _lastTickFailure;
+
+    /// <summary>Cancelled when the node stops.</summary>
+    public CancellationToken Stopping => _stopping.Token;
+
+    public void Stop() => _stopping.Cancel();
+
+    /// <summary>Repeats a round that does not wait.</summary>
+    public void Repeat(string part, TimeSpan interval, Action round) => _ = RepeatAsync(part, interval, async () => round());
+
+    /// <summary>
+    /// Runs one round after each interval, never two at once. A failed round is logged, and the next one still runs. Ends when the node
+    /// stops, or when <paramref name="isDone"/> returns true after a round.
+    /// </summary>
+    public Task RepeatAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone = null)
+    {
+        // The rounds do not belong to the caller that happens to start them: do not pass on its execution context.
+        using var flow = ExecutionContext.SuppressFlow();
+        return RunAsync(part, interval, round, isDone);
+    }
+
+    /// <summary>
+    /// Begins an attempt on the caller's thread, and repeats it with growing delays until it returns true, the time is over or the node stops.
+    /// </summary>
+    public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt)
+    {
+        using var flow = ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow();
+        _ = RetryAsync(part, within, attempt);
+    }
+
+    /// <summary>Ticks on the timer's own thread, and does not wait for the last tick to end. Ticks are many, so the same failure is logged once.</summary>
+    public void Tick(string part, TimeSpan interval, Action tick, TimeProvider timers)
+    {
+        using var flow = ExecutionContext.SuppressFlow();
+        Stopping.Register(timers.CreateTimer(Run, null, interval, interval).Dispose);
+
+        void Run(object? state)
+        {
+            try
+            {
+                tick();
+            }
+            catch (Exception exception)
+            {
+                var failure = $"{exception.GetType()}: {exception.Message}";
+                Metrics.BackgroundFailed(part);
+                if (Interlocked.Exchange(ref _lastTickFailure, failure) != failure)
+                {
+                    Log.BackgroundFailed(logger, part, exception);
+                }
+            }
+        }
+    }
+
+    private async Task RetryAsync(string part, TimeSpan within, Func<Task<bool>> attempt)
+    {
+        var startedAt = time.GetTimestamp();
+        try
+        {
+            var delay = FirstRetryDelay;
+            while (!Stopping.IsCancellationRequested && !await attempt().ConfigureAwait(false) && time.GetElapsedTime(startedAt) < within)
+            {
+                await Task.Delay(delay, time).ConfigureAwait(false);
+                delay = 2 * delay < LongestRetryDelay ? 2 * delay : LongestRetryDelay;
+            }
+        }
+        catch (ObjectDisposedException)
+        {
+            // The application has disposed the cache.
+        }
+        catch (Exception exception)
+        {
+            Metrics.BackgroundFailed(part);
+            Log.BackgroundFailed(logger, part, exception);
+        }
+    }
+
+    private async Task RunAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone)
+    {
+        using var timer = new PeriodicTimer(interval, time);
+        using var stop = Stopping.Register(timer.Dispose);
+
+        // The garbage collector ends the timer too, when nothing refers to its clock any more.
+        for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false);)
+        {
+            try
+            {
+                await round().ConfigureAwait(false);
+                isOver = isDone?.Invoke() ?? false;
+            }
+            catch (OperationCanceledException)
+            {
+                // The node stops. A graceful stop has waited for the hand-off before.
+            }
+            catch (Exception exception)
+            {
+                Metrics.BackgroundFailed(part);
+                Log.BackgroundFailed(logger, part, exception);
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+namespace DistCache.Routing;
+
+/// <summary>
+/// Detects that this process was paused: stopped, swapped out, in a long garbage collection, or on a machine that slept. Other nodes may
+/// have skipped it meanwhile and coordinated writes to its slots. It must not answer alone until
+/// <see cref="RoutingManager.RequireRevalidation"/> has recorded the pause, so each answer checks for one, and not only a timer.
+/// <para>
+/// There are two signals. The heartbeat is an ordinary timer: if it is late, so are the connections, and other nodes get no answers.
+/// Activity is anything that runs at all, an answer or a timer with a thread of its own: without any, the whole process was paused.
+/// </para>
+/// </summary>
+/// <param name="routingManager">Starts the revalidation after a pause.</param>
+/// <param name="departed">Measures the time for which this node runs.</param>
+/// <param name="time">The monotonic clock, and the timer of the heartbeat.</param>
+/// <param name="wallTime">The wall clock, and the timer of activity.</param>
+/// <param name="timeout">The timeout of a read or a write.</param>
+/// <param name="tasks">Runs the timers.</param>
+internal sealed class PauseDetector(RoutingManager routingManager, DepartedMembers departed, TimeProvider time, TimeProvider wallTime, TimeSpan timeout, BackgroundTasks tasks)
+{
+    /// <summary>With a shorter limit, a brief delay would count as a pause.</summary>
+    private static readonly TimeSpan SmallestLimit = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>
+    /// The heartbeat comes at least this often, whatever the limit, since <see cref="DepartedMembers"/> measures time with it.
+    /// </summary>
+    private static readonly TimeSpan LongestInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>How often a timer ticks within its limit.</summary>
+    private const int TicksPerLimit = 4;
+
+    /// <summary>
+    /// The longest gap between heartbeats. Other owners coordinate the writes of a primary that has been silent for half of the timeout.
+    /// </summary>
+    private readonly TimeSpan _heartbeatLimit = timeout > SmallestLimit ? timeout : SmallestLimit;
+
+    /// <summary>
+    /// The longest gap without activity. Other nodes stop waiting for a copy after a quarter of the timeout, and skip this node.
+    /// Revalidations are not limited in number: until a node has revalidated its slots, each read of them must ask other members too.
+    /// </summary>
+    private readonly TimeSpan _activityLimit = timeout / 4 > SmallestLimit ? timeout / 4 : SmallestLimit;
+
+    private readonly Lock _lock = new();
+    private volatile bool _isRunning;
+    private long _lastActivity;
+    private long _lastHeartbeat;
+    private long _lastHeartbeatAt;
+
+    private TimeSpan ActivityInterval => IntervalFor(_activityLimit);
+
+    public void Start()
+    {
+        Note(time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
+        _isRunning = true;
+        tasks.Tick(nameof(PauseDetector), IntervalFor(_heartbeatLimit), Heartbeat, time);
+        tasks.Tick(nameof(PauseDetector), ActivityInterval, CheckForPause, wallTime);
+    }
+
+    /// <summary>Must come before the timers stop: without heartbeats each check would find a pause.</summary>
+    public void Stop() => _isRunning = false;
+
+    /// <summary>
+    /// Checks for a pause. If the process was paused until now, <see cref="RoutingManager.Current"/> has changed when this returns.
+    /// </summary>
+    public void CheckForPause()
+    {
+        if (_isRunning)
+        {
+            CheckForPause(time.GetTimestamp());
+        }
+    }
+
+    /// <summary>The same for a caller that has just read the clock.</summary>
+    public void CheckForPause(long now)
+    {
+        if (!_isRunning)
+        {
+            return;
+        }
+
+        if (IsLate(now))
+        {
+            RequireRevalidation();
+        }
+        else if (Volatile.Read(ref _lastActivity) is var last && 2 * time.GetElapsedTime(last, now) > ActivityInterval)
+        {
+            // If this fails, another thread has just recorded activity.
+            Interlocked.CompareExchange(ref _lastActivity, now, last);
+        }
+    }
+
+    private static TimeSpan IntervalFor(TimeSpan limit) => limit / TicksPerLimit < LongestInterval ? limit / TicksPerLimit : LongestInterval;
+
+    private void Heartbeat()
+    {
+        departed.RecordHeartbeat();
+        var (now, wall) = (time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
+        if (Lateness(now, wall) is null)
+        {
+            Note(now, wall);
+        }
+        else
+        {
+            RequireRevalidation();
+        }
+    }
+
+    /// <summary>If several threads notice a pause, one starts the revalidation; the others find the pause recorded.</summary>
+    private void RequireRevalidation()
+    {
+        // The revalidation does not belong to the caller: do not pass on its execution context.
+        using var flow = ExecutionContext.SuppressFlow();
+
+        // Read the clocks before the revalidation, not after it: the process may be paused in the middle of it.
+        var (now, wall) = (0L, 0L);
+        routingManager.RequireRevalidation(
+            () =>
+            {
+                (now, wall) = (time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
+                return Lateness(now, wall);
+            },
+            () => Note(now, wall));
+    }
+
+    private bool IsLate(long now) =>
+        time.GetElapsedTime(Volatile.Read(ref _lastActivity), now) > _activityLimit || time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now) > _heartbeatLimit;
+
+    /// <summary>
+    /// The length of the pause; null if there was none. The monotonic clock stops while a virtual machine is suspended, the wall clock does
+    /// not. If the wall clock was set forward without a pause, the revalidation was unnecessary. If the wall clock is behind as well after
+    /// the suspension, neither clock shows it, and in a split brain this node counts like any other.
+    /// </summary>
+    private TimeSpan? Lateness(long now, long wall)
+    {
+        var since = time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now);
+        var sinceAtWall = TimeSpan.FromTicks(wall - Volatile.Read(ref _lastHeartbeatAt));
+        return IsLate(now) || sinceAtWall > _heartbeatLimit ? since > sinceAtWall ? since : sinceAtWall : null;
+    }
+
+    /// <summary>Records a heartbeat, unless a later one is recorded already.</summary>
+    private void Note(long now, long wall)
+    {
+        lock (_lock)
+        {
+            if (now > _lastHeartbeat)
+            {
+                Volatile.Write(ref _lastHeartbeat, now);
+                Volatile.Write(ref _lastHeartbeatAt, wall);
+                Volatile.Write(ref _lastActivity, Math.Max(now, Volatile.Read(ref _lastActivity)));
+            }
+        }
+    }
+}

@@ -1,0 +1,228 @@
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using System.Runtime.CompilerServices;
+using DistCache.Diagnostics;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// Sends requests to members and evaluates each reply: a circuit breaker for each member, so that a dead or silent one costs at most one
+/// timeout; a report to the membership that the member answered; an exchange of members if the slot maps differ.
+/// </summary>
+/// <remarks>
+/// A reply carries only the hash of its sender's slot map. The members themselves travel on the control channel: otherwise each request
+/// would carry the whole list both ways during a change, when the cluster is busiest.
+/// </remarks>
+/// <param name="transport">Carries the requests.</param>
+/// <param name="time">The clock.</param>
+/// <param name="exchangeMembers">Exchanges the members with a node whose slot map differs. The task completes when this is done.</param>
+internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers)
+{
+    /// <summary>How long a member is skipped after it failed to answer, before requests try it again.</summary>
+    public static readonly TimeSpan BreakerOpenTime = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>While slot maps differ every reply shows it; one exchange in this time is enough.</summary>
+    private static readonly TimeSpan ExchangeInterval = TimeSpan.FromMilliseconds(200);
+
+    private static readonly TimeSpan SmallestTellingTimeout = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>The result of each request after the host has stopped this node.</summary>
+    private static readonly PeerFault Stopped = new(FaultKind.Unreachable, "This node has stopped.");
+
+    private readonly ConcurrentDictionary<NodeIdentity, long> _exchangedAt = new();
+    private readonly ConcurrentDictionary<NodeIdentity, byte> _greeted = new();
+
+    /// <summary>
+    /// The open circuit breakers. Each call checks them and there are nearly always none, so the check must cost no more than a look at the
+    /// count.
+    /// </summary>
+    private ImmutableDictionary<NodeIdentity, long> _failedAt = ImmutableDictionary<NodeIdentity, long>.Empty;
+
+    /// <summary>What all members of the last routing are known to understand.</summary>
+    private volatile Tuple<RoutingSnapshot, PeerFeatures>? _common;
+
+    /// <summary>A member answered a request.</summary>
+    public event Action<NodeName>? Heard;
+
+    /// <summary>Whether this member is likely to answer.</summary>
+    public bool IsUsable(Member member) => member.State is MemberState.Alive or MemberState.Leaving && !IsOpen(member.Record.Identity);
+
+    /// <summary>Whether this member is this node, or likely to answer.</summary>
+    public bool IsReachable(Member member, RoutingSnapshot routing) => routing.IsSelf(member) || IsUsable(member);
+
+    /// <summary>What the member said that it understands; null if it has not said anything yet.</summary>
+    public PeerFeatures? FeaturesOf(Member member) => transport.FeaturesOf(member.Address);
+
+    /// <summary>Whether all other live members have said that they understand this.</summary>
+    public bool AllUnderstand(PeerFeatures feature, RoutingSnapshot routing)
+    {
+        if (_common is (var known, var common) && known == routing && common.HasFlag(feature))
+        {
+            return true;
+        }
+
+        common = ~default(PeerFeatures);
+        foreach (var member in routing.LiveMembers)
+        {
+            common &= routing.IsSelf(member) ? common : FeaturesOf(member).GetValueOrDefault();
+        }
+
+        _common = new(routing, common);
+        return common.HasFlag(feature);
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<PeerReply> SendAsync(Member to, PeerRequest request, RoutingSnapshot routing, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        if (timeout <= TimeSpan.Zero)
+        {
+            return PeerFault.TimedOut;
+        }
+
+        var startedAt = time.GetTimestamp();
+        var reply = await SendAsync(to.Address, request, timeout, cancellationToken).ConfigureAwait(false);
+        await RecordOutcomeAsync(to, reply, routing, request.Channel, startedAt, timeout, cancellationToken).ConfigureAwait(false);
+        return reply;
+    }
+
+    /// <summary>Sends a call that handles its reply itself; it must pass the reply to <see cref="RecordOutcomeAsync"/>.</summary>
+    public void Send(Member to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>
+        transport.Send(to.Address, call, timeout, cancellationToken);
+
+    /// <summary>The reply to a call that has ended with an exception.</summary>
+    public static PeerFault FaultOf(Exception error) => error is ObjectDisposedException ? Stopped : new(FaultKind.Failed, error.Message);
+
+    /// <summary>
+    /// Evaluates a reply. Completes at once, unless the member refused the request because the slot maps differ: then it waits for the
+    /// exchange of members, for what is left of <paramref name="timeout"/> at most, so that a retry can succeed.
+    /// </summary>
+    public Task RecordOutcomeAsync(
+        Member to, PeerReply reply, RoutingSnapshot routing, PeerChannel channel, long startedAt, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        if (Metrics.ArePeersObserved)
+        {
+            Metrics.PeerAnswered(to.Name.ToString(), time.GetElapsedTime(startedAt));
+        }
+
+        if (reply is PeerFault fault)
+        {
+            if (Opens(fault, channel, timeout))
+            {
+                ImmutableInterlocked.Update(ref _failedAt, static (all, failed) => all.SetItem(failed.Identity, failed.At), (to.Record.Identity, At: time.GetTimestamp()));
+            }
+
+            return Task.CompletedTask;
+        }
+
+        Close(to.Record.Identity);
+        Heard?.Invoke(to.Name);
+
+        // A refused request waits for the exchange, since it is retried. An answered one does not.
+        if (SlotMapOf(reply) is var (hash, isNotMine) && hash != routing.SlotMap.Hash && (isNotMine || IsExchangeDue(to.Record.Identity)))
+        {
+            var exchange = exchangeMembers(to.Address, CancellationToken.None).AsTask();
+            var left = timeout - time.GetElapsedTime(startedAt);
+            return isNotMine && left > TimeSpan.Zero ? EndOfAsync(exchange.WaitAsync(left, time, cancellationToken)) : Task.CompletedTask;
+        }
+
+        return Task.CompletedTask;
+
+        static async Task EndOfAsync(Task wait) => await wait.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>
+    /// Connects to members that are new or have a new incarnation, so that the first read or write does not pay for the connection, nor for
+    /// failures of the earlier incarnation. Forgets earlier incarnations. Completes when each member has answered or failed.
+    /// </summary>
+    public Task GreetAsync(RoutingSnapshot routing, TimeSpan timeout)
+    {
+        ForgetAllBut([.. routing.LiveMembers.Select(member => member.Record.Identity)]);
+        return Task.WhenAll(routing.LiveMembers
+            .Where(member => !routing.IsSelf(member) && _greeted.TryAdd(member.Record.Identity, 0))
+            .Select(async member =>
+            {
+                var reply = await SendAsync(member.Address, new TouchRequest([]) { IsGreeting = true }, timeout, CancellationToken.None).ConfigureAwait(false);
+                if (reply is PeerFault)
+                {
+                    _greeted.TryRemove(member.Record.Identity, out _);
+                }
+                else
+                {
+                    // A request before this connection existed may have got a refusal that was meant for the earlier incarnation.
+                    Close(member.Record.Identity);
+                }
+            }));
+    }
+
+    /// <summary>
+    /// Sends a request to an address, without a circuit breaker: for nodes that another member named, or replies that do not matter.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await transport.SendAsync(to, request, timeout, cancellationToken).ConfigureAwait(false);
+        }
+        catch (ObjectDisposedException)
+        {
+            // The host has stopped this node, but the application still uses the cache.
+            return Stopped;
+        }
+    }
+
+    private bool IsOpen(NodeIdentity identity) =>
+        _failedAt is { IsEmpty: false } all && all.TryGetValue(identity, out var failedAt) && time.GetElapsedTime(failedAt) < BreakerOpenTime;
+
+    /// <summary>
+    /// Whether a fault opens the circuit breaker. A slow large value says nothing about small requests, and a caller with hardly any time
+    /// left says nothing about the member. Another node at the member's address means that the member is unreachable.
+    /// </summary>
+    private static bool Opens(PeerFault fault, PeerChannel channel, TimeSpan timeout) => fault.Kind switch
+    {
+        FaultKind.Unreachable or FaultKind.NotListening or FaultKind.Refused or FaultKind.Self => true,
+        FaultKind.TimedOut => channel == PeerChannel.Data && !ReferenceEquals(fault, PeerFault.LargeTimedOut) && timeout >= SmallestTellingTimeout,
+        _ => false,
+    };
+
+    private void Close(NodeIdentity identity)
+    {
+        if (!_failedAt.IsEmpty)
+        {
+            ImmutableInterlocked.TryRemove(ref _failedAt, identity, out _);
+        }
+    }
+
+    /// <summary>
+    /// Forgets all other incarnations. If a call to one of them still ends later, the next change of the members removes its outcome.
+    /// </summary>
+    private void ForgetAllBut(HashSet<NodeIdentity> current)
+    {
+        ImmutableInterlocked.Update(ref _failedAt, static (all, current) => all.RemoveRange(all.Keys.Where(identity => !current.Contains(identity))), current);
+        foreach (var identity in _greeted.Keys.Concat(_exchangedAt.Keys).Where(identity => !current.Contains(identity)))
+        {
+            _greeted.TryRemove(identity, out _);
+            _exchangedAt.TryRemove(identity, out _);
+        }
+    }
+
+    private bool IsExchangeDue(NodeIdentity identity)
+    {
+        var now = time.GetTimestamp();
+        var last = _exchangedAt.GetOrAdd(identity, now - (long)(2 * ExchangeInterval.TotalSeconds * time.TimestampFrequency));
+        return time.GetElapsedTime(last, now) >= ExchangeInterval && _exchangedAt.TryUpdate(identity, now, last);
+    }
+
+    /// <summary>The hash of the sender's slot map, and whether the sender refuses the slot; null if the reply names no slot map.</summary>
+    private static (ulong Hash, bool IsNotMine)? SlotMapOf(PeerReply reply) => reply switch
+    {
+        ReadReply read => (read.SlotMapHash, read.Outcome == ReadOutcome.NotMine),
+        WriteReply write => (write.SlotMapHash, write.Outcome == WriteOutcome.NotMine),
+        ChangeReply change => (change.SlotMapHash, change.Outcome == ChangeOutcome.NotMine),
+        ReplicateReply replicate => (replicate.SlotMapHash, replicate.Outcome == ReplicateOutcome.NotMine),
+        SlotInventoryReply holdings => (holdings.SlotMapHash, false),
+        _ => null,
+    };
+}

@@ -1,0 +1,221 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Partitioning;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// Builds the slot map from the members, and decides which slots this node must import when the slot map changes. One thread writes at a
+/// time; readers take <see cref="Current"/> once for each operation.
+/// </summary>
+internal sealed class RoutingManager(MembershipView view, DepartedMembers departed, SilentOwners silent, int replicaCount, ILogger logger)
+{
+    private readonly Lock _lock = new();
+    private volatile MembershipView _members = view;
+    private volatile RoutingSnapshot _current = new(view, BuildSlotMap([view.Self], replicaCount), SlotImportState.Nothing());
+
+    /// <summary>The members, or what this node knows about them, changed.</summary>
+    public event Action? RoutingChanged;
+
+    /// <summary>A new import replaces the current one.</summary>
+    public event Action<RoutingSnapshot>? ImportBegins;
+
+    public RoutingSnapshot Current => _current;
+
+    /// <summary>All members, including stale ones, which <see cref="Current"/> leaves out.</summary>
+    public MembershipView Members => _members;
+
+    /// <summary>The slots whose owners have all gone silent.</summary>
+    public SilentOwners Silent => silent;
+
+    /// <summary>Whether this node still uses the slot map of <paramref name="routing"/>.</summary>
+    public bool IsCurrent(RoutingSnapshot routing) => ReferenceEquals(_current.SlotMap, routing.SlotMap);
+
+    /// <summary>Records which members another member misses; it was asked at the timestamp <paramref name="askedAt"/>.</summary>
+    public void MergeReport(NodeIdentity from, SlotInventoryReply report, long askedAt)
+    {
+        if (report.Silent.Count > 0 && !departed.IsStale(from))
+        {
+            lock (_lock)
+            {
+                silent.Merge(report.Silent, _current);
+            }
+        }
+
+        if (departed.Merge(from, report, askedAt, _current, _members))
+        {
+            Update();
+        }
+    }
+
+    /// <summary>Rebuilds the routing: for a new view, or for the same members after some of them may have become stale or been accepted.</summary>
+    public void Update(MembershipView? newView = null)
+    {
+        RoutingSnapshot old;
+        RoutingSnapshot routing;
+        lock (_lock)
+        {
+            _members = newView ?? _members;
+            old = _current;
+            routing = Next(old, departed.Admit(_members));
+            silent.Follow(old, routing);
+            _current = routing;
+        }
+
+        Announce(old, routing);
+    }
+
+    /// <summary>
+    /// Records that this node was paused. Others may have coordinated writes to its slots meanwhile, so it imports all of them from every
+    /// other member before it answers alone again.
+    /// </summary>
+    /// <param name="lateness">Returns the length of the pause, or null if the pause is already recorded. Called under the lock.</param>
+    /// <param name="noted">Called under the lock, after the new routing is visible to all threads and before any member is asked.</param>
+    public void RequireRevalidation(Func<TimeSpan?> lateness, Action noted)
+    {
+        RoutingSnapshot old;
+        RoutingSnapshot routing;
+        TimeSpan pauseLength;
+        lock (_lock)
+        {
+            if (lateness() is not { } length)
+            {
+                return;
+            }
+
+            pauseLength = length;
+            old = _current;
+            departed.RecordPause(pauseLength, _members);
+            routing = new RoutingSnapshot(old.View, old.SlotMap, ImportFor(old, old.View, old.SlotMap, revalidatesAll: true), departed.IsDataPossiblyStale);
+            silent.Follow(old, routing);
+            _current = routing;
+            noted();
+        }
+
+        if (routing.IsDataPossiblyStale && !old.IsDataPossiblyStale)
+        {
+            Log.DataPossiblyStale(logger, pauseLength);
+        }
+
+        Announce(old, routing);
+    }
+
+    private RoutingSnapshot Next(RoutingSnapshot old, MembershipView view)
+    {
+        var settled = SettledOf(view);
+
+        // A higher refutation means that this node was suspected, and others skipped it: it revalidates its slots as after a pause. With a
+        // new identity it holds nothing.
+        var (self, before) = (view.Self.Record, old.View.Self.Record);
+        var revalidatesAll = self.Identity != before.Identity || self.Refutation > before.Refutation;
+        var asksReturned = view.Members.Any(member => HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old)));
+        var slotMap = IsSameSlotMap(old.SlotMap, settled, replicaCount) ? old.SlotMap : BuildSlotMap(settled, replicaCount);
+        var isNews = revalidatesAll || asksReturned || slotMap != old.SlotMap || settled.Exists(member => !old.Knows(member.Record.Identity));
+        isNews = isNews || StandsInForMoreSlots(old, view, slotMap);
+        var asksNewcomers = old.MissingOwners > 0 && old.SelfIndex >= 0 && view.Members.Any(member => IsNewcomer(member, old));
+        var import = isNews || asksNewcomers ? ImportFor(old, view, slotMap, revalidatesAll, onlyNewcomers: !isNews) : old.Import;
+        return new RoutingSnapshot(view, slotMap, import, departed.IsDataPossiblyStale);
+    }
+
+    /// <summary>Runs outside of the lock. Two calls may overlap, so subscribers read <see cref="Current"/>.</summary>
+    private void Announce(RoutingSnapshot old, RoutingSnapshot routing)
+    {
+        if (!ReferenceEquals(old.Import, routing.Import))
+        {
+            // Start the import before logging: a logger that throws must not prevent it.
+            var pending = routing.Import.PendingSlots().Count;
+            ImportBegins?.Invoke(routing);
+            Log.SlotMapChanged(logger, routing.SlotMap.Nodes.Length, routing.SlotMap.Hash, pending);
+        }
+
+        RoutingChanged?.Invoke();
+    }
+
+    public static bool CanHoldData(Member member) => member.State is MemberState.Alive or MemberState.Suspect or MemberState.Leaving;
+
+    /// <summary>
+    /// The members that own slots. If there are none, because the others are stale or this node leaves as the last one, this node owns
+    /// everything.
+    /// </summary>
+    private static List<Member> SettledOf(MembershipView view)
+    {
+        List<Member> settled = [.. view.Members.Where(member => member.IsSettled)];
+        return settled.Exists(CanHoldData) ? settled : [view.Self];
+    }
+
+    private static int ReplicaCountOf(IEnumerable<Member> settled, int own) => settled.Max(member => Math.Max(own, member.Record.ReplicaCount));
+
+    private static SlotMap BuildSlotMap(List<Member> settled, int own) => SlotMap.Build(
+        [.. settled.Select(member => new RingNode(member.Name, member.Record.Zone))], ReplicaCountOf(settled, own));
+
+    private static bool IsSameSlotMap(SlotMap slotMap, List<Member> settled, int own) =>
+        slotMap.Nodes.Length == settled.Count
+        && slotMap.ReplicaCount == ReplicaCountOf(settled, own)
+        && settled.All(member => slotMap.IndexOf(member.Name) is >= 0 and var index && slotMap.Nodes[index].Zone == member.Record.Zone);
+
+    /// <summary>
+    /// This node becomes a temporary replica, or takes over the slots of another one, although the slot map stays the same. That happens
+    /// when it is no longer held back, or when the other member goes. Only an import brings it the earlier entries of these slots.
+    /// </summary>
+    private static bool StandsInForMoreSlots(RoutingSnapshot old, MembershipView view, SlotMap slotMap) =>
+        new RoutingSnapshot(view, slotMap, old.Import) is { IsTemporaryReplica: true } next
+        && (!old.IsTemporaryReplica || old.Waiting.Any(before => !next.Waiting.Any(member => member.Name == before.Name)));
+
+    /// <summary>
+    /// The member is new or has a new incarnation. If the slot map has too few owners, that member may be a temporary replica with copies
+    /// that this node lacks, for example because this node restarted before its death was noticed. So this node imports from it before it
+    /// answers "not found".
+    /// </summary>
+    private static bool IsNewcomer(Member member, RoutingSnapshot old) =>
+        CanHoldData(member) && (old.View.Find(member.Name) is not { } before || before.Record.Identity != member.Record.Identity || !CanHoldData(before));
+
+    /// <summary>
+    /// The member was declared dead and is back with the same incarnation. If it was away so briefly that the slot map did not change,
+    /// imports that ran meanwhile did not ask it.
+    /// </summary>
+    private static bool HasReturned(Member member, RoutingSnapshot old) =>
+        CanHoldData(member) && old.View.Find(member.Name) is { } before && before.Record.Identity == member.Record.Identity && !CanHoldData(before);
+
+    /// <summary>
+    /// At least half of the live members are not in the slot map yet, so this node was on the smaller side of a partition. It imports from
+    /// them at once, since they may have overwritten its entries. The larger side waits until they are in the slot map: otherwise each of
+    /// its reads would ask them too.
+    /// </summary>
+    private static bool IsOfSmallerSide(MembershipView view, RoutingSnapshot old) =>
+        2 * view.Members.Count(member => CanHoldData(member) && old.SlotMap.IndexOf(member.Name) < 0) >= view.Members.Count(CanHoldData);
+
+    /// <summary>
+    /// Which slots this node must import, and from which members. Slots that it newly owns, newly leads or was still importing come from
+    /// every other member. All other slots come from members that were missing in the old slot map, have a new incarnation or were declared
+    /// dead: they may have been on the other side of a partition, or have accepted writes before they joined. A temporary replica imports
+    /// its slots as if it owned them.
+    /// </summary>
+    private SlotImportState ImportFor(RoutingSnapshot old, MembershipView view, SlotMap slotMap, bool revalidatesAll, bool onlyNewcomers = false)
+    {
+        var next = new RoutingSnapshot(view, slotMap, SlotImportState.Nothing());
+        var held = next.IsTemporaryReplica ? [.. SlotSet.All().Where(slot => next.TemporaryReplicas(slot).Any(next.IsSelf))] : next.OwnSlots();
+        var taken = next.IsTemporaryReplica ? held : [.. held.Where(IsTaken)];
+
+        // Members that are not in the slot map yet are asked only for what they own in a slot map of such members alone, and for the rest
+        // when they enter. After a long partition they may be half of the cluster, and each read would ask all of them until then.
+        List<Member> waiting = revalidatesAll || old.MissingOwners > 0 ? [] : [.. next.LiveMembers.Where(IsWaiting)];
+        var theirMap = waiting.Count == 0 ? slotMap : BuildSlotMap(waiting, replicaCount);
+        return new SlotImportState(next.Others.Select(member =>
+            (member, IsCurrent(member) ? taken : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held) : held)));
+
+        bool IsTaken(Slot slot) => old.RoleOf(slot) switch
+        {
+            SlotRole.Primary => false,
+            SlotRole.Replica => next.RoleOf(slot) == SlotRole.Primary,
+            _ => true,
+        };
+
+        bool IsWaiting(Member member) => member.State != MemberState.Leaving && slotMap.IndexOf(member.Name) < 0 && !old.Knows(member.Record.Identity);
+
+        bool IsCurrent(Member member) =>
+            onlyNewcomers ? !IsNewcomer(member, old) : old.Knows(member.Record.Identity) && !HasReturned(member, old) && !revalidatesAll;
+    }
+}

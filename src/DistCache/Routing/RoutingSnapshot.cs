@@ -1,0 +1,166 @@
+using System.Collections.Immutable;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Partitioning;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// An immutable snapshot of the members, the slot map and this node's import. Only the import changes: its slots go from importing to
+/// owned.
+/// </summary>
+internal sealed class RoutingSnapshot
+{
+    /// <summary>The ring of <see cref="Waiting"/>. It is built for the first caller, since it is seldom needed and expensive.</summary>
+    private readonly Lazy<HashRing> _waitingRing;
+
+    private readonly Lazy<ushort> _tokenLane;
+
+    public RoutingSnapshot(MembershipView view, SlotMap slotMap, SlotImportState import, bool isPossiblyStale = false)
+    {
+        View = view;
+        SlotMap = slotMap;
+        Import = import;
+        IsDataPossiblyStale = isPossiblyStale;
+        SelfIndex = slotMap.IndexOf(view.Self.Name);
+        Origin = view.Self.Record.Identity.Origin;
+        Owners = [.. slotMap.Nodes.Select(node => view.Find(node.Name)!)];
+        LiveMembers = [.. view.Members.Where(RoutingManager.CanHoldData)];
+        Others = LiveMembers.RemoveAll(IsSelf);
+        Waiting = [.. LiveMembers.Where(member => member.State != MemberState.Leaving && !member.IsHeldBack && slotMap.IndexOf(member.Name) < 0)];
+        _waitingRing = new Lazy<HashRing>(() => HashRing.Build([.. Waiting.Select(static member => new RingNode(member.Name, member.Record.Zone))]));
+        _tokenLane = new Lazy<ushort>(() => TokenLanes.Of(view));
+        HasDeadOwners = Owners.Any(static owner => owner.State == MemberState.Dead);
+        IsAlone = SelfIndex >= 0 && !isPossiblyStale && Others.IsEmpty;
+    }
+
+    public MembershipView View { get; }
+
+    public SlotMap SlotMap { get; }
+
+    /// <summary>What this node must still import of the slots that it owns.</summary>
+    public SlotImportState Import { get; }
+
+    /// <summary>
+    /// This node was paused for so long that others may have deleted its entries and dropped the tombstones. Until it has revalidated its
+    /// data it serves no entry, sends none to other nodes, and coordinates no write.
+    /// </summary>
+    public bool IsDataPossiblyStale { get; }
+
+    /// <summary>
+    /// This node's index in the slot map; -1 if it owns nothing, because it is leaving or has not entered the slot map yet.
+    /// </summary>
+    public int SelfIndex { get; }
+
+    /// <summary>The origin in versions that this node creates.</summary>
+    public uint Origin { get; }
+
+    /// <summary>The origin in versions of changes that this node leads. It tells them from the plain writes of this node's callers.</summary>
+    public uint ChangeOrigin => ~Origin;
+
+    /// <summary>The members in the slot map, by their index there. A member that died recently may be among them.</summary>
+    public ImmutableArray<Member> Owners { get; }
+
+    /// <summary>A member in the slot map is dead, so the slot map changes soon.</summary>
+    public bool HasDeadOwners { get; }
+
+    /// <summary>The low bits of the fencing tokens that this node makes: see <see cref="TokenLanes"/>.</summary>
+    public ushort TokenLane => _tokenLane.Value;
+
+    /// <summary>All members that may hold entries, including this node.</summary>
+    public ImmutableArray<Member> LiveMembers { get; }
+
+    /// <summary>The live members except this node.</summary>
+    public ImmutableArray<Member> Others { get; }
+
+    /// <summary>
+    /// The live members that are not in the slot map, are not leaving and can be reached; this node may be one of them. Most of them enter
+    /// the slot map soon.
+    /// </summary>
+    public ImmutableArray<Member> Waiting { get; }
+
+    /// <summary>
+    /// How many copies of each slot have no owner, because the slot map has too few members. Members that wait to enter it hold these
+    /// copies as temporary replicas.
+    /// </summary>
+    public int MissingOwners => SlotMap.ReplicaCount + 1 - SlotMap.OwnerCount;
+
+    /// <summary>Members outside of the slot map hold copies of each slot.</summary>
+    public bool HasTemporaryReplicas => MissingOwners > 0 && !Waiting.IsEmpty;
+
+    /// <summary>This node is a temporary replica: its copies replace those of missing owners.</summary>
+    public bool IsTemporaryReplica => HasTemporaryReplicas && Waiting.Any(IsSelf);
+
+    /// <summary>
+    /// No other member can be asked or informed about any slot. Also true if the slot map still has dead members, or if this node has left
+    /// as the last one.
+    /// </summary>
+    public bool IsAlone { get; }
+
+    /// <summary>Whether the slot map has this node with exactly this incarnation.</summary>
+    public bool Knows(NodeIdentity identity) => SlotMap.IndexOf(identity.Name) is >= 0 and var index && Owners[index].Record.Identity == identity;
+
+    public Member this[ushort index] => Owners[index];
+
+    public bool IsSelf(Member member) => member.Name == View.Self.Name;
+
+    /// <summary>This node's role for the slot. While its data is possibly stale, it has none.</summary>
+    public SlotRole RoleOf(Slot slot)
+    {
+        var owners = SlotMap.Owners(slot);
+        var position = owners.IndexOf((ushort)SelfIndex);
+        if (SelfIndex < 0 || position < 0 || IsDataPossiblyStale)
+        {
+            return SlotRole.NonOwner;
+        }
+
+        return Import.IsPending(slot) ? SlotRole.Importing : position == 0 ? SlotRole.Primary : SlotRole.Replica;
+    }
+
+    /// <summary>
+    /// The members of <see cref="Waiting"/>, clockwise on the ring from the slot on. The first one is the likeliest to own the slot when
+    /// they enter the slot map.
+    /// </summary>
+    public IEnumerable<Member> WaitingFrom(Slot slot) =>
+        Waiting.IsEmpty ? [] : _waitingRing.Value.NodesFrom(slot).Select(index => Waiting[index]);
+
+    /// <summary>The members that hold the copies of a slot which have no owner, while all of them answer.</summary>
+    public IEnumerable<Member> TemporaryReplicas(Slot slot) => HasTemporaryReplicas ? WaitingFrom(slot).Take(MissingOwners) : [];
+
+    /// <summary>Groups items by the other members that hold copies of their slots: owners and temporary replicas.</summary>
+    public Dictionary<Member, List<T>> ByHolder<T>(IEnumerable<T> items, Func<T, Slot> slotOf)
+    {
+        var groups = new Dictionary<Member, List<T>>(ReferenceEqualityComparer.Instance);
+        foreach (var item in items)
+        {
+            var slot = slotOf(item);
+            foreach (var owner in SlotMap.Owners(slot))
+            {
+                Add(Owners[owner], item);
+            }
+
+            foreach (var replica in TemporaryReplicas(slot))
+            {
+                Add(replica, item);
+            }
+        }
+
+        return groups;
+
+        void Add(Member holder, T item)
+        {
+            if (!IsSelf(holder))
+            {
+                (groups.GetValueOrDefault(holder) ?? (groups[holder] = [])).Add(item);
+            }
+        }
+    }
+
+    /// <summary>The slots that this node owns, whether imported or not.</summary>
+    public SlotSet OwnSlots() => SlotsOf(View.Self, SlotMap, SlotSet.All());
+
+    /// <summary>The slots <paramref name="among"/> the given ones that a member owns in a slot map.</summary>
+    public static SlotSet SlotsOf(Member member, SlotMap slotMap, SlotSet among) =>
+        slotMap.IndexOf(member.Name) is >= 0 and var index ? [.. among.Where(slot => slotMap.Owners(slot).Contains((ushort)index))] : [];
+}

@@ -1,0 +1,286 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// Knows the slots whose entries may exist only at members that went silent. Their new owners have imported nothing, so a miss there does
+/// not prove that a key is absent: a counter would begin again at zero, and a lock would get a second holder.
+/// <list type="number">
+/// <item>This node remembers its last slot maps. A slot is in doubt if, in one of them, an owner is dead and no owner is still a member.</item>
+/// <item>Members tell each other when they import, so that a node which has just started knows too.</item>
+/// <item>The doubt ends when an owner is back in the slot map, when all are known to have lost their memory, or after <see cref="Limit"/>.</item>
+/// </list>
+/// A node has no doubt about a slot that it has imported completely and owned ever since.
+/// </summary>
+internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
+{
+    /// <summary>
+    /// How long a dead member is waited for. Most partitions and pauses end sooner, and a machine that has lost power never says so. It is
+    /// shorter than the time after which the smaller side of a partition drops its entries.
+    /// </summary>
+    public static readonly TimeSpan Limit = TimeSpan.FromMinutes(5);
+
+    /// <summary>Enough for a rolling deployment of a few nodes at a time. The latest slot maps matter most: older ones were imported from.</summary>
+    private const int RememberedSlotMaps = 32;
+
+    private readonly Lock _lock = new();
+    private readonly List<(RoutingSnapshot Routing, long ReplacedAt)> _earlier = [];
+    private readonly List<Absence> _absences = [];
+
+    /// <summary>The slots that this node has imported completely and owned ever since. Replaced and never changed.</summary>
+    private volatile SlotSet _imported = [];
+    private volatile bool _hasAbsences;
+
+    /// <summary>The import for which all other members have told this node what they know.</summary>
+    private volatile SlotImportState? _informed;
+
+    /// <summary>The members that are waited for.</summary>
+    public IReadOnlyList<SilentOwner> Report()
+    {
+        lock (_lock)
+        {
+            return [.. _absences.Where(IsAwaited).Select(absence => absence.Owner with { Milliseconds = MillisecondsLeft(absence) })];
+        }
+    }
+
+    /// <summary>Why this node cannot be sure that it has all entries of a slot; null if it can.</summary>
+    public SlotDoubt? DoubtOf(Slot slot, RoutingSnapshot routing)
+    {
+        // An import may have ended only because its source has died. And one that has just begun has not heard the other members yet.
+        var isUninformed = routing.HasDeadOwners
+            || (routing.Import.IsPending(slot) && routing.Import != _informed && routing.View.Members.Any(IsDead));
+        if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
+        {
+            return null;
+        }
+
+        lock (_lock)
+        {
+            var awaited = _absences.FindAll(absence => IsAwaited(absence) && absence.Owner.Slots.Contains(slot));
+            if (awaited.Count > 0)
+            {
+                var since = awaited.Max(static absence => absence.Owner.Since);
+                return new SlotDoubt([.. awaited.Select(static absence => absence.Owner.Identity)], since, awaited.Exists(static absence => absence.IsSilent));
+            }
+        }
+
+        return isUninformed ? new SlotDoubt([], Since: 0, IsConfirmed: false) : null;
+    }
+
+    /// <summary>Must be called before <paramref name="next"/> is in use.</summary>
+    public void Follow(RoutingSnapshot old, RoutingSnapshot next)
+    {
+        lock (_lock)
+        {
+            ForgetImportedLocked(old);
+            var hasNewDeath = next.View.Members.Any(member => member.State == MemberState.Dead && old.View.Find(member.Name)?.State != MemberState.Dead);
+            if (hasNewDeath || old.Import != next.Import)
+            {
+                _imported = ImportedLocked(old, next);
+                RememberLocked(old, next);
+                foreach (var routing in _earlier.Select(static earlier => earlier.Routing).Append(next))
+                {
+                    FindLocked(routing, next.View);
+                }
+            }
+
+            EndAbsencesLocked(next);
+        }
+    }
+
+    /// <summary>Takes over what another member knows.</summary>
+    public void Merge(IReadOnlyList<SilentOwner> told, RoutingSnapshot routing)
+    {
+        lock (_lock)
+        {
+            foreach (var owner in told.Where(owner => !IsBack(owner.Identity, routing)))
+            {
+                AddLocked(owner);
+            }
+
+            EndAbsencesLocked(routing);
+        }
+    }
+
+    /// <summary>All other members have answered under the slot map of this routing.</summary>
+    public void HasHeardAll(RoutingSnapshot routing) => _informed = routing.Import;
+
+    /// <summary>The member's address refuses connections, so its process has ended and its entries are gone.</summary>
+    public void HasEnded(NodeIdentity identity)
+    {
+        lock (_lock)
+        {
+            _absences.Find(absence => absence.Owner.Identity == identity)?.HasEnded = true;
+        }
+    }
+
+    /// <summary>The member's address does not answer at all. True if that is news.</summary>
+    public bool IsSilent(NodeIdentity identity)
+    {
+        lock (_lock)
+        {
+            var absence = _absences.Find(absence => absence.Owner.Identity == identity && !absence.IsSilent);
+            absence?.IsSilent = true;
+            return absence is not null;
+        }
+    }
+
+    private SlotSet ImportedLocked(RoutingSnapshot old, RoutingSnapshot next)
+    {
+        if (old.View.Self.Record.Identity != next.View.Self.Record.Identity)
+        {
+            return [];
+        }
+
+        // A node that knows no other member has nothing to import from, whatever it lacks.
+        var imported = old.HasDeadOwners || old.View.Members.Length == 1 ? [] : old.OwnSlots();
+        imported.ExceptWith(old.Import.PendingSlots());
+        _absences.FindAll(IsAwaited).ForEach(absence => imported.ExceptWith(absence.Owner.Slots));
+        imported.UnionWith(_imported);
+        if (old.SlotMap != next.SlotMap)
+        {
+            imported.IntersectWith(next.OwnSlots());
+        }
+
+        return imported;
+    }
+
+    /// <summary>The same slot map with a restarted owner counts as another one: the new incarnation has none of the entries.</summary>
+    private void RememberLocked(RoutingSnapshot old, RoutingSnapshot next)
+    {
+        if (old.SlotMap != next.SlotMap || old.Owners.Any(owner => !next.Knows(owner.Record.Identity)))
+        {
+            _earlier.Add((old, time.GetTimestamp()));
+        }
+
+        _earlier.RemoveAll(earlier => time.GetElapsedTime(earlier.ReplacedAt) > Limit);
+        _earlier.RemoveRange(0, Math.Max(0, _earlier.Count - RememberedSlotMaps));
+    }
+
+    /// <summary>
+    /// Forgets other slot maps than the present one when this node has imported its slots from all members. A member whose import lags behind
+    /// still remembers them, and tells.
+    /// </summary>
+    private void ForgetImportedLocked(RoutingSnapshot routing)
+    {
+        if (routing.Import.IsComplete && !routing.HasDeadOwners && routing.SelfIndex >= 0)
+        {
+            _earlier.RemoveAll(earlier => earlier.Routing.SlotMap != routing.SlotMap);
+        }
+    }
+
+    /// <summary>Finds the slots that had only owners which are gone now. An owner that has left gracefully has handed its entries over.</summary>
+    private void FindLocked(RoutingSnapshot routing, MembershipView view)
+    {
+        var states = routing.Owners.Select(owner => StateOf(owner.Record.Identity, view)).ToArray();
+        if (!states.Contains(MemberState.Dead) || states.Count(IsGone) < routing.SlotMap.OwnerCount)
+        {
+            return;
+        }
+
+        var slotsOf = new SlotSet?[states.Length];
+        foreach (var slot in SlotSet.All().Where(slot => AreAllGone(routing.SlotMap.Owners(slot), states)))
+        {
+            foreach (var owner in routing.SlotMap.Owners(slot))
+            {
+                (slotsOf[owner] ??= []).Add(slot);
+            }
+        }
+
+        foreach (var (index, owner) in routing.Owners.Index())
+        {
+            if (states[index] == MemberState.Dead && slotsOf[index] is { } slots)
+            {
+                AddLocked(new SilentOwner(owner.Record.Identity, owner.Address, slots, clock.Current, (long)Limit.TotalMilliseconds));
+            }
+        }
+    }
+
+    /// <summary>News of a member that is known to be absent add slots, but no time.</summary>
+    private void AddLocked(SilentOwner owner)
+    {
+        if (_absences.Find(absence => absence.Owner.Identity == owner.Identity) is { } known)
+        {
+            var slots = known.Owner.Slots.Copy();
+            slots.UnionWith(owner.Slots);
+            known.Owner = known.Owner with { Slots = slots };
+        }
+        else
+        {
+            _absences.Add(new Absence(time.GetTimestamp()) { Owner = owner });
+        }
+    }
+
+    private void EndAbsencesLocked(RoutingSnapshot routing)
+    {
+        foreach (var absence in _absences.ToArray())
+        {
+            var (identity, address) = (absence.Owner.Identity, absence.Owner.Address);
+            if (IsBack(identity, routing))
+            {
+                // The owners import from it now, so the other absent members are not needed for its slots either.
+                _absences.Remove(absence);
+                _absences.ForEach(other => other.Owner = other.Owner with { Slots = [.. other.Owner.Slots.Where(slot => !absence.Owner.Slots.Contains(slot))] });
+            }
+            else if (time.GetElapsedTime(absence.NotedAt) > 3 * Limit)
+            {
+                // Not sooner: a slot map that is still remembered would bring it back with a new time.
+                _absences.Remove(absence);
+            }
+            else
+            {
+                absence.HasEnded |= routing.LiveMembers.Any(member => member.Record.Identity != identity
+                    && (member.Address == address || (member.Name == identity.Name && member.Record.Identity.Incarnation > identity.Incarnation)));
+            }
+        }
+
+        _hasAbsences = _absences.Count > 0;
+    }
+
+    private bool IsAwaited(Absence absence) => !absence.HasEnded && MillisecondsLeft(absence) > 0 && !absence.Owner.Slots.IsEmpty;
+
+    private long MillisecondsLeft(Absence absence) =>
+        Math.Max(0, Math.Min(absence.Owner.Milliseconds, (long)Limit.TotalMilliseconds) - (long)time.GetElapsedTime(absence.NotedAt).TotalMilliseconds);
+
+    private static bool IsBack(NodeIdentity identity, RoutingSnapshot routing) =>
+        StateOf(identity, routing.View) is var state && (state == MemberState.Left || (!IsGone(state) && routing.Knows(identity)));
+
+    /// <summary>The state of exactly this incarnation; null if it has restarted or is forgotten.</summary>
+    private static MemberState? StateOf(NodeIdentity identity, MembershipView view) =>
+        view.Find(identity.Name) is { } member && member.Record.Identity == identity ? member.State : null;
+
+    private static bool IsDead(Member member) => member.State == MemberState.Dead;
+
+    private static bool IsGone(MemberState? state) => state is null or MemberState.Dead;
+
+    private static bool AreAllGone(ReadOnlySpan<ushort> owners, MemberState?[] states)
+    {
+        foreach (var owner in owners)
+        {
+            if (!IsGone(states[owner]))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private sealed record Absence(long NotedAt)
+    {
+        /// <summary>With the time that was left at <see cref="NotedAt"/>. Its slots are replaced and never changed.</summary>
+        public required SilentOwner Owner { get; set; }
+
+        public bool IsSilent { get; set; }
+
+        public bool HasEnded { get; set; }
+    }
+}
+
+/// <summary>Why a node may lack entries of a slot.</summary>
+/// <param name="Owners">The former owners, each of which has all entries.</param>
+/// <param name="Since">A version above this reading of the hybrid clock was written without them, and so is the present one.</param>
+/// <param name="IsConfirmed">One of them is known to be silent. Otherwise the doubt may end in a moment.</param>
+internal sealed record SlotDoubt(IReadOnlyList<NodeIdentity> Owners, ulong Since, bool IsConfirmed);

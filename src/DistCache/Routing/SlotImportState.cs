@@ -1,0 +1,69 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// The slots that this node owns but has not imported completely, and the members that may still have entries of them. At first a member
+/// may have entries of each slot; after its answer, of those that it listed; after a complete import or its death, of none. A slot is
+/// imported when no member is left for it.
+/// </summary>
+internal sealed class SlotImportState
+{
+    private readonly Lock _lock = new();
+    private readonly (Member Member, SlotSet Remaining)[] _sources;
+
+    /// <summary>Replaced and never changed, so that reads need no lock. Null when all slots are imported.</summary>
+    private volatile SlotSet? _pending;
+
+    /// <param name="sources">The members that may have entries, and the slots to import from each.</param>
+    public SlotImportState(IEnumerable<(Member Member, SlotSet Slots)> sources)
+    {
+        _sources = [.. sources.Select(static source => (source.Member, source.Slots.Copy()))];
+        _pending = FindPending();
+    }
+
+    /// <summary>An import that is complete from the start.</summary>
+    public static SlotImportState Nothing() => new([]);
+
+    /// <summary>All slots are imported.</summary>
+    public bool IsComplete => _pending is null;
+
+    public bool IsPending(Slot slot) => _pending?.Contains(slot) ?? false;
+
+    /// <summary>The slots that are not imported yet.</summary>
+    public SlotSet PendingSlots() => _pending?.Copy() ?? [];
+
+    /// <summary>The members that may still have entries of a pending slot.</summary>
+    public IReadOnlyList<PeerAddress> HoldersOf(Slot slot)
+    {
+        lock (_lock)
+        {
+            return [.. _sources.Where(source => source.Remaining.Contains(slot)).Select(static source => source.Member.Address)];
+        }
+    }
+
+    /// <summary>Records that one of the sources has nothing to import outside of these slots. Returns what remains to import from it.</summary>
+    public SlotSet Narrow(Member member, SlotSet slots)
+    {
+        lock (_lock)
+        {
+            var remaining = _sources.First(source => source.Member.Name == member.Name).Remaining;
+            remaining.IntersectWith(slots);
+            _pending = FindPending();
+            return remaining.Copy();
+        }
+    }
+
+    private SlotSet? FindPending()
+    {
+        var pending = new SlotSet();
+        foreach (var source in _sources)
+        {
+            pending.UnionWith(source.Remaining);
+        }
+
+        return pending.IsEmpty ? null : pending;
+    }
+}

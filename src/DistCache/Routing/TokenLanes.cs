@@ -1,0 +1,38 @@
+using DistCache.Membership;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// Gives each member a <em>lane</em>: the low bits of the fencing tokens that it makes. Without one, the leaders on two sides of a split
+/// would make the same token in the same millisecond, and the resource could not refuse one of the two holders.
+/// </summary>
+internal static class TokenLanes
+{
+    private const int LowByte = 0xFF;
+
+    /// <summary>
+    /// The lane of this node: 16 bits of the hash of its identity. Members that know each other, dead ones included, differ in the low
+    /// byte. Of two with the same one the younger takes the next free one, so that a member which joins changes no other's lane.
+    /// </summary>
+    public static ushort Of(MembershipView view)
+    {
+        HashSet<int> taken = [];
+        var self = view.Self.Record.Identity;
+        var older = view.Members
+            .Where(static member => member.State != MemberState.Left)
+            .Select(static member => member.Record.Identity)
+            .OrderBy(static identity => identity.Incarnation)
+            .ThenBy(static identity => identity.Name)
+            .TakeWhile(identity => identity != self);
+        foreach (var identity in older)
+        {
+            taken.Add(FirstFree(identity.Origin, taken));
+        }
+
+        return (ushort)(((int)self.Origin & ~LowByte) | FirstFree(self.Origin, taken));
+    }
+
+    private static int FirstFree(uint origin, HashSet<int> taken) => Enumerable.Range((int)(origin & LowByte), LowByte + 1)
+        .Select(static number => number & LowByte)
+        .FirstOrDefault(number => !taken.Contains(number), (int)(origin & LowByte));
+}

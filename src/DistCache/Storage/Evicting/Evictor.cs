@@ -1,0 +1,308 @@
+namespace DistCache.Storage;
+
+/// <summary>
+/// Frees memory within one shard: chooses the size class that gives up a page, the entries to evict, and the ones to move. All removals go
+/// through <see cref="ShardEntries"/>, which keeps index, lists and counters consistent. The shard's lock guards it.
+/// </summary>
+internal sealed class Evictor(
+    StoreState state, ShardEntries store, KeyIndex index, RecencyLists lists, SlabAllocator slabs, EvictionPolicy policy, ShardCounters counters)
+{
+    /// <summary>
+    /// A size class gives a page to another one only if its oldest entry is a quarter older. Otherwise pages would move back and forth.
+    /// </summary>
+    private const int OlderByQuarter = 4;
+
+    /// <summary>
+    /// One decision evicts up to a page's worth of entries, but none that is younger by this factor than the one that it was made for. Otherwise one idle entry
+    /// would take those of its size with it that are in constant use.
+    /// </summary>
+    private const int YoungerByFactor = 2;
+
+    private const int NoClass = -1;
+
+    private readonly PageMemory _memory = state.Pool.Memory;
+    private readonly SizeClasses _classes = state.Classes;
+    private readonly (int Evictions, uint Age)[] _untilAsked = new (int, uint)[state.Classes.Count];
+    private readonly long _tombstoneLimit = state.SizeLimit / StoreState.TombstoneShare / state.ShardCount;
+
+    /// <summary>The shard holds less than its fair share: it gets its pages from the others.</summary>
+    public bool IsPoor => store.HeldBytes < state.FairBytes;
+
+    /// <summary>
+    /// Returns a free chunk of the class: from its own pages, from a new page, from an evicted entry, or from a page of a class with older
+    /// entries. 0 if another shard must free memory first.
+    /// </summary>
+    public uint Allocate(int sizeClass)
+    {
+        var wasGiven = false;
+        while (true)
+        {
+            var handle = slabs.TryAllocate(sizeClass);
+            if (handle != 0)
+            {
+                return handle;
+            }
+
+            if (slabs.TryGrow(sizeClass))
+            {
+                continue;
+            }
+
+            if (IsPoor)
+            {
+                return 0;
+            }
+
+            if (lists.ValueCount(sizeClass) == 0)
+            {
+                if (!TryGivePage(spared: sizeClass) && !TryGivePage())
+                {
+                    return 0;
+                }
+
+                continue;
+            }
+
+            // Another shard may have taken the page, or a reader may still hold it. Then evict from this class, instead of holding the lock
+            // to free a second page, unless this class's entries are much younger.
+            var isStale = false;
+            var giver = wasGiven ? NoClass : OlderClass(sizeClass, out isStale);
+            if (isStale)
+            {
+                GiveStalePageOf(giver);
+                wasGiven = true;
+            }
+            else if (giver >= 0)
+            {
+                var leastAge = policy.Eldest(giver) is var eldest and not 0 ? store.AgeOf(eldest) / YoungerByFactor : 0;
+                wasGiven = GivePageOf(giver) && policy.Eldest(sizeClass) is var own and not 0 && store.AgeOf(own) >= leastAge;
+            }
+            else
+            {
+                store.Departures.Evict(policy.ChooseVictim(sizeClass));
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns a page, or the pages of a large entry, to the pool, or evicts entries towards that. It prefers a class with enough free chunks, where nothing must be
+    /// evicted, and otherwise takes the class with the oldest value, except for <paramref name="spared"/>. False if there is nothing to free.
+    /// </summary>
+    public bool TryGivePage(int spared = NoClass)
+    {
+        store.SettleUses();
+        if (FindGiver(spared, taker: 0) is var giver and not NoClass)
+        {
+            GivePageOf(giver);
+            return true;
+        }
+
+        var tombstone = OldestTombstone();
+        if (tombstone != 0)
+        {
+            GivePageWith(tombstone);
+        }
+
+        return tombstone != 0;
+    }
+
+    /// <summary>
+    /// Frees one page with few entries by moving them to other pages of their class; false if no class has enough free chunks.
+    /// </summary>
+    public bool TryCompact()
+    {
+        store.SettleUses();
+        for (var sizeClass = 0; sizeClass < _classes.Count; sizeClass++)
+        {
+            if (slabs.FreeChunks(sizeClass) >= 2 * _classes.ChunksPerPage(sizeClass))
+            {
+                EmptyPage(sizeClass, slabs.SparsestPage(sizeClass));
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    public void DropTombstonesOverLimit()
+    {
+        while (counters.TombstoneBytes > _tombstoneLimit)
+        {
+            store.Departures.Evict(OldestTombstone());
+        }
+    }
+
+    /// <summary>
+    /// The class that should give up a page for this one: a class with enough free chunks, else the one with the oldest entries that are
+    /// clearly older and worth less, else one with stale entries. If there is none, the next search waits for up to a page's worth of
+    /// evictions.
+    /// </summary>
+    private int OlderClass(int sizeClass, out bool isStale)
+    {
+        isStale = false;
+        ref var until = ref _untilAsked[sizeClass];
+        var taker = policy.Pushed(sizeClass);
+        if (until.Evictions > 0 && store.AgeOf(taker) >= until.Age)
+        {
+            until.Evictions--;
+            return NoClass;
+        }
+
+        var giver = FindGiver(sizeClass, taker);
+        if (giver == NoClass)
+        {
+            giver = FindStaleClass(sizeClass);
+            isStale = giver != NoClass;
+        }
+
+        until = (giver == NoClass ? _classes.ChunksPerPage(sizeClass) - 1 : 0, store.AgeOf(taker) / YoungerByFactor);
+        return giver;
+    }
+
+    /// <summary>A class with enough free chunks, else the one with the oldest value that should go before <paramref name="taker"/>; any value if that is 0.</summary>
+    private int FindGiver(int spared, uint taker)
+    {
+        var (giver, age) = (NoClass, taker == 0 ? -1L : store.AgeOf(taker) + (store.AgeOf(taker) / OlderByQuarter));
+        for (var other = 0; other <= _classes.LargeClass; other++)
+        {
+            if (other < _classes.LargeClass && slabs.HasPageToSpare(other))
+            {
+                return other;
+            }
+
+            var eldest = other == spared ? 0 : policy.Eldest(other);
+            if (eldest != 0 && store.AgeOf(eldest) > age && (taker == 0 || policy.IsWorthLess(eldest, taker)))
+            {
+                (giver, age) = (other, store.AgeOf(eldest));
+            }
+        }
+
+        return giver;
+    }
+
+    /// <summary>
+    /// The class with the least recently used value, if that is stale for the taker and twice as old as the taker's next victim. Counts of
+    /// use fade too slowly to show that the load has moved to another size.
+    /// </summary>
+    private int FindStaleClass(int taker)
+    {
+        var ownAge = (long)store.AgeOf(policy.Eldest(taker));
+        var (giver, age) = (NoClass, Math.Max(ShardEntries.AgeAfter(policy.StaleAfter(taker)), YoungerByFactor * ownAge));
+        for (var other = 0; other <= _classes.LargeClass && age < uint.MaxValue; other++)
+        {
+            if (other != taker && lists.LeastRecent(other) is var oldest and not 0 && store.AgeOf(oldest) > age)
+            {
+                (giver, age) = (other, store.AgeOf(oldest));
+            }
+        }
+
+        return giver;
+    }
+
+    /// <summary>Evicts the least recently used values of the class, whatever their counts, until it can give up a page.</summary>
+    private void GiveStalePageOf(int sizeClass)
+    {
+        var (pages, leastAge) = (slabs.PageCount, store.AgeOf(lists.LeastRecent(sizeClass)) / YoungerByFactor);
+        while (lists.LeastRecent(sizeClass) is var oldest and not 0 && store.AgeOf(oldest) >= leastAge)
+        {
+            store.Departures.Evict(oldest);
+            if (sizeClass == _classes.LargeClass || slabs.PageCount < pages)
+            {
+                return;
+            }
+
+            if (slabs.HasPageToSpare(sizeClass))
+            {
+                EmptyPage(sizeClass, slabs.SparsestPage(sizeClass));
+                return;
+            }
+        }
+    }
+
+    /// <summary>False if it has evicted only the oldest entries of the class, which frees no page.</summary>
+    private bool GivePageOf(int sizeClass) => sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass)
+        ? EmptyPage(sizeClass, slabs.SparsestPage(sizeClass))
+        : GivePageWith(policy.Eldest(sizeClass));
+
+    private bool GivePageWith(uint handle)
+    {
+        if (!store.IsLarge(handle))
+        {
+            return EmptyPage(lists.SizeClassOf(handle), _memory.PageOf(handle), store.AgeOf(handle) / YoungerByFactor);
+        }
+
+        store.Departures.Evict(handle);
+        return true;
+    }
+
+    /// <summary>
+    /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there. False if it stops because
+    /// the class's values are younger than <paramref name="leastAge"/>.
+    /// </summary>
+    private bool EmptyPage(int sizeClass, int page, uint leastAge = 0)
+    {
+        slabs.StartLeaving(page);
+        while (slabs.FreeChunks(sizeClass) < _memory.Info(page).Live)
+        {
+            if (lists.ValueCount(sizeClass) > 0 && store.AgeOf(policy.Eldest(sizeClass)) < leastAge)
+            {
+                slabs.StopLeaving(page);
+                return false;
+            }
+
+            var pages = slabs.PageCount;
+            var victim = lists.ValueCount(sizeClass) > 0 ? policy.ChooseVictim(sizeClass) : lists.Oldest(sizeClass, Segment.Tombstones);
+            if (victim != 0)
+            {
+                store.Departures.Evict(victim);
+            }
+
+            if (victim == 0 || slabs.PageCount < pages)
+            {
+                // Only locks are left, and they do not fit into other pages. Or evictions emptied another page of the class, which has
+                // returned to the pool: that is enough.
+                slabs.StopLeaving(page);
+                return true;
+            }
+        }
+
+        ref var info = ref _memory.Info(page);
+        for (var unit = info.FirstUnused - info.ChunkUnits; unit >= 0; unit -= info.ChunkUnits)
+        {
+            var handle = _memory.HandleOf(page, unit);
+            if (!_memory.Header(handle).Shape.IsFree)
+            {
+                Move(handle, sizeClass);
+            }
+        }
+
+        slabs.GivePage(page);
+        return true;
+    }
+
+    private void Move(uint source, int sizeClass)
+    {
+        var target = slabs.TryAllocate(sizeClass);
+        _memory.Chunk(source)[.._memory.Header(source).Shape.TotalBytes].CopyTo(_memory.Chunk(target));
+        lists.Relocate(target, sizeClass);
+        index.Replace(index.HashOf(target), source, target);
+        ref var info = ref _memory.Info(_memory.PageOf(target));
+        info.EarliestDue = Math.Min(info.EarliestDue, _memory.Info(_memory.PageOf(source)).EarliestDue);
+        slabs.Free(source);
+    }
+
+    private uint OldestTombstone()
+    {
+        var oldest = 0u;
+        for (var sizeClass = 0; sizeClass <= _classes.LargeClass; sizeClass++)
+        {
+            var handle = lists.Oldest(sizeClass, Segment.Tombstones);
+            if (handle != 0 && (oldest == 0 || store.AgeOf(handle) > store.AgeOf(oldest)))
+            {
+                oldest = handle;
+            }
+        }
+
+        return oldest;
+    }
+}

@@ -1,0 +1,55 @@
+namespace DistCache.Storage;
+
+/// <summary>
+/// Frees memory when the budget is used up: evicts from the shard that holds the most, then from the others. It holds no lock while it asks
+/// them. If no shard can free anything, large values that are being written or read hold the memory, and will release it soon.
+/// </summary>
+internal struct MemoryReclaimer(StoreState state)
+{
+    private static readonly TimeSpan MaximumWait = TimeSpan.FromSeconds(10);
+
+    private SpinWait _spin;
+    private long _startedWaiting;
+
+    /// <summary>Waits briefly for operations that hold memory and cannot release it yet.</summary>
+    /// <exception cref="InsufficientMemoryException">This operation has waited for more than ten seconds.</exception>
+    public void Wait()
+    {
+        _startedWaiting = _startedWaiting == 0 ? Environment.TickCount64 : _startedWaiting;
+        if (Environment.TickCount64 - _startedWaiting > MaximumWait.TotalMilliseconds)
+        {
+            throw new InsufficientMemoryException(
+                $"No memory could be freed for the entry within {MaximumWait.TotalSeconds} s: {state.Pool.ChargedBytes} of {state.SizeLimit} bytes are in use.");
+        }
+
+        _spin.SpinOnce();
+    }
+
+    /// <summary>Frees a page for the tables of a shard that needs one. The shard works without it, so this does not wait.</summary>
+    public readonly void MakeForTablesOf(Shard shard)
+    {
+        if (!shard.Store.WantsPage)
+        {
+            return;
+        }
+
+        // There may be an idle page by now: try that before anything is evicted.
+        shard.Grow();
+        if (shard.Store.WantsPage && TryMake())
+        {
+            shard.Grow();
+        }
+    }
+
+    /// <summary>Frees a page; false if no shard can free anything now.</summary>
+    public readonly bool TryMake()
+    {
+        var richest = state.Shards[0];
+        foreach (var shard in state.Shards)
+        {
+            richest = shard.Store.HeldBytes > richest.Store.HeldBytes ? shard : richest;
+        }
+
+        return richest.TryGivePage() || Array.Exists(state.Shards, static shard => shard.TryGivePage());
+    }
+}

@@ -1,0 +1,103 @@
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// Removes entries that expire or are evicted. If some owner may still hold an older version, a tombstone replaces the entry: otherwise
+/// that older value could return. The shard's lock guards it.
+/// </summary>
+internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCounters counters)
+{
+    /// <summary>
+    /// The limit of removed entries whose tombstones are not written yet. It covers the evictions of one page; entries beyond it leave no
+    /// tombstone.
+    /// </summary>
+    private const int MaximumUnwritten = 4_096;
+
+    private readonly PageMemory _memory = state.Pool.Memory;
+    private readonly Queue<(byte[] Key, EntryVersion Version)> _unwritten = [];
+
+    /// <summary>Removes the entry if it has expired, or is a tombstone that is no longer needed; true if it did.</summary>
+    public bool ExpireIfDue(uint handle, long now)
+    {
+        ref var header = ref _memory.Header(handle);
+        if (header.Shape.Expires && header.Shape.IsTombstone)
+        {
+            // Check for a pause of the process first, even if another thread is doing the same: tombstones live longer after a pause.
+            state.CheckForPause(now);
+        }
+
+        // A tombstone that all owners hold does not need its full lifetime.
+        var spareTime = IsConfirmedTombstone(header) ? state.TombstoneLifetime - StoreState.ConfirmedTombstoneLifetime : 0;
+        if (!header.Shape.Expires || store.InfoOf(handle).DueAt - spareTime > now)
+        {
+            return false;
+        }
+
+        counters.Expired++;
+        Depart(handle);
+        return true;
+    }
+
+    /// <summary>Removes a value or a tombstone to free memory.</summary>
+    public void Evict(uint handle)
+    {
+        ref var header = ref _memory.Header(handle);
+        counters.EvictedForSize += header.Shape.IsTombstone ? 0 : 1;
+        counters.TombstonesDropped += header.Shape.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
+        Depart(handle);
+    }
+
+    /// <summary>
+    /// When a sweep must check the entry again. Tombstones are checked before they expire, because they go earlier once all owners hold
+    /// them.
+    /// </summary>
+    public long LookedAtAgain(uint handle, long now)
+    {
+        var dueAt = store.InfoOf(handle).DueAt;
+        return _memory.Header(handle).Shape.IsTombstone && state.TombstoneLifetime > 0
+            ? Math.Min(dueAt, Math.Max(dueAt - state.TombstoneLifetime, now) + StoreState.ConfirmedTombstoneLifetime)
+            : dueAt;
+    }
+
+    /// <summary>
+    /// Writes the tombstones of removed entries. This may evict further entries, whose tombstones wait for the next call. So one call does
+    /// a bounded amount of work, and a store full of unconfirmed entries does not evict them all in one cascade.
+    /// </summary>
+    public void LeaveTombstones(long now)
+    {
+        for (var left = _unwritten.Count; left > 0; left--)
+        {
+            var (key, version) = _unwritten.Dequeue();
+            var info = new EntryInfo(version, new Expiration(now + state.TombstoneLifetime, 0), 0, EntryFlags.Tombstone);
+            var write = new EntryWrite(state.Hash.Compute(key), key, info, default, ReplaceCondition.None);
+            var held = store.Find(write.KeyHash, key);
+            var isSuperseded = held != 0 && _memory.Header(held).Version >= version;
+            var fits = write.TotalBytes <= state.Classes.LargestChunkBytes;
+            if (!isSuperseded && !(fits && store.TryPut(write, held)))
+            {
+                counters.TombstonesDropped++;
+            }
+        }
+    }
+
+    private void Depart(uint handle)
+    {
+        ref var header = ref _memory.Header(handle);
+        if (!state.IsConfirmed(header.Shape.Slot, header.Clock) && !header.Shape.IsTombstone)
+        {
+            if (_unwritten.Count < MaximumUnwritten)
+            {
+                _unwritten.Enqueue((store.Index.KeyOf(handle).ToArray(), header.Version));
+            }
+            else
+            {
+                counters.TombstonesDropped++;
+            }
+        }
+
+        store.Remove(handle);
+    }
+
+    private bool IsConfirmedTombstone(in EntryHeader header) => header.Shape.IsTombstone && state.TombstoneLifetime > 0 && state.IsConfirmed(header.Shape.Slot, header.Clock);
+}

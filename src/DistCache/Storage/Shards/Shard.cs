@@ -1,0 +1,316 @@
+using System.Runtime.InteropServices;
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// A part of the store with its own lock, entries and counters. It applies the rules of versions and expiration. Most reads need no lock.
+/// Otherwise the lock is held for one look-up and a copy of at most half a page, or at worst while one page is emptied. No thread holds the
+/// locks of two shards. Large values are pinned and copied without the lock.
+/// </summary>
+internal sealed class Shard
+{
+    private readonly PageMemory _memory;
+    private readonly StripedReadBuffer _notes = new();
+    private readonly KeyIndex _index;
+    private readonly PagePins _pins;
+
+    public Shard(StoreState state, int number, int baseBuckets, Eviction eviction)
+    {
+        Number = number;
+        _memory = state.Pool.Memory;
+        Store = new ShardEntries(state, number, baseBuckets, eviction, Counters, _notes);
+        _index = Store.Index;
+        _pins = new PagePins(Lock, state.Pool);
+        Scan = new StoreScan(Lock, Store, _pins, _memory);
+    }
+
+    public int Number { get; }
+
+    /// <summary>Guards <see cref="Store"/> and <see cref="Counters"/>.</summary>
+    public SequenceLock Lock { get; } = new();
+
+    public ShardEntries Store { get; }
+
+    public ShardCounters Counters { get; } = new();
+
+    public StoreScan Scan { get; }
+
+    public MemoryStatistics AddTo(in MemoryStatistics sum)
+    {
+        using (Lock.Hold())
+        {
+            return _notes.AddTo(Counters.AddTo(sum, Store.Count));
+        }
+    }
+
+    public LookupOutcome Read(
+        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, TimeProvider time, out EntryInfo info, out int valueLength)
+    {
+        return VirtualMemory.CanReadReleased && TryReadWithoutLock(keyHash, key, destination, renew, time, out var outcome, out info, out valueLength)
+            ? outcome
+            : ReadUnderLock(keyHash, key, destination, renew, time.GetUtcNow().ToUnixTimeMilliseconds(), out info, out valueLength);
+    }
+
+    /// <summary>False if there is no memory for the entry: free some and call again.</summary>
+    public bool TryApply(ref EntryWrite write, long now)
+    {
+        using (Lock.Change())
+        {
+            if (IsSupersededLocked(ref write, now, out var handle))
+            {
+                return true;
+            }
+
+            var replacedBytes = handle == 0 ? 0 : _memory.Header(handle).Shape.TotalBytes;
+            if (!Store.TryPut(write, handle))
+            {
+                return false;
+            }
+
+            // The pages of a large entry belong to the shard from here on.
+            (write.Held, write.Head, write.AddedBytes) = (write.Info.Version, 0, write.TotalBytes - replacedBytes);
+            Store.Departures.LeaveTombstones(now);
+            return true;
+        }
+    }
+
+    /// <summary>True if this version or a higher one is stored already, so that nothing is left to do.</summary>
+    public bool IsSuperseded(ref EntryWrite write, long now)
+    {
+        using (Lock.Change())
+        {
+            return IsSupersededLocked(ref write, now, out _);
+        }
+    }
+
+    /// <summary>Removes the stored entry if it is a large one that this write is about to replace.</summary>
+    public bool TryDropLarge(in EntryWrite write)
+    {
+        using (Lock.Change())
+        {
+            var handle = Store.Find(write.KeyHash, write.Key);
+            if (handle == 0 || !Store.IsLarge(handle) || !write.Replaces(_memory.Header(handle).Version))
+            {
+                return false;
+            }
+
+            Store.Remove(handle);
+            return true;
+        }
+    }
+
+    public bool Renew(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, long now, out EntryInfo before)
+    {
+        before = default;
+        using (Lock.Change())
+        {
+            var handle = FindLiveLocked(keyHash, key, now);
+            if (handle == 0 || _memory.Header(handle).Version != version)
+            {
+                return false;
+            }
+
+            before = Store.InfoOf(handle);
+            Store.Use(handle, lastAccess);
+            return true;
+        }
+    }
+
+    public bool Forget(ulong keyHash, ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        using (Lock.Change())
+        {
+            var handle = Store.Find(keyHash, key);
+            if (handle == 0 || _memory.Header(handle).Version != version)
+            {
+                return false;
+            }
+
+            Store.Remove(handle);
+            return true;
+        }
+    }
+
+    public void Grow()
+    {
+        using (Lock.Change())
+        {
+            Store.Grow();
+        }
+    }
+
+    /// <summary>Returns a page to the pool and evicts entries for it if necessary; false if there is nothing to evict.</summary>
+    public bool TryGivePage()
+    {
+        using (Lock.Change())
+        {
+            return Store.Evictor.TryGivePage();
+        }
+    }
+
+    /// <summary>
+    /// Reads without the shard's lock: copies the entry, then checks that nothing has changed meanwhile. Concurrent reads write to no shared
+    /// cache line. It tries once and leaves all special cases to the read under the lock: a change in progress, a large, expired or removed
+    /// entry, a sliding expiration to renew, a destination that is too short. Then it returns false and has counted nothing.
+    /// </summary>
+    /// <remarks>
+    /// Why a copy of freed memory is never returned:
+    /// 1. The reader reads the sequence number.
+    /// 2. A writer raises the number and frees the entry. Its page goes to the pool, to another shard or back to the system.
+    /// 3. The reader copies what is there now, finds another number and discards the copy.
+    /// Where this method is used, memory that was released to the system reads as zeros.
+    /// </remarks>
+    private bool TryReadWithoutLock(
+        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, TimeProvider time, out LookupOutcome outcome, out EntryInfo info, out int valueLength)
+    {
+        (outcome, info, valueLength) = (LookupOutcome.Miss, default, 0);
+        if (!Lock.TryLook(out var sequence) || !_index.TryGlance(keyHash, key, out var handle, out var shape, out var entry))
+        {
+            return false;
+        }
+
+        if (handle == 0)
+        {
+            if (!Lock.IsUnchanged(sequence))
+            {
+                return false;
+            }
+
+            _notes.NoteMiss();
+            return true;
+        }
+
+        if (shape.IsTombstone || shape.ValueLength > destination.Length || (renew && shape.HasWindow))
+        {
+            return false;
+        }
+
+        info = shape.InfoIn(entry);
+        if (shape.Expires && info.DueAt <= time.GetUtcNow().ToUnixTimeMilliseconds())
+        {
+            return false;
+        }
+
+        shape.ValueIn(entry).CopyTo(destination);
+        if (!Lock.IsUnchanged(sequence))
+        {
+            return false;
+        }
+
+        valueLength = shape.ValueLength;
+        outcome = LookupOutcome.Hit;
+        if (renew)
+        {
+            // Settling this use writes to both neighbours in the recency list: fetch them early.
+            ref readonly var header = ref MemoryMarshal.AsRef<EntryHeader>(entry);
+            _memory.Prefetch(header.Newer);
+            _memory.Prefetch(header.Older);
+        }
+
+        if (_notes.NoteHit(renew ? handle : 0, out var stripe))
+        {
+            TrySettle(stripe);
+        }
+
+        return true;
+    }
+
+    private LookupOutcome ReadUnderLock(
+        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, long now, out EntryInfo info, out int valueLength)
+    {
+        uint handle;
+        using (Lock.Change())
+        {
+            // The state before this use: the caller compares it to decide whether to report the use to other nodes.
+            handle = FindLiveLocked(keyHash, key, now);
+            (info, valueLength) = (handle == 0 ? default : Store.InfoOf(handle), 0);
+            if (handle == 0 || info.IsTombstone)
+            {
+                _notes.NoteMiss();
+                return handle == 0 ? LookupOutcome.Miss : LookupOutcome.Tombstone;
+            }
+
+            if (renew)
+            {
+                Store.Use(handle, now);
+            }
+
+            valueLength = _memory.Header(handle).Shape.ValueLength;
+            if (valueLength > destination.Length)
+            {
+                return LookupOutcome.TooSmall;
+            }
+
+            Counters.Hits++;
+            if (!Store.IsLarge(handle))
+            {
+                _memory.Header(handle).Shape.ValueIn(_memory.Chunk(handle)).CopyTo(destination);
+                return LookupOutcome.Hit;
+            }
+
+            _pins.PinLocked(handle);
+        }
+
+        new StoredValue(_memory, handle).CopyTo(destination);
+        _pins.Unpin(handle);
+        return LookupOutcome.Hit;
+    }
+
+    /// <summary>
+    /// Applies the recorded uses of one stripe if the lock is free. Otherwise they wait, and the next change applies those of all threads.
+    /// </summary>
+    private void TrySettle(int stripe)
+    {
+        if (Lock.TryHold(out var scope))
+        {
+            using (scope)
+            {
+                if (!Lock.IsClosedLocked)
+                {
+                    Store.SettleUses(stripe);
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether this version or a higher one is stored already. For equal versions with a sliding expiration the later use counts: the entry
+    /// may have expired here only because this node had not heard of its uses.
+    /// </summary>
+    private bool IsSupersededLocked(ref EntryWrite write, long now, out uint handle)
+    {
+        handle = FindLiveLocked(write.KeyHash, write.Key, now);
+        write.Held = handle == 0 ? default : _memory.Header(handle).Version;
+        if (handle == 0 || write.Replaces(write.Held))
+        {
+            return false;
+        }
+
+        if (write.Held != write.Info.Version || write.Info.Expiration.Window == 0)
+        {
+            return true;
+        }
+
+        if (_memory.Header(handle).Shape.IsTombstone)
+        {
+            return write.Info.IsTombstone;
+        }
+
+        Store.Use(handle, write.Info.LastAccess);
+        return true;
+    }
+
+    /// <summary>Finds the entry. If it has expired, it is removed, and its tombstone is returned if it leaves one.</summary>
+    private uint FindLiveLocked(ulong keyHash, ReadOnlySpan<byte> key, long now)
+    {
+        var handle = Store.Find(keyHash, key);
+        if (handle == 0 || !Store.Departures.ExpireIfDue(handle, now))
+        {
+            return handle;
+        }
+
+        Store.Departures.LeaveTombstones(now);
+        return Store.Find(keyHash, key);
+    }
+}

@@ -1,0 +1,354 @@
+using System.Buffers;
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// A shard's entries with their index, recency lists and eviction. It does not interpret versions. The shard's lock guards it. An operation
+/// without enough memory fails and changes nothing, so that the caller can free memory in another shard and try again.
+/// </summary>
+internal sealed class ShardEntries
+{
+    /// <summary>The age of entries is measured in steps of 64 uses; the counter wraps after 2^38 uses.</summary>
+    private const int UsesPerTickShift = 6;
+
+    /// <summary>With fewer entries than this, none is evicted to make room for their counters.</summary>
+    private const int EntriesWorthCounting = 64;
+
+    /// <summary>
+    /// Attempts of one insertion. An attempt fails only if freeing memory for the entry used the place that was reserved in the index.
+    /// </summary>
+    private const int MaximumAttempts = 8;
+
+    private readonly StoreState _state;
+    private readonly PageMemory _memory;
+    private readonly SizeClasses _classes;
+    private readonly ShardCounters _counters;
+    private readonly StripedReadBuffer _notes;
+    private readonly int _shard;
+    private long _uses;
+    private long _largeBytes;
+
+    public ShardEntries(StoreState state, int shard, int baseBuckets, Eviction eviction, ShardCounters counters, StripedReadBuffer notes)
+    {
+        _state = state;
+        _memory = state.Pool.Memory;
+        _classes = state.Classes;
+        _counters = counters;
+        _notes = notes;
+        _shard = shard;
+        Index = new KeyIndex(state.Pool, shard, state.Hash, baseBuckets);
+        Lists = new RecencyLists(_memory, _classes);
+        Slabs = new SlabAllocator(state.Pool, _classes, shard);
+        Policy = eviction != Eviction.Lfu
+            ? new EvictionPolicy(Lists)
+            : new TinyLfuPolicy(Lists, new FrequencySketch(state.Pool, shard), Index, state.Climber);
+        Departures = new EntryRemoval(state, this, counters);
+        Evictor = new Evictor(state, this, Index, Lists, Slabs, Policy, counters);
+    }
+
+    public int Count => Index.Count;
+
+    public KeyIndex Index { get; }
+
+    public RecencyLists Lists { get; }
+
+    public SlabAllocator Slabs { get; }
+
+    public EvictionPolicy Policy { get; }
+
+    /// <summary>Removes entries that expire or are evicted.</summary>
+    public EntryRemoval Departures { get; }
+
+    /// <summary>Frees memory.</summary>
+    public Evictor Evictor { get; }
+
+    /// <summary>The tables need another page, and the pool had none.</summary>
+    public bool WantsPage { get; private set; }
+
+    /// <summary>The bytes of the budget that the shard holds. Other shards read it without the lock.</summary>
+    public long HeldBytes => ((long)(Slabs.PageCount + TablePageCount) * _memory.Geometry.PageBytes) + Volatile.Read(ref _largeBytes);
+
+    /// <summary>The pages of the index and of the eviction policy's tables.</summary>
+    public int TablePageCount => Index.PageCount + Policy.PageCount;
+
+    public uint Find(ulong keyHash, ReadOnlySpan<byte> key) => Index.Find(keyHash, key);
+
+    public bool IsLarge(uint handle) => Lists.SizeClassOf(handle) == _classes.LargeClass;
+
+    public EntryInfo InfoOf(uint handle)
+    {
+        var info = _memory.Header(handle).Shape.InfoIn(_memory.Chunk(handle));
+        return info.IsTombstone && info.Expiration.AbsoluteAt < _state.TombstonesStayUntil
+            ? info with { Expiration = new Expiration(_state.TombstonesStayUntil, 0) }
+            : info;
+    }
+
+    /// <summary>Records a use, and moves the last access forward.</summary>
+    public void Use(uint handle, long lastAccess)
+    {
+        ref var header = ref _memory.Header(handle);
+        if (header.Shape.HasWindow)
+        {
+            StoredExpiration.Renew(_memory.Chunk(handle), header, lastAccess);
+        }
+
+        if (!header.Shape.IsTombstone)
+        {
+            SettleUses();
+            SettleUse(handle, Lists.SizeClassOf(handle));
+        }
+    }
+
+    /// <summary>Stores an entry; a large one is in its pages already. It replaces <paramref name="held"/>, or is new if that is 0.</summary>
+    public bool TryPut(in EntryWrite write, uint held)
+    {
+        SettleUses();
+        var sizeClass = _classes.ClassOf(write.TotalBytes);
+        if (write.Head == 0 && held != 0 && Lists.SizeClassOf(held) == sizeClass)
+        {
+            Overwrite(held, sizeClass, write);
+            return true;
+        }
+
+        for (var attempt = 0; attempt < MaximumAttempts; attempt++)
+        {
+            // Reserve the place in the index first: while a chunk is taken but not linked yet, no page may be emptied.
+            // A large entry that replaces another takes its place.
+            if ((write.Head == 0 || held == 0) && !Index.TryReserve(write.KeyHash))
+            {
+                if (Evictor.IsPoor || !Evictor.TryGivePage())
+                {
+                    return false;
+                }
+
+                continue;
+            }
+
+            if (write.Head != 0)
+            {
+                return TryLink(_memory.HandleOf(write.Head, 0), sizeClass, write);
+            }
+
+            var target = Evictor.Allocate(sizeClass);
+            if (target == 0)
+            {
+                return false;
+            }
+
+            write.Value.CopyTo(write.WriteHead(_memory, target));
+            if (TryLink(target, sizeClass, write))
+            {
+                return true;
+            }
+
+            Slabs.Free(target);
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// Enlarges the tables for more entries. If the pool has no page for them, they stay smaller for now, and the shard that holds the most
+    /// should free one (see <see cref="WantsPage"/>). If this shard had to free it, a shard that fills late could never grow beyond its
+    /// first tables.
+    /// </summary>
+    public void Grow()
+    {
+        var hasBuckets = Index.TryGrow();
+        var hasCounters = Policy.TryResize(Index.Count);
+        WantsPage = !hasBuckets || (!hasCounters && Index.Count >= EntriesWorthCounting);
+    }
+
+    public void Remove(uint handle)
+    {
+        SettleUses();
+        Index.Remove(Index.HashOf(handle), handle);
+        Unlink(handle);
+        if (Index.Count == 0)
+        {
+            Policy.TryResize(0);
+        }
+    }
+
+    /// <summary>
+    /// Applies the recorded uses to the recency lists. This happens before the lists are read, so their order is exact, and the memory of
+    /// all links is fetched together.
+    /// </summary>
+    public void SettleUses()
+    {
+        for (var stripe = 0; stripe < StripedReadBuffer.Stripes; stripe++)
+        {
+            if (!_notes.IsEmpty(stripe))
+            {
+                SettleUses(stripe);
+            }
+        }
+    }
+
+    /// <summary>Applies the recorded uses of one stripe.</summary>
+    public void SettleUses(int stripe)
+    {
+        Span<uint> handles = stackalloc uint[StripedReadBuffer.Capacity];
+        handles = handles[.._notes.Take(stripe, handles)];
+        foreach (var handle in handles)
+        {
+            _memory.PrefetchInfo(handle);
+        }
+
+        foreach (var handle in handles)
+        {
+            ref var info = ref _memory.Info(_memory.PageOf(handle));
+            if (handle != 0 && IsHeldValue(handle, info))
+            {
+                SettleUse(handle, info.SizeClass);
+            }
+        }
+    }
+
+    private void SettleUse(uint handle, int sizeClass)
+    {
+        ref var header = ref _memory.Header(handle);
+        var usedAt = (uint)(_uses++ >> UsesPerTickShift);
+        if (header.UsedAt != usedAt)
+        {
+            // Write only on a change: many processors have the cache lines of popular entries in use.
+            header.UsedAt = usedAt;
+        }
+
+        if (header.Segment != Segment.Pinned)
+        {
+            Policy.Used(handle, sizeClass);
+        }
+    }
+
+    /// <summary>
+    /// Whether a recorded handle still points to a value of this shard. The entry may have been moved or removed since. If another entry
+    /// has taken its place, the use counts for that one, which does no harm.
+    /// </summary>
+    private bool IsHeldValue(uint handle, in PageDescriptor info)
+    {
+        var unit = (uint)_memory.UnitOf(handle);
+        return info.IsUsed(PageState.Slab, _shard)
+            && unit < info.FirstUnused
+            && unit % info.ChunkUnits == 0
+            && _memory.Header(handle).Shape is { IsFree: false, IsTombstone: false };
+    }
+
+    private void Overwrite(uint handle, int sizeClass, in EntryWrite write)
+    {
+        ref var header = ref _memory.Header(handle);
+        Tally(handle, sizeClass, -1);
+        var (newer, older, segment) = (header.Newer, header.Older, header.Segment);
+        var room = write.WriteHead(_memory, handle);
+        (header.Newer, header.Older, header.Segment) = (newer, older, segment);
+        write.Value.CopyTo(room);
+        Tally(handle, sizeClass, 1);
+        if (segment != Segment.Tombstones && !write.Info.IsTombstone)
+        {
+            SettleUse(handle, sizeClass);
+            return;
+        }
+
+        Lists.Remove(handle, sizeClass);
+        AddToList(handle, sizeClass, write.KeyHash);
+    }
+
+    /// <summary>Adds a written entry to the index and the lists, and replaces the previous entry of the same key.</summary>
+    private bool TryLink(uint handle, int sizeClass, in EntryWrite write)
+    {
+        // Find it again: freeing memory may have evicted or moved it.
+        var held = Find(write.KeyHash, write.Key);
+        if (held != 0)
+        {
+            Index.Replace(write.KeyHash, held, handle);
+            Unlink(held);
+        }
+        else if (!Index.TryInsert(write.KeyHash, write.Slot, handle))
+        {
+            return false;
+        }
+
+        Tally(handle, sizeClass, 1);
+        AddToList(handle, sizeClass, write.KeyHash);
+        Grow();
+        return true;
+    }
+
+    private void AddToList(uint handle, int sizeClass, ulong keyHash)
+    {
+        ref var header = ref _memory.Header(handle);
+        header.UsedAt = (uint)(_uses++ >> UsesPerTickShift);
+        if (!header.Shape.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
+        {
+            Lists.AddNewest(handle, sizeClass, Segment.Pinned);
+            return;
+        }
+
+        if (!header.Shape.IsTombstone)
+        {
+            Policy.Added(handle, sizeClass, keyHash);
+            return;
+        }
+
+        Lists.AddNewest(handle, sizeClass, Segment.Tombstones);
+        Evictor.DropTombstonesOverLimit();
+    }
+
+    /// <summary>Removes the entry from lists and counters and frees its memory, or leaves that to its last reader.</summary>
+    private void Unlink(uint handle)
+    {
+        var sizeClass = Lists.SizeClassOf(handle);
+        Tally(handle, sizeClass, -1);
+        Lists.Remove(handle, sizeClass);
+        if (sizeClass != _classes.LargeClass)
+        {
+            Slabs.Free(handle);
+            return;
+        }
+
+        var head = _memory.PageOf(handle);
+        ref var info = ref _memory.Info(head);
+        if (info.Previous > 0)
+        {
+            info.IsLeaving = true;
+            return;
+        }
+
+        LargeEntries.Free(_state.Pool, head);
+    }
+
+    private void Tally(uint handle, int sizeClass, int sign)
+    {
+        ref var header = ref _memory.Header(handle);
+        Interlocked.Add(ref _state.SlotCounts[header.Shape.Slot.Number], sign);
+        Interlocked.Add(ref _state.SlotDigests[header.Shape.Slot.Number], sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.Shape.IsTombstone));
+        _counters.PayloadBytes += sign * (long)(header.Shape.KeyLength + header.Shape.ValueLength);
+        if (sizeClass == _classes.LargeClass)
+        {
+            _largeBytes += sign * LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle));
+        }
+
+        if (sign > 0 && header.Shape.Expires)
+        {
+            ref var page = ref _memory.Info(_memory.PageOf(handle));
+            page.EarliestDue = Math.Min(page.EarliestDue, Departures.LookedAtAgain(handle, now: 0));
+        }
+
+        if (!header.Shape.IsTombstone && EntryKey.IsPinned(Index.KeyOf(handle)))
+        {
+            _state.CountPinned(Index.KeyOf(handle), sign, header.Shape.TotalBytes);
+        }
+
+        if (header.Shape.IsTombstone)
+        {
+            _counters.Tombstones += sign;
+            _counters.TombstoneBytes += sign * (long)(sizeClass == _classes.LargeClass ? header.Shape.TotalBytes : _classes.ChunkBytes(sizeClass));
+        }
+    }
+
+    /// <summary>The age of an entry that was not used during so many uses of the shard, rounded up.</summary>
+    public static long AgeAfter(long uses) => (uses >> UsesPerTickShift) + 1;
+
+    public uint AgeOf(uint handle) => (uint)(_uses >> UsesPerTickShift) - _memory.Header(handle).UsedAt;
+}

@@ -1,0 +1,111 @@
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Grpc.Core;
+
+namespace DistCache.Transport;
+
+/// <summary>The dialler's end of a stream that stands: requests go out through its writer, and replies end the pending calls, in whatever order they come.</summary>
+internal sealed class ClientStream(TransportContext context, PeerAddress address, Hello peer, PeerConnector connector, PendingRequests pending)
+{
+    private readonly TaskCompletionSource<PeerFault> _end = new();
+
+    public BatchWriter Writer { get; } = new(peer.Channel, context.Clock, peer.Features, context.Throttle);
+
+    /// <summary>Null until the stream runs.</summary>
+    public StallDetector? Stall { get; private set; }
+
+    /// <summary>Gives the reason why the stream broke.</summary>
+    public async Task<PeerFault> RunAsync()
+    {
+        var silence = peer.Channel == PeerChannel.Control ? TransportLimits.LongestControlSilence : TransportLimits.LongestSilence;
+        using var stall = Stall = new StallDetector(context.Time, silence, () => Writer.SentBytes, GiveUp);
+        using var closing = context.Closing.Token.Register(() => _end.TrySetResult(PeerConnection.Closing));
+
+        // What breaks the writer the reader hears of too, and it knows more: the peer's status.
+        _ = Task.Run(async () => await Writer.RunAsync(connector.SendAsync).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
+        _ = Task.Run(() => ReadLoopAsync(new MessageReceiver(context, peer, OnReply), connector.WaitForBytesAsync()));
+        var fault = await _end.Task.ConfigureAwait(false);
+        Writer.Close(finishLong: false);
+        return fault;
+    }
+
+    public void GiveUp() => _end.TrySetResult(new PeerFault(FaultKind.Unreachable, $"{address} has not been heard since a request ran out of time."));
+
+    /// <summary>
+    /// On a thread of the pool that nothing waits for: reads what is there, hands the reading over with the next read, and then lets the
+    /// calls continue whose replies it has read.
+    /// </summary>
+    private async Task ReadLoopAsync(MessageReceiver receiver, ValueTask<int> arrival)
+    {
+        try
+        {
+            while (await arrival.ConfigureAwait(false) == 0 && await connector.Replies.MoveNext(CancellationToken.None).ConfigureAwait(false))
+            {
+                Stall!.Heard(context.Time.GetTimestamp());
+                receiver.Begin(connector.Replies.Current);
+                while (receiver.HandleNext())
+                {
+                }
+
+                pending.Flush();
+                arrival = connector.WaitForBytesAsync();
+                if (!arrival.IsCompleted)
+                {
+                    // From here on another thread may be reading.
+                    _ = ReadLoopAsync(receiver, arrival);
+                    context.Completions.Drain();
+                    return;
+                }
+
+                context.Completions.Schedule();
+            }
+
+            _end.TrySetResult(connector.ToFault(Status.DefaultSuccess));
+        }
+        catch (ProtocolViolationException violation)
+        {
+            Metrics.ChannelRefused(violation.Cause);
+            Log.PeerMisbehaved(context.Logger, address, peer.Channel, violation.Message);
+            _end.TrySetResult(new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"));
+        }
+        catch (Exception exception)
+        {
+            _end.TrySetResult(connector.ToFault((exception as RpcException)?.Status ?? new Status(StatusCode.Unavailable, "", exception)));
+        }
+
+        context.Completions.Schedule();
+    }
+
+    private void OnReply(MessageHead head, ref BodyReader reader, Batch memory)
+    {
+        // A note that a newer peer sends, or a reply that no caller waits for any more.
+        if (head.IsRequest || !MessageCodec.IsKnown(head.Kind) || pending.Remove(head.Id) is not { } call)
+        {
+            return;
+        }
+
+        if (head.Kind == MessageKind.AskOnBulk && peer.Channel != PeerChannel.Bulk)
+        {
+            pending.SendOnBulk(call);
+            return;
+        }
+
+        PeerReply? reply = null;
+        try
+        {
+            reply = head.Kind == MessageKind.Fault || head.Kind == MessageCodec.ReplyTo(call.Request)
+                ? (PeerReply)MessageCodec.Read(head, ref reader)!
+                : throw ProtocolViolationException.Malformed($"A message of kind {(uint)head.Kind}, which does not answer the request.");
+            if (reply is ReadReply { Value.IsEmpty: false } or TransferReply)
+            {
+                memory.Retain();
+                reply.Loan = memory;
+            }
+        }
+        finally
+        {
+            call.SetResult(reply ?? new PeerFault(FaultKind.Refused, $"{address} sent a reply that cannot be read."));
+            context.Completions.Add(call);
+        }
+    }
+}

@@ -1,0 +1,217 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using DistCache.Protocol;
+using Grpc.Core;
+using Grpc.Net.Client;
+
+namespace DistCache.Transport;
+
+/// <summary>
+/// Dials one channel: a connection of its own, the Hello each way and, with a secret, the proofs, all within
+/// <see cref="TransportLimits.HandshakeTimeout"/>. A failure is a fault with its reason, never an exception.
+/// </summary>
+internal sealed class PeerConnector(TransportContext context, PeerAddress address, PeerChannel channel) : IDisposable
+{
+    private static readonly HttpRequestOptionsKey<PeerConnector> Key = new(nameof(PeerConnector));
+
+    private readonly byte[] _nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
+    private readonly CancellationTokenSource _lifetime = new(TransportLimits.HandshakeTimeout, context.Time);
+    private AsyncDuplexStreamingCall<Batch, Batch>? _call;
+    private BufferedSocketStream? _socket;
+    private DialledTlsStream? _tls;
+    private RequestStream? _requests;
+    private Stream? _replies;
+
+    /// <summary>The dial has arrived at this node's own port.</summary>
+    public bool IsSelf { get; set; }
+
+    public IAsyncStreamReader<Batch> Replies => _call!.ResponseStream;
+
+    /// <summary>For all connections of a node: it looks for silent ones once a second or so, and one for each connection would do that for each.</summary>
+    public static SocketsHttpHandler CreateHandler(KeepAlive keepAlive) => new()
+    {
+        ConnectCallback = static (connection, cancellationToken) =>
+            connection.InitialRequestMessage.Options.TryGetValue(Key, out var connector)
+                ? connector.ConnectAsync(cancellationToken)
+                : throw new InvalidOperationException("A request that is no dial."),
+        ActivityHeadersPropagator = null,
+        MeterFactory = new PeerMeters(),
+        AllowAutoRedirect = false,
+        UseCookies = false,
+        UseProxy = false,
+        PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
+        PooledConnectionLifetime = Timeout.InfiniteTimeSpan,
+        InitialHttp2StreamWindowSize = TransportLimits.ClientWindowBytes,
+        KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
+        KeepAlivePingDelay = keepAlive.DiallerDelay,
+        KeepAlivePingTimeout = keepAlive.Timeout,
+    };
+
+    /// <summary>Gives one of the two.</summary>
+    public async Task<(Hello? Peer, PeerFault? Fault)> DialAsync()
+    {
+        using var closing = context.Closing.Token.Register(_lifetime.Cancel);
+        context.Dials[new Guid(_nonce)] = this;
+        try
+        {
+            return (await GreetAsync().ConfigureAwait(false), null);
+        }
+        catch (Exception exception)
+        {
+            return (null, ToFault(exception));
+        }
+        finally
+        {
+            context.Dials.TryRemove(new Guid(_nonce), out _);
+        }
+    }
+
+    /// <summary>Sends one gRPC message; its bytes may stay here while others follow at once.</summary>
+    public async Task SendAsync(Batch batch, bool isFollowed = false)
+    {
+        await _call!.RequestStream.WriteAsync(batch).ConfigureAwait(false);
+        if (!isFollowed || _requests!.Length >= TransportLimits.BatchBytes)
+        {
+            // What breaks the connection the reader hears of too, and it knows more: the peer's status.
+            await _requests!.SendAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Completes with 0 when there is something to read. Then gRPC need not wait itself, which would cost a kilobyte of tasks for each message.</summary>
+    public ValueTask<int> WaitForBytesAsync() => _replies!.ReadAsync(Memory<byte>.Empty);
+
+    /// <summary>Why a stream ended: by the status that the peer sent last, or by what broke the connection.</summary>
+    public PeerFault ToFault(Status status) => status switch
+    {
+        { DebugException: { } broken } => new PeerFault(FaultKind.Unreachable, $"The connection to {address} broke: {broken.Message}"),
+        { StatusCode: StatusCode.OK or StatusCode.Unavailable or StatusCode.Cancelled } =>
+            new PeerFault(FaultKind.Unreachable, $"{address} closed the connection. {LogSanitizer.Clean(status.Detail)}".TrimEnd()),
+        _ => new PeerFault(FaultKind.Refused, $"{address} refused with status {(int)status.StatusCode}: {LogSanitizer.Clean(status.Detail)}"),
+    };
+
+    public void Dispose()
+    {
+        _lifetime.Cancel();
+        _call?.Dispose();
+    }
+
+    /// <summary>As DNS spells it: a header is ASCII, names need not be.</summary>
+    internal static string AuthorityOf(PeerAddress address) =>
+        address.Host.Contains(':') ? address.ToString() : $"{new Uri($"http://{address}").IdnHost}:{address.Port}";
+
+    private async Task<Hello> GreetAsync()
+    {
+        // The HTTP client gives each host a connection of its own.
+        var scheme = context.Settings.Tls is null ? "http" : "https";
+        var grpc = GrpcChannel.ForAddress($"{scheme}://connection-{Guid.NewGuid()}", new GrpcChannelOptions
+        {
+            HttpHandler = new DialHandler(this, address, context.Http),
+            MaxReceiveMessageSize = TransportLimits.MessageBytes(channel),
+            MaxSendMessageSize = null,
+        });
+        _call = grpc.CreateCallInvoker().AsyncDuplexStreamingCall(PeerService.Exchange, null, new CallOptions(cancellationToken: _lifetime.Token));
+        var own = context.CreateHello(channel, _nonce);
+        await SendAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
+
+        var peer = ControlCodec.ReadHello(await ReadAsync().ConfigureAwait(false));
+        if (IsSelf || peer.Nonce.Span.SequenceEqual(_nonce))
+        {
+            throw ProtocolViolationException.Mismatch("reflected", "The peer sent this node's own nonce back.");
+        }
+
+        if (peer.Channel != channel)
+        {
+            throw ProtocolViolationException.Malformed($"The peer answers for the channel {peer.Channel}, where {channel} was dialled.");
+        }
+
+        context.Check(peer);
+        if (context.Settings.Secret is { } secret)
+        {
+            await SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer)))).ConfigureAwait(false);
+            var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
+            if (!CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByListener(secret, own, peer)))
+            {
+                throw ProtocolViolationException.WrongSecret("The peer does not know the shared secret.");
+            }
+        }
+
+        // Not before the proof: an unauthenticated peer must not move this node's clock.
+        await context.WelcomeAsync(peer).ConfigureAwait(false);
+        _lifetime.CancelAfter(Timeout.InfiniteTimeSpan);
+        return peer;
+    }
+
+    private async Task<ReadOnlyMemory<byte>> ReadAsync() =>
+        await Replies.MoveNext(CancellationToken.None).ConfigureAwait(false) ? Replies.Current.Bytes : throw new RpcException(Status.DefaultSuccess);
+
+    private PeerFault ToFault(Exception exception) => exception switch
+    {
+        _ when IsSelf => new PeerFault(FaultKind.Self, $"{address} is this node itself."),
+        _ when Find<PeerFaultException>(exception) is { } known => known.Fault,
+        ProtocolViolationException violation => new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"),
+        _ when context.Closing.IsCancellationRequested => PeerConnection.Closing,
+        _ when _lifetime.IsCancellationRequested => new PeerFault(
+            FaultKind.TimedOut, $"{address} did not complete the handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s."),
+        RpcException { Status.DebugException: null } end => ToFault(end.Status),
+        _ when Find<SocketException>(exception) is { SocketErrorCode: SocketError.ConnectionRefused } => new PeerFault(
+            FaultKind.NotListening, $"{address} refuses connections: nothing listens there."),
+        _ when _socket is { HasHeard: false } => new PeerFault(
+            FaultKind.Unreachable,
+            $"{address} closed the connection without a word: it is closing, has too many connections, or expects TLS (Cluster.Tls)."),
+        _ when _tls is { IsAccepted: false } => new PeerFault(
+            FaultKind.Refused, $"{address} closed the connection after TLS was agreed on. If it does not take this node's certificate, its log says why."),
+        _ when Find<HttpRequestException>(exception) is { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } http =>
+            new PeerFault(FaultKind.Unreachable, $"{address} cannot be reached: {http.InnerException?.Message ?? http.Message}."),
+        _ when Find<SocketException>(exception) is { } socket => new PeerFault(FaultKind.Unreachable, $"{address} cannot be reached: {socket.Message}"),
+        _ => new PeerFault(
+            FaultKind.Refused, $"{address} does not speak the protocol of a DistCache node: {((exception as RpcException)?.Status.DebugException ?? exception).Message}"),
+    };
+
+    private static T? Find<T>(Exception? exception)
+        where T : Exception
+    {
+        while (exception is not null and not T)
+        {
+            exception = exception.InnerException ?? (exception as RpcException)?.Status.DebugException;
+        }
+
+        return (T?)exception;
+    }
+
+    private async ValueTask<Stream> ConnectAsync(CancellationToken cancellationToken)
+    {
+        if (_socket is not null)
+        {
+            // The client tries again by itself where a connection ends early. What the first one came to is what the dial came to.
+            throw new IOException("The connection ended before there was an answer.");
+        }
+
+        // The client continues to connect for others when a request is cancelled; there are no others.
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _lifetime.Token);
+        var addresses = await Dns.GetHostAddressesAsync(address.Host, either.Token).ConfigureAwait(false);
+        var race = new HappyEyeballs((targets, token) => HappyEyeballs.ConnectAsync(targets, address.Port, token), context.Time);
+        var socket = await race.RunAsync(addresses, either.Token).ConfigureAwait(false);
+        _socket = new BufferedSocketStream(socket);
+
+        // The client would keep the connection for the next request to the same host.
+        _lifetime.Token.UnsafeRegister(static stream => ((Stream)stream!).Dispose(), _socket);
+        context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
+        return context.Settings.Tls is { } tls ? _tls = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false) : _socket;
+    }
+
+    /// <summary>Between gRPC and HTTP: leads the request to this dial, and its bytes through a <see cref="RequestStream"/>.</summary>
+    private sealed class DialHandler(PeerConnector connector, PeerAddress address, HttpMessageHandler http) : DelegatingHandler(http)
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            request.Options.Set(Key, connector);
+            request.Headers.Host = AuthorityOf(address);
+            request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
+            request.Content = new RequestContent(request.Content!, stream => connector._requests = new RequestStream(stream, () => connector._socket!.Writes));
+            var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+            connector._replies = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
+            return response;
+        }
+    }
+}

@@ -1,0 +1,40 @@
+using DistCache.Diagnostics;
+using Grpc.Core;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting.Server;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace DistCache.Transport;
+
+/// <summary>Hands what Kestrel receives to gRPC. The framework's own way there would count peers among the application's requests.</summary>
+internal sealed class PeerApplication(TransportContext context, WebApplication application) : IHttpApplication<HttpContext>
+{
+    private const string ContentType = "application/grpc";
+
+    private readonly RequestDelegate _grpc = ((IApplicationBuilder)application).Build();
+
+    public HttpContext CreateContext(IFeatureCollection contextFeatures) => new DefaultHttpContext(contextFeatures) { RequestServices = application.Services };
+
+    public void DisposeContext(HttpContext context, Exception? exception)
+    {
+    }
+
+    public Task ProcessRequestAsync(HttpContext http)
+    {
+        http.Features.GetRequiredFeature<UnauthenticatedConnection>().HasRequested = true;
+        var isGrpc = http.Request.ContentType?.StartsWith(ContentType, StringComparison.OrdinalIgnoreCase) == true;
+        if (isGrpc && (http.Request.Path == PeerService.Exchange.FullName || http.Request.Path == PeerService.Check.FullName))
+        {
+            return _grpc(http);
+        }
+
+        var what = isGrpc ? "a method that is not served" : LogSanitizer.Clean($"{http.Request.Method} of {http.Request.ContentType ?? "nothing"}");
+        Metrics.ConnectionRefused("path");
+        Log.ConnectionRefused(context.Logger, PeerService.AddressOf(http), $"It asked for {what}.");
+        http.Response.StatusCode = isGrpc ? StatusCodes.Status200OK : StatusCodes.Status415UnsupportedMediaType;
+        http.Response.ContentType = ContentType;
+        http.Response.Headers["grpc-status"] = $"{(int)StatusCode.Unimplemented}";
+        return Task.CompletedTask;
+    }
+}

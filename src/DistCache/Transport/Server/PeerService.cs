@@ -1,0 +1,86 @@
+using System.Text;
+using DistCache.Diagnostics;
+using Grpc.AspNetCore.Server.Model;
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace DistCache.Transport;
+
+/// <summary>What the port serves: the streams of peers, and gRPC's standard health check.</summary>
+internal sealed class PeerService(TransportContext context) : IServiceMethodProvider<PeerService>
+{
+    public const string Name = "distcache.v1.Peer";
+
+    public static readonly Method<Batch, Batch> Exchange = new(MethodType.DuplexStreaming, Name, "Exchange", Batch.Marshaller, Batch.Marshaller);
+
+    /// <summary>github.com/grpc/grpc/blob/master/doc/health-checking.md</summary>
+    public static readonly Method<Batch, Batch> Check = new(MethodType.Unary, "grpc.health.v1.Health", "Check", Batch.Marshaller, Batch.Marshaller);
+
+    /// <summary>HealthCheckRequest: field 1, length-delimited, the name of a service.</summary>
+    private const byte ServiceTag = 0x0A;
+
+    /// <summary>HealthCheckResponse: field 1, a varint: 1 for SERVING, 2 for NOT_SERVING.</summary>
+    private const byte StatusTag = 0x08;
+
+    public void OnServiceMethodDiscovery(ServiceMethodProviderContext<PeerService> methods)
+    {
+        methods.AddDuplexStreamingMethod(Exchange, [], static (service, requests, replies, call) => service.ExchangeAsync(requests, replies, call));
+        methods.AddUnaryMethod(Check, [], static (service, request, _) => Task.FromResult(service.CheckHealth(request)));
+    }
+
+    /// <summary>For the log.</summary>
+    public static string AddressOf(HttpContext http) => $"{http.Connection.RemoteIpAddress}:{http.Connection.RemotePort}";
+
+    private async Task ExchangeAsync(IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, ServerCallContext call)
+    {
+        var http = call.GetHttpContext();
+        try
+        {
+            var connection = http.Features.GetRequiredFeature<UnauthenticatedConnection>();
+            if (!connection.TryOpenStream())
+            {
+                throw ProtocolViolationException.OverLimit("A connection carries one channel.");
+            }
+
+            var dialler = await ServerHandshake.GreetAsync(context, connection, requests, replies, http).ConfigureAwait(false);
+            await new ServerStream(context, http, requests, replies, dialler).RunAsync().ConfigureAwait(false);
+        }
+        catch (Exception exception) when (ProtocolViolationException.OfStream(exception) is { } violation)
+        {
+            Metrics.ChannelRefused(violation.Cause);
+            if (violation.Cause != "self")
+            {
+                Log.ChannelRefused(context.Logger, AddressOf(http), violation.Message);
+            }
+
+            throw new RpcException(new Status(violation.Status, violation.Message));
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException or InvalidOperationException)
+        {
+            // The connection is gone: nothing can be answered.
+            http.Abort();
+        }
+
+        if (context.Closing.IsCancellationRequested)
+        {
+            throw new RpcException(new Status(StatusCode.Unavailable, "The node is closing."));
+        }
+    }
+
+    /// <summary>Only the first field counts; what a later version adds behind it is passed over.</summary>
+    private Batch CheckHealth(Batch request)
+    {
+        var bytes = request.Bytes.Span;
+        if (bytes.Length > 0 && (bytes.Length < 2 || bytes[0] != ServiceTag || bytes[1] > 0x7F || bytes[1] > bytes.Length - 2))
+        {
+            Metrics.ConnectionRefused("malformed");
+            throw new RpcException(new Status(StatusCode.InvalidArgument, "A HealthCheckRequest that is none, or names a service in more than 127 bytes."));
+        }
+
+        var service = bytes.IsEmpty ? "" : Encoding.UTF8.GetString(bytes.Slice(2, bytes[1]));
+        return service is "" or Name
+            ? new Batch(new[] { StatusTag, context.Settings.IsServing() ? (byte)1 : (byte)2 })
+            : throw new RpcException(new Status(StatusCode.NotFound, $"There is no such service; this node has {Name}."));
+    }
+}

@@ -1,0 +1,232 @@
+using System.Threading.Channels;
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+
+namespace DistCache.Transport;
+
+/// <summary>
+/// The listener's end of a stream, once its dialler is accepted: reads requests and gives them to the handler on the reader itself. One that is answered
+/// at once costs no change of thread; the others are answered when they are done, in any order.
+/// </summary>
+internal sealed class ServerStream
+{
+    /// <summary>For the replies to what was asked before the dialler ended its side, or this node began to close; all in all.</summary>
+    private static readonly TimeSpan LastRepliesTimeout = TimeSpan.FromSeconds(1);
+
+    private static readonly WriteOptions Flushed = new();
+    private static readonly WriteOptions Unflushed = new(WriteFlags.BufferHint);
+
+    private readonly TransportContext _context;
+    private readonly HttpContext _http;
+    private readonly IAsyncStreamReader<Batch> _requests;
+    private readonly IServerStreamWriter<Batch> _replies;
+    private readonly Hello _dialler;
+    private readonly MessageReceiver _receiver;
+    private readonly BatchWriter _writer;
+    private readonly Channel<bool> _progress = Channel.CreateBounded<bool>(1);
+    private readonly CancellationTokenSource _lifetime;
+    private Batch? _pinned;
+    private long _pinnedBytes;
+    private int _inFlight;
+    private bool _isEnding;
+
+    public ServerStream(TransportContext context, HttpContext http, IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, Hello dialler)
+    {
+        _context = context;
+        _http = http;
+        _requests = requests;
+        _replies = replies;
+        _dialler = dialler;
+        _receiver = new MessageReceiver(context, dialler, OnMessage);
+        _writer = new BatchWriter(dialler.Channel, context.Clock, dialler.Features, context.Throttle, () => _progress.Writer.TryWrite(true));
+        _lifetime = new CancellationTokenSource(Timeout.InfiniteTimeSpan, context.Time);
+    }
+
+    /// <summary>Nothing more is read, so that the peer's window closes, until replies are sent and handlers done.</summary>
+    private bool IsFull =>
+        Volatile.Read(ref _inFlight) >= TransportLimits.RequestsInFlight || Volatile.Read(ref _pinnedBytes) > TransportLimits.BytesInFlight || _writer.IsFull;
+
+    public async Task RunAsync()
+    {
+        Metrics.ServedChannels(1);
+        using var aborted = _http.RequestAborted.UnsafeRegister(static lifetime => ((CancellationTokenSource)lifetime!).Cancel(), _lifetime);
+        using var ended = _lifetime.Token.UnsafeRegister(static state => ((ServerStream)state!).OnEnd(), this);
+        using var closing = _context.Closing.Token.UnsafeRegister(static stream => ((ServerStream)stream!).EndSoon(), this);
+        var writing = WriteLoopAsync();
+        try
+        {
+            await ReadLoopAsync().ConfigureAwait(false);
+            EndSoon();
+            while (Volatile.Read(ref _inFlight) > 0 && !_lifetime.IsCancellationRequested)
+            {
+                await _progress.Reader.ReadAsync().ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            Metrics.ServedChannels(-1);
+            _writer.Close(finishLong: true);
+            EndSoon();
+            await writing.ConfigureAwait(false);
+            await ended.DisposeAsync().ConfigureAwait(false);
+            await _lifetime.CancelAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Only the first call counts: its time is not given again at each step of the end.</summary>
+    private void EndSoon()
+    {
+        if (!Interlocked.Exchange(ref _isEnding, true))
+        {
+            _lifetime.CancelAfter(LastRepliesTimeout);
+        }
+    }
+
+    /// <summary>The time is over: reader and writer may wait for room that will never come.</summary>
+    private void OnEnd()
+    {
+        _http.Abort();
+        _writer.Close(finishLong: false);
+    }
+
+    private async Task WriteLoopAsync()
+    {
+        try
+        {
+            await _writer.RunAsync((batch, isFollowed) =>
+            {
+                _replies.WriteOptions = isFollowed ? Unflushed : Flushed;
+                return _replies.WriteAsync(batch);
+            }).ConfigureAwait(false);
+        }
+        catch (Exception)
+        {
+            // Without a writer the stream is over: the reader hears it through the token.
+            await _lifetime.CancelAsync().ConfigureAwait(false);
+        }
+    }
+
+    private async Task ReadLoopAsync()
+    {
+        // A node that closes reads no more, but answers what it has read.
+        using var reading = CancellationTokenSource.CreateLinkedTokenSource(_lifetime.Token, _context.Closing.Token);
+        try
+        {
+            while (await _requests.MoveNext(reading.Token).ConfigureAwait(false))
+            {
+                _receiver.Begin(_requests.Current);
+                for (var isMore = true; isMore;)
+                {
+                    isMore = HandleWhatCame();
+                    _writer.Wake();
+                    while (IsFull)
+                    {
+                        _lifetime.Token.ThrowIfCancellationRequested();
+                        await _progress.Reader.ReadAsync().ConfigureAwait(false);
+                    }
+                }
+            }
+        }
+        catch (OperationCanceledException) when (_context.Closing.IsCancellationRequested && !_lifetime.IsCancellationRequested)
+        {
+            // This node closes.
+        }
+    }
+
+    /// <summary>Handles the messages of a batch; true if it stopped before the last one since there is no room.</summary>
+    private bool HandleWhatCame()
+    {
+        // On the control channel membership may tell an application of its members.
+        if (_dialler.Channel != PeerChannel.Control)
+        {
+            CompletionQueue.BeginHandling();
+        }
+
+        try
+        {
+            while (_receiver.HandleNext())
+            {
+                if (IsFull)
+                {
+                    return true;
+                }
+            }
+
+            return false;
+        }
+        finally
+        {
+            _context.Completions.EndHandling();
+        }
+    }
+
+    private void OnMessage(MessageHead head, ref BodyReader reader, Batch memory)
+    {
+        var message = MessageCodec.Read(head, ref reader);
+        if (message is PeerRequest request)
+        {
+            using var activity = Tracing.BeginAnswer((request as ReadRequest)?.Trace);
+            (request as ReadRequest)?.IsInline = _dialler.Channel != PeerChannel.Bulk;
+            _ = AnswerAsync(head, request, memory);
+            return;
+        }
+
+        Metrics.UnsupportedMessage();
+        if (head.IsRequest)
+        {
+            Reply(head.Id, new PeerFault(FaultKind.Unsupported, $"Requests of kind {(uint)head.Kind} are not known here."));
+        }
+    }
+
+    private async Task AnswerAsync(MessageHead head, PeerRequest request, Batch memory)
+    {
+        int? pinnedBytes = null;
+        try
+        {
+            var handling = _context.Handler.HandleAsync(_dialler.Identity, request, _lifetime.Token);
+            if (!handling.IsCompleted)
+            {
+                // The first request of a batch that is not done at once keeps all of its memory.
+                (pinnedBytes, _pinned) = (memory == _pinned ? 0 : memory.Bytes.Length, memory);
+                memory.Retain();
+                Interlocked.Add(ref _pinnedBytes, pinnedBytes.Value);
+                Interlocked.Increment(ref _inFlight);
+            }
+
+            Reply(head.Id, await handling.ConfigureAwait(false));
+        }
+        catch (Exception exception)
+        {
+            // Also for a reply that has no form on the wire: its caller hears of it, the stream continues.
+            Reply(head.Id, new PeerFault(FaultKind.Failed, $"The peer failed with {exception.GetType().Name}."));
+            if (!_lifetime.IsCancellationRequested)
+            {
+                Log.HandlerFailed(_context.Logger, (uint)head.Kind, _dialler.Identity, exception);
+            }
+        }
+        finally
+        {
+            // Only now: the reply may be made of the request's bytes, if it is not so long that its value is read later.
+            if (pinnedBytes is { } bytes)
+            {
+                memory.Dispose();
+                Interlocked.Add(ref _pinnedBytes, -bytes);
+                Interlocked.Decrement(ref _inFlight);
+                _context.Completions.Wake(_writer);
+                _progress.Writer.TryWrite(true);
+            }
+        }
+    }
+
+    private void Reply(uint id, PeerReply reply)
+    {
+        var isBulk = _dialler.Channel == PeerChannel.Bulk;
+        if (ReferenceEquals(reply, PeerFault.ForBulk) || (!isBulk && reply is ReadReply { Value.Length: > PeerLimits.InlineBytes }) || !_writer.Append(id, reply))
+        {
+            reply.Release();
+            _writer.Append(id, isBulk ? new PeerFault(FaultKind.Failed, $"The reply is longer than {TransportLimits.MaximumMessageBytes} bytes.") : MessageKind.AskOnBulk);
+        }
+    }
+}

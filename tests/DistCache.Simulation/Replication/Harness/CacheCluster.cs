@@ -1,0 +1,389 @@
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Simulation.Membership;
+
+namespace DistCache.Simulation.Replication;
+
+/// <summary>A simulated cluster of caches, its callers, and what must be true of the entries in the end.</summary>
+internal sealed class CacheCluster : IDisposable
+{
+    /// <summary>A crash is noticed, the table changes, every import ends: all of that within this time.</summary>
+    private static readonly TimeSpan ConvergeLimit = TimeSpan.FromMinutes(2);
+
+    /// <summary>Two rounds of anti-entropy, and the age below which it leaves versions alone.</summary>
+    private static readonly TimeSpan TwoRounds = (2 * DistCache.Replication.AntiEntropy.Interval) + DistCache.Replication.AntiEntropy.MinimumAge;
+
+    /// <summary>The nodes keep near copies with every other seed; DISTCACHE_NEAR=1 means always, and 0 only where a test is about them.</summary>
+    private static readonly string? NearCopies = Environment.GetEnvironmentVariable("DISTCACHE_NEAR");
+
+    private readonly int _keys;
+
+    public CacheCluster(int nodes, int seed = 1, int keys = 40, ReplicationOptions? options = null, long sizeLimit = CacheProcess.SizeLimit, bool hasNearCopies = false, int disks = 0, Action<SimulatedNode, CacheProcess, Seams>? composed = null)
+    {
+        _keys = keys;
+        Options = options ?? new ReplicationOptions();
+        Members = new Cluster(
+            nodes,
+            ClusterProfile.Fast,
+            seed,
+            replicaCount: Options.ReplicaCount,
+            compose: (node, seams, membership) =>
+            {
+                var cache = new CacheProcess(seams, membership, Options, sizeLimit, hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"), node.Number < disks ? node.Disk.Mount(node.Life) : null);
+                composed?.Invoke(node, cache, seams);
+                return cache;
+            });
+        foreach (var node in Nodes.Take(disks))
+        {
+            node.Features |= PeerFeatures.Persistence;
+        }
+    }
+
+    public Cluster Members { get; }
+
+    public Simulation Simulation => Members.Simulation;
+
+    public IReadOnlyList<SimulatedNode> Nodes => Members.Nodes;
+
+    public ReplicationOptions Options { get; }
+
+    public History History { get; } = new();
+
+    /// <summary>Every read is judged when it ends; else, where the promise about reads does not hold, only those after quiet.</summary>
+    public bool JudgesReads { get; set; } = true;
+
+    /// <summary>The reads, by node and key, that are judged even without <see cref="JudgesReads"/>.</summary>
+    public Func<SimulatedNode, string, bool> JudgesRead { get; set; } = static (_, _) => false;
+
+    /// <summary>While tables differ reads are promised nothing; over good links that is too short to tell.</summary>
+    public bool JudgesWhileTablesDiffer { get; set; } = true;
+
+    /// <summary>How many near copies were equal to their owner's entry after quiet.</summary>
+    public int NearCopiesChecked { get; private set; }
+
+    /// <summary>So much older than promised a read may be, where messages are lost; one of which all messages were lost has no answer.</summary>
+    public TimeSpan Staleness { get; init; }
+
+    public int Reads { get; private set; }
+
+    /// <summary>But for those that a node refused because it had stopped.</summary>
+    public int UnacknowledgedWrites { get; private set; }
+
+    /// <summary>
+    /// After so long callers write other keys, and only read these any more: so the last write of a key comes at any time, also while its
+    /// owners are away. Null for the same keys all the time.
+    /// </summary>
+    public TimeSpan? EraLength { get; init; }
+
+    /// <summary>Of the entries that expire. Shorter than the quiet at the end: then none of them may be left.</summary>
+    public TimeSpan LongestLifetime { get; init; } = TimeSpan.FromSeconds(8);
+
+    /// <summary>Of so many operations of a caller four are writes, and the rest are reads.</summary>
+    public int OperationsPerFourWrites { get; init; } = 10;
+
+    /// <summary>Of all that callers write.</summary>
+    public int ValueBytes { get; init; } = sizeof(int);
+
+    private bool IsLoadOn { get; set; }
+
+    public static CacheProcess CacheOf(SimulatedNode node) => (CacheProcess)node.Process;
+
+    /// <summary>By the slot map of one node, the primary first.</summary>
+    public SimulatedNode[] OwnersOf(string key, SimulatedNode viewer) => OwnersOf(key, CacheOf(viewer).Engine.Routing.Current);
+
+    public SimulatedNode[] OwnersOf(string key, DistCache.Routing.RoutingSnapshot routing) =>
+        [.. routing.SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key))).ToArray().Select(owner => Nodes.First(node => node.Name == routing[owner].Name.ToString()))];
+
+    public CacheCluster Form()
+    {
+        Members.Form();
+        Settle();
+        return this;
+    }
+
+    /// <summary>All run and work by one table; nobody counts for it yet but by having started with all others.</summary>
+    public void StartNodes()
+    {
+        foreach (var node in Nodes)
+        {
+            node.Start();
+        }
+
+        Settle();
+    }
+
+    /// <summary>All run, and the others do not let this one in.</summary>
+    public void StartNodesApart(SimulatedNode alone)
+    {
+        foreach (var node in Nodes)
+        {
+            node.Start();
+        }
+
+        Simulation.Run(TimeSpan.FromSeconds(20));
+        Assert.That(Cluster.ViewOf(alone).Members, Has.Length.EqualTo(1), () => Simulation.Describe());
+    }
+
+    /// <summary>One view, one table, nothing to import.</summary>
+    public void Settle()
+    {
+        Members.Converge(ConvergeLimit);
+        Simulation.RunUntil(IsSettled, ConvergeLimit, "every import ends");
+    }
+
+    public bool IsSettled() =>
+        Members.IsOne() && Simulation.RunningNodes.All(node => CacheOf(node).Engine.Routing.Current.Import.IsComplete);
+
+    /// <summary>A node that started where no seed answered knows nothing of the others yet. That is a split, in which both sides change the same keys.</summary>
+    public bool HasTwoClusters()
+    {
+        var joined = Simulation.RunningNodes.Where(static node => node.Process.Membership.HasJoined).ToArray();
+        return joined.Any(node => joined.Any(other => Cluster.Find(node, other) is null)) || joined.Any(IsPausedAlone);
+    }
+
+    /// <summary>It was the last node, so it has changes that no other one has. Those that go on without it are the other side of a split.</summary>
+    private bool IsPausedAlone(SimulatedNode node) =>
+        node.IsPaused && !Simulation.RunningNodes.Any(other => other != node && Cluster.StateOf(node, other) == MemberState.Alive);
+
+    /// <summary>What the node itself says.</summary>
+    public bool IsSafeToStop(SimulatedNode node)
+    {
+        var answer = CacheOf(node).Engine.IsSafeToStopAsync(CancellationToken.None);
+        Simulation.RunUntil(() => answer.IsCompleted, TimeSpan.FromSeconds(3), "it answers");
+        return answer.Result;
+    }
+
+    private bool HasOneTable => Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
+
+    /// <summary>Nobody is passed over because its answers take longer than a writer waits for a replica.</summary>
+    private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4 && Members.Network.Default.Lateness == 0;
+
+    /// <summary>Callers on every node, or on those, read, set and remove at random, each so many times a second, until <see cref="StopLoad"/>.</summary>
+    public void StartLoad(double operationsPerSecond = 50, IEnumerable<SimulatedNode>? on = null)
+    {
+        IsLoadOn = true;
+        foreach (var node in on ?? Nodes)
+        {
+            StartCaller(node, operationsPerSecond);
+        }
+    }
+
+    public void StartCaller(SimulatedNode node, double operationsPerSecond = 50)
+    {
+        var pause = TimeSpan.FromSeconds(1 / operationsPerSecond);
+        Simulation.Schedule(pause * Simulation.Random.NextDouble(), null, Operate);
+
+        void Operate()
+        {
+            if (!IsLoadOn)
+            {
+                return;
+            }
+
+            // As in an application, which is not started before the node has joined or given up.
+            if (node.IsRunning && !node.IsPaused && CacheOf(node).HasStarted)
+            {
+                OperateOnce(node);
+            }
+
+            Simulation.Schedule(pause, null, Operate);
+        }
+    }
+
+    /// <summary>What is under way ends, as an acknowledgement or not.</summary>
+    public void StopLoad()
+    {
+        IsLoadOn = false;
+        Simulation.Run(2 * Options.Timeout);
+    }
+
+    public async Task WriteAsync(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false, int valueBytes = sizeof(int))
+    {
+        var write = Begin(node, key, isRemove, lifetime, isSliding);
+        var milliseconds = (long?)lifetime?.TotalMilliseconds;
+        RemainingTime? life = milliseconds is null ? null : isSliding ? new(Expiration.Never, milliseconds.Value, 0) : new(milliseconds.Value, 0, 0);
+        End(node, write, await CacheOf(node).WriteAsync(key, write.Value, life, valueBytes));
+    }
+
+    /// <summary>Enters a write into the history. <see cref="End"/> follows when its caller has the result.</summary>
+    public Write Begin(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false) =>
+        History.Begin(key, isRemove, Simulation.Elapsed, lifetime, isSliding, CacheOf(node));
+
+    public void End(SimulatedNode node, Write write, bool isAcknowledged)
+    {
+        if (isAcknowledged)
+        {
+            write.Acknowledge(Simulation.Elapsed, HighestHeld(node, write.Key), IsSettled() && IsQuick);
+            return;
+        }
+
+        var cache = write.Caller!.Value.Process;
+        write.Fail(Simulation.Elapsed, Nodes.Any(static other => other.HasHadWrongClock) ? cache.Clock.Current : 0);
+        UnacknowledgedWrites += cache.HasStopped ? 0 : 1;
+        Simulation.Trace.Write(Simulation.Elapsed, node.Name, $"its write of {write.Key}, begun at {write.Start}, is not acknowledged");
+    }
+
+    /// <summary>
+    /// After quiet: every key read on every node is as promised; all owners hold the same, and so does a temporary replica; nobody else holds it, but for
+    /// temporary replicas of other slots.
+    /// </summary>
+    public void CheckEverything()
+    {
+        Settle();
+        Simulation.Run(TwoRounds);
+        CheckReads();
+        foreach (var key in History.Keys.Where(key => !History.HasSliding(key)))
+        {
+            CheckCopies(key);
+        }
+
+        foreach (var key in History.Keys)
+        {
+            CheckNearCopies(key);
+        }
+    }
+
+    /// <summary>Every key, read on every node, is as promised.</summary>
+    /// <param name="onlyAcknowledged">Not those of which no write was acknowledged: where no owner lives, nothing can be said of them.</param>
+    /// <param name="prefix">Only keys that begin so.</param>
+    public void CheckReads(bool onlyAcknowledged = false, string prefix = "")
+    {
+        var keys = History.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal) && (!onlyAcknowledged || History.IsAcknowledged(key))).ToArray();
+        foreach (var (key, node) in keys.SelectMany(_ => Simulation.RunningNodes, (key, node) => (key, node)))
+        {
+            var start = Simulation.Elapsed;
+            var read = CacheOf(node).ReadAsync(key);
+            Simulation.RunUntil(() => read.IsCompleted, Options.Timeout * 3, "a read ends");
+            var (answered, value) = read.Result;
+            var wrong = answered ? History.Judge(key, value, start, Simulation.Elapsed) : $"{key} was not answered";
+            History.Use(key, Simulation.Elapsed);
+            Assert.That(wrong, Is.Null, () => $"On {node.Name}. {Simulation.Describe()}");
+        }
+    }
+
+    /// <summary>Where nobody writes, no copy moves: what differs was mended, or is no difference.</summary>
+    public void CheckQuiet()
+    {
+        var copies = 0;
+        Members.Network.Sent = (_, message) => copies += message is StampedRequest { Request: ReplicateRequest or CompareRequest } ? 1 : 0;
+        Simulation.Run(DistCache.Replication.AntiEntropy.Interval);
+        Members.Network.Sent = null;
+        Assert.That(copies, Is.Zero, () => $"Nobody writes, and copies are compared or sent. {Simulation.Describe()}");
+    }
+
+    public void CheckBudgets()
+    {
+        foreach (var node in Simulation.RunningNodes)
+        {
+            var store = CacheOf(node).Store;
+            Assert.That(store.Statistics.Bytes, Is.LessThanOrEqualTo(store.SizeLimit), () => $"{node.Name} exceeds its budget. {Simulation.Describe()}");
+        }
+    }
+
+    /// <summary>No read was wrong so far, and nothing was logged as an error.</summary>
+    public void CheckErrors() =>
+        Assert.That(Simulation.Trace.Errors, Is.Empty, () => $"{Simulation.Trace.Errors[0]} {Simulation.Describe()}");
+
+    public void Dispose()
+    {
+        foreach (var node in Nodes)
+        {
+            CacheOf(node).Store.Dispose();
+            CacheOf(node).Near?.Dispose();
+        }
+
+        Members.Dispose();
+    }
+
+    private async void OperateOnce(SimulatedNode node)
+    {
+        var era = EraLength is { } length ? (int)(Simulation.Elapsed / length) : 0;
+        var key = KeyOf(era);
+        switch (Simulation.Random.Next(OperationsPerFourWrites))
+        {
+            case < 2:
+                await WriteAsync(node, key, valueBytes: ValueBytes);
+                break;
+            case 2:
+                var lifetime = LongestLifetime * (0.02 + (0.98 * Simulation.Random.NextDouble()));
+                await WriteAsync(node, key, lifetime: lifetime, isSliding: Simulation.Random.Next(4) == 0, valueBytes: ValueBytes);
+                break;
+            case 3:
+                await WriteAsync(node, key, isRemove: true);
+                break;
+            default:
+                await ReadAndJudgeAsync(node, KeyOf(Simulation.Random.Next(era + 1)));
+                break;
+        }
+    }
+
+    /// <summary>Of what the writer can know of: on its side of a cut, or of two clusters that have not found each other yet.</summary>
+    private EntryVersion? HighestHeld(SimulatedNode writer, string key)
+    {
+        var routing = CacheOf(writer).Engine.Routing.Current;
+        return Simulation.RunningNodes
+            .Where(node => !node.IsPaused && routing.LiveMembers.Any(member => member.Name.ToString() == node.Name))
+            .Max(node => CacheOf(node).Held(key)?.Version);
+    }
+
+    private string KeyOf(int era) => $"k{(era * _keys) + Simulation.Random.Next(_keys)}";
+
+    private async Task ReadAndJudgeAsync(SimulatedNode node, string key)
+    {
+        var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, JudgesWhileTablesDiffer || HasOneTable);
+        var (answered, value) = await CacheOf(node).ReadAsync(key);
+        Reads++;
+        var wrong = answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed) : hadStopped || Staleness > TimeSpan.Zero ? null : $"{key} was not answered";
+        History.Use(key, Simulation.Elapsed);
+        if ((JudgesReads || JudgesRead(node, key)) && isPromised && (JudgesWhileTablesDiffer || HasOneTable) && wrong is not null)
+        {
+            Simulation.Trace.Errors.Add($"On {node.Name} at {start}: {wrong}");
+        }
+    }
+
+    private void CheckNearCopies(string key)
+    {
+        foreach (var node in Simulation.RunningNodes.Where(static node => CacheOf(node).Near is not null))
+        {
+            // The first reads lead to a lease, and the next ones to a copy.
+            for (var i = 0; i < 8; i++)
+            {
+                var read = CacheOf(node).ReadAsync(key);
+                Simulation.RunUntil(() => read.IsCompleted, Options.Timeout * 3, "a read ends");
+                Simulation.Run(TimeSpan.FromMilliseconds(2));
+            }
+
+            var routing = CacheOf(node).Engine.Routing.Current;
+            var primary = routing[routing.SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))[0]].Name.ToString();
+            if (CacheOf(node).HeldNear(key) is { } near)
+            {
+                var held = CacheOf(Nodes.First(other => other.Name == primary)).Held(key);
+                Assert.That(near, Is.EqualTo(held), () => $"{node.Name} has another near copy of {key} than {primary} has the entry. {Simulation.Describe()}");
+                NearCopiesChecked++;
+            }
+        }
+    }
+
+    private void CheckCopies(string key)
+    {
+        var slot = Slot.Of(Encoding.UTF8.GetBytes(key));
+        // A tombstone that all owners hold may go from one before it goes from the other: it is nothing, as an expired entry is.
+        var copies = new List<(EntryVersion Version, int? Value)?>();
+        foreach (var node in Simulation.RunningNodes)
+        {
+            var cache = CacheOf(node);
+            var routing = cache.Engine.Routing.Current;
+            if (routing.RoleOf(slot) != Protocol.SlotRole.NonOwner || routing.TemporaryReplicas(slot).Any(routing.IsSelf))
+            {
+                copies.Add(cache.Held(key) is { Value: not null } held ? held : null);
+            }
+            else if (!routing.IsTemporaryReplica)
+            {
+                Assert.That(cache.Held(key), Is.Null, () => $"{node.Name} holds {key}, which it does not own. {Simulation.Describe()}");
+            }
+        }
+
+        Assert.That(copies.Distinct().Count(), Is.EqualTo(1), () => $"The copies of {key} differ: {string.Join(", ", copies)}. {Simulation.Describe()}");
+    }
+}

@@ -1,0 +1,64 @@
+namespace DistCache.Simulation.Replication;
+
+/// <summary>
+/// The same faults as in <see cref="CacheSwarm"/>, at nodes that read so often from each other that they keep copies. DISTCACHE_SEEDS says how many seeds (8 unless
+/// set), DISTCACHE_FIRST_SEED where they start (1), DISTCACHE_SEED runs a single one.
+/// </summary>
+public sealed class NearSwarm
+{
+    private const int Batches = 4;
+    private const int SeedsUnlessSet = 8;
+    private const int Keys = 4;
+
+    private static readonly TimeSpan War = TimeSpan.FromSeconds(15);
+
+    /// <summary>Reads are as promised from here on: owners that could not be reached for a moment have got what they missed.</summary>
+    private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
+
+    [Test]
+    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale([Range(0, Batches - 1)] int batch) => Membership.Swarm.RunSeeds(batch, Batches, Run, SeedsUnlessSet);
+
+    private static void Run(int seed)
+    {
+        var shape = new Random(seed);
+        var options = new ReplicationOptions { ReplicaCount = shape.Next(3), WriteAck = (WriteAck)shape.Next(3) };
+        using var cluster = new CacheCluster(shape.Next(3, 6), seed, Keys, options, hasNearCopies: true)
+        {
+            EraLength = TimeSpan.FromSeconds(5),
+            OperationsPerFourWrites = 40,
+        };
+        cluster.Form();
+        cluster.StartLoad(operationsPerSecond: 60);
+        var faults = new CacheFaults(cluster, withCuts: shape.Next(3) > 0);
+        for (var round = 0; round < 2; round++)
+        {
+            // During the faults reads are promised where none has touched the reader or an owner of the key.
+            var calm = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current;
+            faults.Touched.Clear();
+            cluster.JudgesReads = false;
+            cluster.JudgesRead = (reader, key) => !faults.Touched.Contains(reader) && !faults.Touched.Overlaps(cluster.OwnersOf(key, calm));
+            for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end;)
+            {
+                faults.InjectOne();
+                cluster.Simulation.Run(TimeSpan.FromSeconds(3) * cluster.Simulation.Random.NextDouble());
+            }
+
+            faults.EndAll();
+            cluster.Settle();
+            cluster.History.Reconcile(cluster.Simulation.Elapsed);
+            cluster.Simulation.Run(Recovery);
+            cluster.JudgesReads = true;
+            var before = HitsOf(cluster);
+            cluster.Simulation.Run(Peace);
+            cluster.CheckErrors();
+            Assert.That(HitsOf(cluster), Is.GreaterThan(before), () => $"Copies are used again. {cluster.Simulation.Describe()}");
+        }
+
+        cluster.StopLoad();
+        cluster.CheckEverything();
+    }
+
+    private static int HitsOf(CacheCluster cluster) => cluster.Nodes.Sum(static node => CacheCluster.CacheOf(node).NearHits + CacheCluster.CacheOf(node).KeptHits);
+}

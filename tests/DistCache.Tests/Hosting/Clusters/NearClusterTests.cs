@@ -1,0 +1,144 @@
+using DistCache.Hosting;
+using DistCache.Near;
+using DistCache.Tests.Membership;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>Copies of another node's entries between whole nodes: wire, store and threads as in production.</summary>
+[CancelAfter(Patience.Milliseconds)]
+internal sealed class NearClusterTests
+{
+    private const int WantedHits = 300;
+
+    private readonly List<IHost> _hosts = [];
+
+    [TearDown]
+    public async Task TearDown()
+    {
+        foreach (var host in _hosts)
+        {
+            using var limit = new CancellationTokenSource(Patience.Time);
+            await host.StopAsync(limit.Token);
+            host.Dispose();
+        }
+
+        _hosts.Clear();
+    }
+
+    [Test]
+    public async Task Reads_OfCopies_ShowEachAcknowledgedWrite(CancellationToken token)
+    {
+        var (writer, reader) = await StartAsync(token);
+        var node = _hosts[1].Services.GetRequiredService<Node>();
+        var keys = KeysOfTheWriter();
+
+        // Bounded by the test's patience: how soon there is a lease depends on the machine.
+        for (var value = 0; node.NearStatistics!.Value.Hits < WantedHits; value++)
+        {
+            foreach (var key in keys)
+            {
+                await writer.SetAsync(key, BitConverter.GetBytes(value), NodeRegistration.Forever, token);
+            }
+
+            for (var i = 0; i < 50; i++)
+            {
+                var found = await reader.GetAsync(keys[i % keys.Length], token);
+                Assert.That(BitConverter.ToInt32(found), Is.EqualTo(value));
+            }
+        }
+    }
+
+    [Test]
+    public async Task WhatWasMadeFromEntries_WhileTheirTicketsAreCurrent_IsTheLastValue(CancellationToken token)
+    {
+        var (writer, _) = await StartAsync(token);
+        var entries = _hosts[1].Services.GetRequiredService<Node>().Engine.Entries;
+        var keys = KeysOfTheWriter();
+        var made = new (int Value, EntryTicket Ticket)[keys.Length];
+        for (var (value, hits) = (0, 0); hits < WantedHits; value++)
+        {
+            foreach (var key in keys)
+            {
+                await writer.SetAsync(key, BitConverter.GetBytes(value), NodeRegistration.Forever, token);
+            }
+
+            for (var i = 0; i < 50; i++)
+            {
+                if (entries.IsCurrent(made[i % keys.Length].Ticket, TimeProvider.System.GetTimestamp()))
+                {
+                    hits++;
+                }
+                else
+                {
+                    var entry = await entries.ReadAsync(NodeRegistration.Bytes(keys[i % keys.Length]), token);
+                    made[i % keys.Length] = (BitConverter.ToInt32(entry!.Value.Value.Span), entry.Value.Ticket);
+                }
+
+                Assert.That(made[i % keys.Length].Value, Is.EqualTo(value));
+            }
+        }
+    }
+
+    [Test]
+    public async Task Copies_BeyondTheirSizeLimit_TakeNoMore(CancellationToken token)
+    {
+        const int Limit = 2 << 20;
+        var (writer, reader) = await StartAsync(token, static options => options.Near.SizeLimit = Limit);
+        var node = _hosts[1].Services.GetRequiredService<Node>();
+        var keys = KeysOfTheWriter(2 * Limit / 4_000);
+        await Task.WhenAll(keys.Select(key => writer.SetAsync(key, new byte[4_000], NodeRegistration.Forever, token)));
+        while (node.NearStatistics!.Value.EvictedForSize == 0)
+        {
+            Assert.That(await Task.WhenAll(keys.Select(key => reader.GetAsync(key, token))), Has.All.Length.EqualTo(4_000));
+            Assert.That(node.NearStatistics.Value.Bytes, Is.LessThanOrEqualTo(Limit));
+        }
+    }
+
+    /// <summary>Nothing else ends this copy: the owners do not announce what they evict.</summary>
+    [Test]
+    public async Task Copy_OfAnEntryThatItsOwnersHaveEvicted_EndsWithItsExpiration(CancellationToken token)
+    {
+        var (writer, reader) = await StartAsync(token, static options => options.Near.Expiration = TimeSpan.FromMilliseconds(500));
+        var nodes = _hosts.ConvertAll(static host => host.Services.GetRequiredService<Node>());
+        var key = KeysOfTheWriter()[0];
+        await writer.SetAsync(key, [1], NodeRegistration.Forever, token);
+        await NodeRegistration.WaitAsync(() => reader.Get(key) is not null && nodes[1].NearStatistics!.Value.Hits > 0, token);
+        nodes.ForEach(static node => node.Store.Clear());
+        Assert.That(() => reader.Get(key), Is.Null.After(Patience.Milliseconds / 2, 20));
+    }
+
+    [TestCase(false, ReadFrom.Primary, "Near.Enabled is false")]
+    [TestCase(true, ReadFrom.Majority, "Replication.ReadFrom is Majority")]
+    public void Node_ThatIsToKeepNoCopies_HasNoStoreForThem_AndWarnsOfTheirOptions(bool isEnabled, ReadFrom readFrom, string reason)
+    {
+        var log = new LineLogger();
+        using var host = NodeRegistration.BuildHost(
+            seed: null, log, options => (options.Near.Enabled, options.Near.SizeLimit, options.Replication.ReadFrom) = (isEnabled, 4 << 20, readFrom));
+        Assert.That(host.Services.GetRequiredService<Node>().NearStatistics, Is.Null);
+        Assert.That(log.Lines, Has.One.Contains(reason));
+    }
+
+    /// <summary>The names of the nodes are new each time, and so is who leads a key.</summary>
+    private string[] KeysOfTheWriter(int count = 4)
+    {
+        var view = _hosts[0].Services.View();
+        var writer = view.Members.Single(static member => member.IsSelf).NodeName;
+        return [.. Enumerable.Range(0, int.MaxValue).Select(static i => $"key {i}").Where(key => view.OwnersOf(key)[0] == writer).Take(count)];
+    }
+
+    private async Task<(IDistributedCache Writer, IDistributedCache Reader)> StartAsync(CancellationToken token, Action<DistCacheOptions>? configure = null)
+    {
+        for (var i = 0; i < 2; i++)
+        {
+            var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), configure);
+            _hosts.Add(host);
+            await host.StartAsync(token);
+        }
+
+        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        return (_hosts[0].Services.Cache(), _hosts[1].Services.Cache());
+    }
+}

@@ -1,0 +1,135 @@
+using System.Text;
+using DistCache.Hosting;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Tests.Sources;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>What a node says of itself.</summary>
+[CancelAfter(Patience.Milliseconds)]
+internal sealed class NodeStatusTests
+{
+    private static readonly TimeSpan Long = TimeSpan.FromHours(1);
+
+    [Test]
+    public async Task Locks_ThatAreReleasedOrHaveEnded_AreNotCounted(CancellationToken token)
+    {
+        var time = new ManualTime();
+        await using var services = new ServiceCollection()
+            .AddSingleton(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time))
+            .AddDistCache().Services.BuildServiceProvider();
+        var node = services.GetRequiredService<Node>();
+        var cache = services.GetRequiredService<IDistCache>();
+
+        var released = await cache.TryLockAsync("a", Long, cancellationToken: token);
+        var ended = await cache.TryLockAsync("b", Long, cancellationToken: token);
+        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.EqualTo(2));
+
+        await released!.DisposeAsync();
+        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.EqualTo(1));
+
+        time.Advance(Long);
+        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.Zero);
+        await ended!.DisposeAsync();
+        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.Zero);
+    }
+
+    [Test]
+    public async Task PendingWrites_WhileTheDatabaseDoesNotAnswer_AreCounted(CancellationToken token)
+    {
+        var database = new TestDatabase();
+        var answer = new TaskCompletionSource();
+        database.BeforeSave = (_, _) => answer.Task;
+        using var host = NodeRegistration.BuildHost(seed: null, add: services => database.AddTo(services, SourceWrite.Behind));
+        await host.StartAsync(token);
+        var cache = host.Services.GetRequiredService<SourcedCache<int, Product>>();
+
+        await cache.SetAsync(1, new Product("lamp", 1), token);
+        Assert.That(NodeStatus.Read(host.Services.GetRequiredService<Node>(), eventsAfter: null).PendingWrites, Is.EqualTo(1));
+
+        answer.SetResult();
+        await cache.FlushAsync(token);
+        Assert.That(NodeStatus.Read(host.Services.GetRequiredService<Node>(), eventsAfter: null).PendingWrites, Is.Zero);
+        await host.StopAsync(token);
+    }
+
+    [Test]
+    public async Task Ask_OfAMember_GivesOnlyWhatIsNew(CancellationToken token)
+    {
+        using var asked = NodeRegistration.BuildHost(seed: null);
+        await asked.StartAsync(token);
+        using var asker = NodeRegistration.BuildHost(asked.Services.Address());
+        await asker.StartAsync(token);
+        var engine = asker.Services.GetRequiredService<Node>().Engine;
+        var member = engine.Routing.Current.View.Members.Single(member => member.Address.ToString() == asked.Services.Address());
+
+        // Lines may be added meanwhile, since the two have only just met.
+        var numbers = await AskAsync(eventsAfter: null);
+        var all = await AskAsync(eventsAfter: 0);
+        var later = await AskAsync(all.EventCount);
+        Assert.Multiple(() =>
+        {
+            Assert.That((numbers.LimitBytes, numbers.Counts, numbers.Events), Is.EqualTo((asked.Services.GetRequiredService<Node>().Options.Memory.SizeLimit, (object?)null, (object?)null)));
+            Assert.That(all.Counts, Is.Not.Null);
+            Assert.That(all.Events, Has.Some.Property("Id").EqualTo(100));
+            Assert.That(later.Events, Has.Length.EqualTo(later.EventCount - all.EventCount));
+        });
+        await asker.StopAsync(token);
+        await asked.StopAsync(token);
+
+        async Task<NodeStatus> AskAsync(long? eventsAfter)
+        {
+            // A machine that is busy may answer too late.
+            while (true)
+            {
+                token.ThrowIfCancellationRequested();
+                if (await NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter) is { } status)
+                {
+                    return status;
+                }
+            }
+        }
+    }
+
+    [TestCase("")]
+    [TestCase("[]")]
+    [TestCase("{\"entries\":\"many\"}")]
+    [TestCase("null")]
+    public async Task Ask_OfAMemberThatSaysSomethingElse_GivesNothing(string json)
+    {
+        var peerClient = new PeerClient(new OneReply(new StatusReply(Encoding.UTF8.GetBytes(json))), TimeProvider.System, static (_, _) => default);
+        Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Null);
+    }
+
+    [Test]
+    public async Task Ask_OfAMemberOfTheFirstRelease_SendsNothing()
+    {
+        var transport = new OneReply(new StatusReply(Encoding.UTF8.GetBytes("{}")));
+        var peerClient = new PeerClient(transport, TimeProvider.System, static (_, _) => default);
+        Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Not.Null, "it may not have said yet what it understands");
+
+        transport.Features = PeerFeatures.None;
+        Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Null);
+    }
+
+    private static Member Other => new(new MemberRecord(new NodeIdentity(NodeName.Parse("other"), 1), 0, MemberState.Alive, new PeerAddress("other", 1), "", 1), IsSettled: true);
+
+    private sealed class OneReply(PeerReply reply) : IPeerTransport
+    {
+        event Action<PeerAddress>? IPeerTransport.Broken
+        {
+            add { }
+            remove { }
+        }
+
+        public PeerFeatures? Features { get; set; }
+
+        public PeerFeatures? FeaturesOf(PeerAddress address) => Features;
+
+        public ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken) => new(reply);
+    }
+}

@@ -1,0 +1,157 @@
+using System.Net;
+using System.Net.Sockets;
+using DistCache.Tests.Membership;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using static DistCache.Tests.Hosting.NodeRegistration;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>How a node ends that no host stops, and one whose host is stopped sooner than usual.</summary>
+[CancelAfter(Patience.Milliseconds)]
+public sealed class NodeEndTests
+{
+    /// <summary>There is one copy of each entry: what is not handed over is lost.</summary>
+    [Test]
+    public async Task Dispose_OfAProviderWithoutAHost_HandsOver([Values] bool blocks, CancellationToken token)
+    {
+        using var other = BuildHost(seed: null, configure: HasNoReplicas);
+        await other.StartAsync(token);
+        var services = new ServiceCollection().AddNode(other.Services.Address(), configure: HasNoReplicas).BuildServiceProvider();
+        await services.Cache().GetAsync("key", token);
+        await WaitAsync(() => Owners(services) == 2 && Owners(other.Services) == 2, token);
+        for (var i = 0; i < 50; i++)
+        {
+            await services.Cache().SetAsync($"key{i}", [(byte)i], Forever, token);
+        }
+
+        await (blocks ? Task.Run(services.Dispose, token) : services.DisposeAsync().AsTask());
+
+        await WaitAsync(() => Owners(other.Services) == 1, token);
+        var lost = Enumerable.Range(0, 50).Where(i => other.Services.Cache().Get($"key{i}") is not [var value] || value != i);
+        Assert.That(lost, Is.Empty);
+        await other.StopAsync(token);
+    }
+
+    /// <summary>
+    /// The application goes on where the last reply was read, and blocks there. What the node waits for in its end must not wait for the application: the time of the
+    /// nodes stands still, so nothing ends by running out.
+    /// </summary>
+    [Test]
+    public async Task Idle_WhereTheCallerGoesOn_IsTrueAlready([Values] bool isSettled, [Values(ReadFrom.Primary, ReadFrom.Majority)] ReadFrom readFrom, CancellationToken token)
+    {
+        using var other = BuildHost(seed: null);
+        await other.StartAsync(token);
+        await using var services = new ServiceCollection()
+            .AddNode(other.Services.Address(), configure: options => options.Replication.ReadFrom = readFrom).BuildServiceProvider();
+        await services.Cache().GetAsync("key", token);
+        await WaitAsync(() => !isSettled || (Owners(services) == 2 && Owners(other.Services) == 2), token);
+        var engine = services.GetRequiredService<DistCache.Hosting.Node>().Engine;
+        for (var i = 0; i < 20; i++)
+        {
+            await services.Cache().SetAsync($"key{i}", [1], Forever, token).ConfigureAwait(false);
+            Assert.That(engine.IsIdle, "after a write");
+            await services.Cache().GetAsync($"key{i}", token).ConfigureAwait(false);
+            Assert.That(engine.IsIdle, "after a read");
+        }
+
+        await Task.Yield();
+        await other.StopAsync(token);
+    }
+
+    [Test]
+    public async Task Stop_WhileTheNodeJoins_IsNoFailureOfTheHost(CancellationToken token)
+    {
+        using var silent = new TcpListener(IPAddress.Loopback, 0);
+        silent.Start();
+        using var host = BuildHost(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5));
+        var start = host.StartAsync(token);
+        Assert.That(start.IsCompleted, Is.False);
+
+        host.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+
+        Assert.That(() => start, Throws.Nothing);
+        await host.StopAsync(token);
+    }
+
+    [Test]
+    public async Task Start_GivenUpByItsCaller_IsCancelled(CancellationToken token)
+    {
+        using var silent = new TcpListener(IPAddress.Loopback, 0);
+        silent.Start();
+        using var host = BuildHost(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5));
+        using var patience = CancellationTokenSource.CreateLinkedTokenSource(token);
+        var start = host.StartAsync(patience.Token);
+
+        await patience.CancelAsync();
+
+        Assert.That(() => start, Throws.InstanceOf<OperationCanceledException>());
+    }
+
+    [Test]
+    public async Task Read_WhoseNodeIsDisposedWhileItJoins_Fails(CancellationToken token)
+    {
+        using var silent = new TcpListener(IPAddress.Loopback, 0);
+        silent.Start();
+        var services = new ServiceCollection()
+            .AddNode(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5)).BuildServiceProvider();
+        var read = services.Cache().GetAsync("key", token);
+
+        await services.DisposeAsync();
+
+        Assert.That(() => read, Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped before it had joined").Or.InstanceOf<ObjectDisposedException>());
+    }
+
+    [Test]
+    public async Task Read_InTheStopOfAHostedService_IsAnswered(CancellationToken token)
+    {
+        using var host = BuildHost(seed: null, add: static services => services.AddHostedService<ReadsWhenStopped>());
+        await host.StartAsync(token);
+        await host.Services.Cache().SetAsync("key", [1], Forever, token);
+
+        await host.StopAsync(token);
+
+        Assert.That(host.Services.GetServices<IHostedService>().OfType<ReadsWhenStopped>().Single().Found, Is.EqualTo(new byte[] { 1 }));
+    }
+
+    /// <summary>The other node has no room and must not evict, so the hand-over cannot complete.</summary>
+    [Test]
+    public async Task Stop_WhoseHostHasNoMoreTime_WarnsOfTheEntriesThatAreLeft([Values] bool isCancelled, CancellationToken token)
+    {
+        var log = new LineLogger();
+        using var host = BuildHost(
+            seed: null,
+            log,
+            static options => options.Memory.Eviction = Eviction.None,
+            static services => services.Configure<HostOptions>(static options => options.ShutdownTimeout = TimeSpan.FromSeconds(1)));
+        await host.StartAsync(token);
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(i => host.Services.Cache().SetAsync($"key{i}", new byte[3 << 20], Forever, token)));
+        using var other = BuildHost(
+            host.Services.Address(), configure: static options => (options.Memory.Eviction, options.Memory.SizeLimit) = (Eviction.None, 2 << 20));
+        await other.StartAsync(token);
+        await WaitAsync(() => Owners(host.Services) == 2, token);
+
+        await host.StopAsync(isCancelled ? new CancellationToken(canceled: true) : token);
+
+        Assert.That(log.Lines, Has.Exactly(1).Match("could not hand over 3 entries.*ShutdownTimeout.*LeaveTimeout"));
+        await other.StopAsync(token);
+    }
+
+    private static void HasNoReplicas(DistCacheOptions options)
+    {
+        options.Replication.ReplicaCount = 0;
+        options.Cluster.LeaveTimeout = Patience.Time;
+    }
+
+    private static int Owners(IServiceProvider services) => services.View().Members.Count(member => member is { State: MemberState.Alive, ShareOfSlots: > 0 });
+
+    private sealed class ReadsWhenStopped(IDistributedCache cache) : IHostedService
+    {
+        public byte[]? Found { get; private set; }
+
+        public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public async Task StopAsync(CancellationToken cancellationToken) => Found = await cache.GetAsync("key", cancellationToken);
+    }
+}

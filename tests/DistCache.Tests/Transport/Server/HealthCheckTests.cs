@@ -1,0 +1,92 @@
+using System.Net;
+using System.Net.Sockets;
+using DistCache.Hosting;
+using DistCache.Protocol;
+using DistCache.Tests.Released;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Tests.Transport;
+
+internal sealed class HealthCheckTests
+{
+    private TestNode _node = null!;
+
+    [SetUp]
+    public async Task StartNode() => _node = await TestNode.StartAsync("node");
+
+    [TearDown]
+    public async Task StopNode() => await _node.DisposeAsync();
+
+    /// <summary>1 is SERVING, 2 is NOT_SERVING: a node that has not joined, or is leaving.</summary>
+    [TestCase("", true, 1)]
+    [TestCase("distcache.v1.Peer", true, 1)]
+    [TestCase("", false, 2)]
+    [TestCase("distcache.v1.Peer", false, 2)]
+    public async Task Service_OfTheNode_IsServingWhileTheNodeIs(string service, bool isServing, byte expected)
+    {
+        _node.IsServing = isServing;
+        using var call = Check(service);
+
+        var reply = await call.ReadAsync();
+
+        Assert.That(reply, Is.EqualTo(new byte[] { 0x08, expected }));
+        Assert.That((await call.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.Ok));
+    }
+
+    /// <summary>A seed that takes the connection and says nothing holds up the join.</summary>
+    [Test]
+    public async Task Node_FromItsStartToItsLeave_IsServingOnlyInBetween()
+    {
+        using var seed = new TcpListener(IPAddress.Loopback, 0);
+        seed.Start();
+        var options = new DistCacheOptions { Cluster = { Listen = "127.0.0.1:0", Seeds = { $"{seed.LocalEndpoint}" }, JoinTimeout = TestNode.Patience } };
+        await using var node = new Node(Options.Create(options), TimeProvider.System, TimeProvider.System);
+        var starting = node.StartAsync(CancellationToken.None);
+        using (await seed.AcceptSocketAsync().WaitAsync(TestNode.Patience))
+        {
+            Assert.That(await StatusAsync(), Is.EqualTo(2), "while it joins");
+            seed.Stop();
+        }
+
+        await starting.WaitAsync(TestNode.Patience);
+        Assert.That(await StatusAsync(), Is.EqualTo(1));
+        await node.LeaveAsync(TestNode.Patience, CancellationToken.None);
+        Assert.That(await StatusAsync(), Is.EqualTo(2), "while it leaves");
+
+        async Task<byte> StatusAsync()
+        {
+            using var call = Check("", node.Engine.Routing.Current.View.Self.Address);
+            return (await call.ReadAsync())![1];
+        }
+    }
+
+    [Test]
+    public async Task Service_ThatIsNotHere_IsNotFound()
+    {
+        using var call = Check("other");
+
+        Assert.That((await call.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.NotFound));
+    }
+
+    [TestCase(new byte[] { 0x0A })]
+    [TestCase(new byte[] { 0x0A, 0x05, 0x41 })]
+    [TestCase(new byte[] { 0x12, 0x00 })]
+    public async Task Request_ThatIsNotOne_IsRefused(byte[] request)
+    {
+        using var metrics = new CountedMetrics();
+        using var call = new RawStream(_node.Address, RawStream.Frame(request), GrpcProtocol.HealthCheckPath);
+        call.EndRequest();
+
+        Assert.That((await call.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.InvalidArgument));
+        Assert.That(metrics["distcache.wire.connections.refused/malformed"], Is.EqualTo(1));
+    }
+
+    private RawStream Check(string service, PeerAddress? address = null)
+    {
+        var name = System.Text.Encoding.UTF8.GetBytes(service);
+        var call = new RawStream(
+            address ?? _node.Address, RawStream.Frame(service.Length == 0 ? [] : [0x0A, (byte)name.Length, .. name]), GrpcProtocol.HealthCheckPath);
+        call.EndRequest();
+        return call;
+    }
+}
