@@ -95,7 +95,8 @@ internal sealed record NodeArguments(int Index, int Life, long FirstRequest, int
             int.Parse(args[2], CultureInfo.InvariantCulture),
             long.Parse(args[3], CultureInfo.InvariantCulture),
             [.. args[4].Split(',').Select(port => int.Parse(port, CultureInfo.InvariantCulture))],
-            Arguments.Parse(args.AsSpan(5)));
+            Arguments.Parse(args.AsSpan(5))
+        );
     }
 
     public IEnumerable<string> ToWords()

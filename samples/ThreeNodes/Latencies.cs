@@ -20,9 +20,7 @@ internal sealed class Latencies
         var ticks = Stopwatch.GetElapsedTime(startTimestamp).Ticks;
         Interlocked.Increment(ref _counts[BucketOf(ticks)]);
         long longest;
-        while (ticks > (longest = Volatile.Read(ref _longest)) && Interlocked.CompareExchange(ref _longest, ticks, longest) != longest)
-        {
-        }
+        while (ticks > (longest = Volatile.Read(ref _longest)) && Interlocked.CompareExchange(ref _longest, ticks, longest) != longest) { }
     }
 
     public (TimeSpan Median, TimeSpan Percentile99, TimeSpan Longest) Take()

@@ -21,7 +21,8 @@ internal readonly record struct Progress(
     TimeSpan Longest,
     int Members,
     ulong TableHash,
-    long Evicted)
+    long Evicted
+)
 {
     public long Operations => Gets + Sets;
 }
@@ -77,24 +78,28 @@ internal static class Lines
         return keys;
     }
 
-    public static string OfProgress(in Progress progress) => string.Create(
-        CultureInfo.InvariantCulture,
-        $"{Progressed} {progress.Requests} {progress.Gets} {progress.Hits} {progress.Sets} {progress.FailedGets} {progress.FailedSets} {progress.Share:R} {progress.Median.Ticks} {progress.Percentile99.Ticks} {progress.Longest.Ticks} {progress.Members} {progress.TableHash} {progress.Evicted} {End}");
+    public static string OfProgress(in Progress progress) =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{Progressed} {progress.Requests} {progress.Gets} {progress.Hits} {progress.Sets} {progress.FailedGets} {progress.FailedSets} {progress.Share:R} {progress.Median.Ticks} {progress.Percentile99.Ticks} {progress.Longest.Ticks} {progress.Members} {progress.TableHash} {progress.Evicted} {End}"
+        );
 
-    public static Progress Progress(string[] words) => new(
-        Long(words[1]),
-        Long(words[2]),
-        Long(words[3]),
-        Long(words[4]),
-        Long(words[5]),
-        Long(words[6]),
-        double.Parse(words[7], CultureInfo.InvariantCulture),
-        TimeSpan.FromTicks(Long(words[8])),
-        TimeSpan.FromTicks(Long(words[9])),
-        TimeSpan.FromTicks(Long(words[10])),
-        (int)Long(words[11]),
-        ulong.Parse(words[12], CultureInfo.InvariantCulture),
-        Long(words[13]));
+    public static Progress Progress(string[] words) =>
+        new(
+            Long(words[1]),
+            Long(words[2]),
+            Long(words[3]),
+            Long(words[4]),
+            Long(words[5]),
+            Long(words[6]),
+            double.Parse(words[7], CultureInfo.InvariantCulture),
+            TimeSpan.FromTicks(Long(words[8])),
+            TimeSpan.FromTicks(Long(words[9])),
+            TimeSpan.FromTicks(Long(words[10])),
+            (int)Long(words[11]),
+            ulong.Parse(words[12], CultureInfo.InvariantCulture),
+            Long(words[13])
+        );
 
     public static string OfWrites(IEnumerable<Write> writes)
     {
@@ -130,7 +135,11 @@ internal static class Lines
     {
         for (var i = 1; i + 3 < words.Length; i += 4)
         {
-            yield return new Reading((int)Long(words[i]), (Shown)Long(words[i + 1]), new Stamp((int)Long(words[i + 2]), Long(words[i + 3])));
+            yield return new Reading(
+                (int)Long(words[i]),
+                (Shown)Long(words[i + 1]),
+                new Stamp((int)Long(words[i + 2]), Long(words[i + 3]))
+            );
         }
     }
 

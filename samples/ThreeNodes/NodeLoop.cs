@@ -7,7 +7,12 @@ namespace ThreeNodes;
 
 /// <summary>What a node does all day: take the director's words, put load on the cache, and report.</summary>
 internal sealed class NodeLoop(
-    NodeArguments arguments, Workload workload, IDistributedCache cache, DistCacheCluster cluster, EvictionCounter evictions)
+    NodeArguments arguments,
+    Workload workload,
+    IDistributedCache cache,
+    DistCacheCluster cluster,
+    EvictionCounter evictions
+)
 {
     /// <summary>Requests of this node that are under way at the same time.</summary>
     private const int Callers = 8;
@@ -211,7 +216,8 @@ internal sealed class NodeLoop(
             longest,
             view.Members.Count(member => member.State == MemberState.Alive),
             view.TableHash,
-            evictions.Read());
+            evictions.Read()
+        );
     }
 
     private void Say(string line)

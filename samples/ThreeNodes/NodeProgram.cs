@@ -82,16 +82,18 @@ internal sealed class EvictionCounter : IDisposable
                 listener.EnableMeasurementEvents(instrument);
             }
         };
-        _listener.SetMeasurementEventCallback<long>((_, measurement, tags, _) =>
-        {
-            foreach (var tag in tags)
+        _listener.SetMeasurementEventCallback<long>(
+            (_, measurement, tags, _) =>
             {
-                if (tag is { Key: "reason", Value: "size" })
+                foreach (var tag in tags)
                 {
-                    Interlocked.Add(ref _evicted, measurement);
+                    if (tag is { Key: "reason", Value: "size" })
+                    {
+                        Interlocked.Add(ref _evicted, measurement);
+                    }
                 }
             }
-        });
+        );
         _listener.Start();
     }
 

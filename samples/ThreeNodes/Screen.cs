@@ -37,12 +37,14 @@ internal sealed class Screen
     {
         _out.WriteLine(Paint("DistCache: three node processes on this machine, one cache", Bold));
         _out.WriteLine($"Load     {workload}");
-        _out.WriteLine(replicas switch
-        {
-            0 => "Copies   none beside the primary's: what a killed node held is lost",
-            1 => "Copies   1 beside the primary's; a write is acknowledged when both are there",
-            _ => $"Copies   {replicas} beside the primary's; a write is acknowledged by a majority",
-        });
+        _out.WriteLine(
+            replicas switch
+            {
+                0 => "Copies   none beside the primary's: what a killed node held is lost",
+                1 => "Copies   1 beside the primary's; a write is acknowledged when both are there",
+                _ => $"Copies   {replicas} beside the primary's; a write is acknowledged by a majority",
+            }
+        );
         _out.WriteLine();
     }
 
@@ -91,7 +93,7 @@ internal sealed class Screen
         _out.WriteLine(Paint("Summary", Bold));
         foreach (var (name, text) in summary.Facts())
         {
-            _out.WriteLine($"  {name,-20}{text}");
+            _out.WriteLine($"  {name, -20}{text}");
         }
 
         _out.WriteLine();
@@ -115,7 +117,8 @@ internal sealed class Screen
         var progress = node.Progress;
         return string.Create(
             CultureInfo.InvariantCulture,
-            $"{name}{new string(' ', 8 - state.Length)} {operations,7:N0} {hits,6:0.0%} {progress.Share,6:0.0%} {Milliseconds(progress.Median)} {Milliseconds(progress.Percentile99)} {progress.Members,7}");
+            $"{name}{new string(' ', 8 - state.Length)} {operations, 7:N0} {hits, 6:0.0%} {progress.Share, 6:0.0%} {Milliseconds(progress.Median)} {Milliseconds(progress.Percentile99)} {progress.Members, 7}"
+        );
     }
 
     private Rate RateOf(NodeProcess node)
@@ -142,9 +145,9 @@ internal sealed class Screen
 
     private string Paint(string text, string colour) => _hasColour && colour.Length > 0 ? $"\e[{colour}m{text}\e[0m" : text;
 
-    private static string Seconds(TimeSpan elapsed) => string.Create(CultureInfo.InvariantCulture, $"{elapsed.TotalSeconds,6:F1} s");
+    private static string Seconds(TimeSpan elapsed) => string.Create(CultureInfo.InvariantCulture, $"{elapsed.TotalSeconds, 6:F1} s");
 
-    private static string Milliseconds(TimeSpan time) => string.Create(CultureInfo.InvariantCulture, $"{time.TotalMilliseconds,7:F2} ms");
+    private static string Milliseconds(TimeSpan time) => string.Create(CultureInfo.InvariantCulture, $"{time.TotalMilliseconds, 7:F2} ms");
 
     /// <summary>What a node did in the last two seconds.</summary>
     private sealed class Rate

@@ -113,7 +113,10 @@ internal sealed class Story(Arguments arguments, Workload workload, Screen scree
         var since = TimeSpan.MaxValue;
         bool HaveAgreedForLong()
         {
-            since = !Nodes.Agrees ? TimeSpan.MaxValue : since == TimeSpan.MaxValue ? clock.Elapsed : since;
+            since =
+                !Nodes.Agrees ? TimeSpan.MaxValue
+                : since == TimeSpan.MaxValue ? clock.Elapsed
+                : since;
             return since != TimeSpan.MaxValue && clock.Elapsed - since >= Quiet;
         }
 
@@ -141,9 +144,10 @@ internal sealed class Story(Arguments arguments, Workload workload, Screen scree
     }
 
     /// <summary>0 at the start, 0.5 when it is time for the kill, 1 when the load is over.</summary>
-    private double Done() => workload.Length is { } length
-        ? (double)Nodes.Nodes.Sum(node => node.Progress.Requests) / length
-        : _load.Elapsed.TotalSeconds / arguments.Seconds;
+    private double Done() =>
+        workload.Length is { } length
+            ? (double)Nodes.Nodes.Sum(node => node.Progress.Requests) / length
+            : _load.Elapsed.TotalSeconds / arguments.Seconds;
 
     /// <summary>Keeps the screen alive until something is so, or, where that is limited, until the time is up: then it is false.</summary>
     private async Task<bool> TickUntilAsync(Func<bool> condition, CancellationToken cancellationToken, TimeSpan? timeout = null)

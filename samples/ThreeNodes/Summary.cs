@@ -21,13 +21,14 @@ internal sealed class Summary
 
     public bool IsGood => _keys > 0 && _lostKeys.Count == 0 && Evicted == 0;
 
-    public string Conclusion => this switch
-    {
-        { _keys: 0 } => "Nothing was acknowledged, so nothing was shown.",
-        { _lostKeys.Count: > 0 } => string.Create(CultureInfo.InvariantCulture, $"LOST: {_lostKeys.Count:N0} of {_keys:N0} keys."),
-        { Evicted: > 0 } => "Entries were evicted, so this check shows nothing: give it fewer keys.",
-        _ => "No acknowledged write was lost.",
-    };
+    public string Conclusion =>
+        this switch
+        {
+            { _keys: 0 } => "Nothing was acknowledged, so nothing was shown.",
+            { _lostKeys.Count: > 0 } => string.Create(CultureInfo.InvariantCulture, $"LOST: {_lostKeys.Count:N0} of {_keys:N0} keys."),
+            { Evicted: > 0 } => "Entries were evicted, so this check shows nothing: give it fewer keys.",
+            _ => "No acknowledged write was lost.",
+        };
 
     private long Evicted => _lives.Sum(life => life.Evicted);
 
@@ -68,8 +69,14 @@ internal sealed class Summary
         var gets = _lives.Sum(life => life.Gets);
         var hits = _lives.Sum(life => life.Hits);
         yield return ("operations", Text($"{operations:N0} in {_load.TotalSeconds:F1} s, {operations / _load.TotalSeconds:N0} a second"));
-        yield return ("gets", Text($"{gets:N0}, {(double)hits / Math.Max(1, gets):P1} hits, {_lives.Sum(life => life.FailedGets):N0} failed"));
-        yield return ("sets", Text($"{_lives.Sum(life => life.Sets):N0}, {_lives.Sum(life => life.FailedSets):N0} failed (not acknowledged)"));
+        yield return (
+            "gets",
+            Text($"{gets:N0}, {(double)hits / Math.Max(1, gets):P1} hits, {_lives.Sum(life => life.FailedGets):N0} failed")
+        );
+        yield return (
+            "sets",
+            Text($"{_lives.Sum(life => life.Sets):N0}, {_lives.Sum(life => life.FailedSets):N0} failed (not acknowledged)")
+        );
         yield return ("kill", Text($"{_victim} at {_killed.TotalSeconds:F1} s"));
         yield return ("stall", Text($"{_longest.TotalMilliseconds:N0} ms: the longest operation on the others meanwhile"));
         yield return ("return", Text($"member and owner again {_return.TotalSeconds:F1} s after its start"));
@@ -80,7 +87,12 @@ internal sealed class Summary
         yield return ("lost", Text($"{_lostKeys.Count:N0} keys"));
         if (_lostKeys.Count > 0)
         {
-            yield return ("", Text($"reads: {Count(Verdict.Missing)} missing, {Count(Verdict.Older)} older, {Count(Verdict.Damaged)} damaged, {Count(Verdict.Unreadable)} failed"));
+            yield return (
+                "",
+                Text(
+                    $"reads: {Count(Verdict.Missing)} missing, {Count(Verdict.Older)} older, {Count(Verdict.Damaged)} damaged, {Count(Verdict.Unreadable)} failed"
+                )
+            );
         }
 
         foreach (var example in _examples)

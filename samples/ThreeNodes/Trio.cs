@@ -33,7 +33,10 @@ internal sealed class Trio(Arguments arguments, Ledger ledger) : IAsyncDisposabl
         for (var attempt = 1; ; attempt++)
         {
             var ports = FreePorts();
-            _nodes = [.. Enumerable.Range(0, Count).Select(index => new NodeProcess(new NodeArguments(index, 1, 0, ports, arguments), ledger))];
+            _nodes =
+            [
+                .. Enumerable.Range(0, Count).Select(index => new NodeProcess(new NodeArguments(index, 1, 0, ports, arguments), ledger)),
+            ];
             try
             {
                 await Task.WhenAll(_nodes.Select(node => node.WaitUntilReadyAsync(StartTimeout, cancellationToken)));
@@ -96,7 +99,11 @@ internal sealed class Trio(Arguments arguments, Ledger ledger) : IAsyncDisposabl
 
     /// <summary>What the nodes logged, to show why a story failed.</summary>
     public string Errors() =>
-        string.Concat(_nodes.Where(node => node.Errors().Length > 0).Select(node => $"{Environment.NewLine}{node.Name} logged:{Environment.NewLine}{node.Errors()}"));
+        string.Concat(
+            _nodes
+                .Where(node => node.Errors().Length > 0)
+                .Select(node => $"{Environment.NewLine}{node.Name} logged:{Environment.NewLine}{node.Errors()}")
+        );
 
     public async ValueTask DisposeAsync() => await Task.WhenAll(_nodes.Select(node => node.DisposeAsync().AsTask()));
 

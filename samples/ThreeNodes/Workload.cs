@@ -86,7 +86,10 @@ internal sealed class ZipfWorkload : Workload
 internal sealed class TraceWorkload(string name, int[] requests, string[] keys) : Workload
 {
     public override string Description =>
-        string.Create(CultureInfo.InvariantCulture, $"{name}: {requests.Length:N0} requests for {keys.Length:N0} keys: get, and set on a miss");
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{name}: {requests.Length:N0} requests for {keys.Length:N0} keys: get, and set on a miss"
+        );
 
     public override int KeyCount => keys.Length;
 

@@ -12,7 +12,13 @@ namespace WebApp;
 internal sealed record Reading(Product Product, string Source, double Milliseconds);
 
 /// <summary>The products, from the cache that the instances share or, if they are not in it, from the database.</summary>
-internal sealed class Catalogue(Database database, SourcedCache<string, Product> products, IDistCache locks, IOutputCacheStore pages, DistCacheCluster cluster)
+internal sealed class Catalogue(
+    Database database,
+    SourcedCache<string, Product> products,
+    IDistCache locks,
+    IOutputCacheStore pages,
+    DistCacheCluster cluster
+)
 {
     /// <summary>The name of the source.</summary>
     public const string Source = "products";
@@ -43,7 +49,8 @@ internal sealed class Catalogue(Database database, SourcedCache<string, Product>
         }
 
         // Two visitors may change the same price at two instances.
-        await using var held = await locks.TryLockAsync($"price:{id}", LockTime, LockTime, cancellationToken) ?? throw new TimeoutException($"The price of {id} is being changed.");
+        await using var held = await locks.TryLockAsync($"price:{id}", LockTime, LockTime, cancellationToken)
+            ?? throw new TimeoutException($"The price of {id} is being changed.");
         var product = await FindAsync(id, cancellationToken);
         var cents = Math.Clamp(product.Cents + by, LowestCents, HighestCents);
         await products.SetAsync(id, product with { Cents = cents }, cancellationToken);
@@ -56,8 +63,15 @@ internal sealed class Catalogue(Database database, SourcedCache<string, Product>
         var (reads, started) = (database.CountReads(id), Stopwatch.GetTimestamp());
         var product = await FindAsync(id, cancellationToken);
         var elapsed = Stopwatch.GetElapsedTime(started);
-        var source = elapsed <= LongestRead ? OwnerOf(id) : database.CountReads(id) > reads ? "database" : "waited";
-        return new Reading(product, source.StartsWith(ShopInstance.NamePrefix, StringComparison.Ordinal) && elapsed < ShortestAnswer ? "copy" : source, elapsed.TotalMilliseconds);
+        var source =
+            elapsed <= LongestRead ? OwnerOf(id)
+            : database.CountReads(id) > reads ? "database"
+            : "waited";
+        return new Reading(
+            product,
+            source.StartsWith(ShopInstance.NamePrefix, StringComparison.Ordinal) && elapsed < ShortestAnswer ? "copy" : source,
+            elapsed.TotalMilliseconds
+        );
     }
 
     private async Task<Product> FindAsync(string id, CancellationToken cancellationToken) =>

@@ -43,15 +43,20 @@ internal sealed class Database(DbDataSource source)
     public static DbDataSource Open(IConfiguration configuration, string folder) =>
         configuration[Connection] is { Length: > 0 } connection
             ? NpgsqlDataSource.Create(connection)
-            : SqliteFactory.Instance.CreateDataSource(new SqliteConnectionStringBuilder { DataSource = Path.Combine(folder, "shop.db"), Pooling = false }.ToString());
+            : SqliteFactory.Instance.CreateDataSource(
+                new SqliteConnectionStringBuilder { DataSource = Path.Combine(folder, "shop.db"), Pooling = false }.ToString()
+            );
 
     /// <summary>Creates the table, unless PostgreSQL has it from an earlier run.</summary>
     public async Task CreateAsync()
     {
         // Versions are compared as bytes. In a Danish database "aa" would come after "b".
         var collation = source is NpgsqlDataSource ? "COLLATE \"C\"" : "";
-        await using (var command = source.CreateCommand(
-            $"CREATE TABLE IF NOT EXISTS distcache_shop (id text PRIMARY KEY, name text, species text, sowing text, cents integer, version text {collation} NOT NULL)"))
+        await using (
+            var command = source.CreateCommand(
+                $"CREATE TABLE IF NOT EXISTS distcache_shop (id text PRIMARY KEY, name text, species text, sowing text, cents integer, version text {collation} NOT NULL)"
+            )
+        )
         {
             await command.ExecuteNonQueryAsync();
         }
@@ -72,16 +77,20 @@ internal sealed class Database(DbDataSource source)
         await using var command = source.CreateCommand("SELECT name, species, sowing, cents FROM distcache_shop WHERE id = @id");
         Add(command, "id", id);
         await using var reader = await command.ExecuteReaderAsync(cancellationToken);
-        return await reader.ReadAsync(cancellationToken) ? new Product(id, reader.GetString(0), reader.GetString(1), reader.GetString(2), reader.GetInt32(3)) : null;
+        return await reader.ReadAsync(cancellationToken)
+            ? new Product(id, reader.GetString(0), reader.GetString(1), reader.GetString(2), reader.GetInt32(3))
+            : null;
     }
 
     /// <summary>Writes a product, but only over a lower version: a save that arrives late changes nothing.</summary>
     public async Task SaveAsync(Product product, string version, CancellationToken cancellationToken)
     {
-        await using var command = source.CreateCommand("""
+        await using var command = source.CreateCommand(
+            """
             INSERT INTO distcache_shop (id, name, species, sowing, cents, version) VALUES (@id, @name, @species, @sowing, @cents, @version)
             ON CONFLICT (id) DO UPDATE SET name = @name, species = @species, sowing = @sowing, cents = @cents, version = @version WHERE distcache_shop.version < @version
-            """);
+            """
+        );
         Add(command, "id", product.Id);
         Add(command, "name", product.Name);
         Add(command, "species", product.Species);

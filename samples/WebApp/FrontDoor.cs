@@ -33,12 +33,22 @@ internal static class FrontDoor
             Console.WriteLine($"Starting three instances of the shop, with its prices in {database} …");
             await database.CreateAsync();
             instances.Add(await StartAsync(1, seed: null));
-            instances.AddRange(await Task.WhenAll(Enumerable.Range(2, Instances - 1).Select(number => StartAsync(number, instances[0].PeerAddress))));
+            instances.AddRange(
+                await Task.WhenAll(Enumerable.Range(2, Instances - 1).Select(number => StartAsync(number, instances[0].PeerAddress)))
+            );
 
             await using var app = builder.Build();
-            using var client = new HttpClient(new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false, UseProxy = false });
+            using var client = new HttpClient(
+                new SocketsHttpHandler
+                {
+                    AllowAutoRedirect = false,
+                    UseCookies = false,
+                    UseProxy = false,
+                }
+            );
             app.Map("/instances/{number:int:range(1,3)}/{**path}", (HttpContext context, int number, string? path) =>
-                ForwardAsync(context, client, [instances[number - 1]], $"/{path}"));
+                ForwardAsync(context, client, [instances[number - 1]], $"/{path}")
+            );
             app.MapFallback("{**path}", (HttpContext context) => ForwardAsync(context, client, InTurn(instances), context.Request.Path));
             await app.StartAsync();
             Console.WriteLine($"The shop is open: {app.Urls.First()} (Ctrl+C closes it)");
@@ -50,7 +60,8 @@ internal static class FrontDoor
             folder.Delete(recursive: true);
         }
 
-        Task<InstanceProcess> StartAsync(int number, string? seed) => InstanceProcess.StartAsync(number, folder.FullName, seed, builder.Configuration);
+        Task<InstanceProcess> StartAsync(int number, string? seed) =>
+            InstanceProcess.StartAsync(number, folder.FullName, seed, builder.Configuration);
     }
 
     /// <summary>The next instance, and then the others in case that it does not answer.</summary>
@@ -69,7 +80,11 @@ internal static class FrontDoor
                 using var request = ToRequest(context.Request, new Uri(instance.Url, path + context.Request.QueryString));
                 using var response = await client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, context.RequestAborted);
                 context.Response.StatusCode = (int)response.StatusCode;
-                foreach (var (name, values) in response.Headers.Concat(response.Content.Headers).Where(static header => !HopHeaders.Contains(header.Key)))
+                foreach (
+                    var (name, values) in response
+                        .Headers.Concat(response.Content.Headers)
+                        .Where(static header => !HopHeaders.Contains(header.Key))
+                )
                 {
                     context.Response.Headers[name] = values.ToArray();
                 }
@@ -77,9 +92,13 @@ internal static class FrontDoor
                 await response.Content.CopyToAsync(context.Response.Body, context.RequestAborted);
                 return;
             }
-            catch (HttpRequestException exception) when (
-                !context.Response.HasStarted
-                && (HttpMethods.IsGet(context.Request.Method) || exception.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused }))
+            catch (HttpRequestException exception)
+                when (!context.Response.HasStarted
+                    && (
+                        HttpMethods.IsGet(context.Request.Method)
+                        || exception.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused }
+                    )
+                )
             {
                 // It has stopped. What changes something is passed on only if that instance has not seen it.
             }

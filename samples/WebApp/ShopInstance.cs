@@ -25,7 +25,10 @@ internal static class ShopInstance
         builder.WebHost.UseUrls("http://127.0.0.1:0");
 
         // Standard output tells the front door that this instance is ready.
-        builder.Logging.ClearProviders().AddConsole(static console => console.LogToStandardErrorThreshold = LogLevel.Trace).SetMinimumLevel(LogLevel.Warning)
+        builder
+            .Logging.ClearProviders()
+            .AddConsole(static console => console.LogToStandardErrorThreshold = LogLevel.Trace)
+            .SetMinimumLevel(LogLevel.Warning)
             .AddFilter("Microsoft.AspNetCore.DataProtection", LogLevel.Error);
 
         var folder = builder.Configuration["Folder"]!;
@@ -39,27 +42,31 @@ internal static class ShopInstance
         builder.Services.AddSourcedCache<string, Product>(
             Catalogue.Source,
             load: async (services, id, token) => await services.GetRequiredService<Database>().ReadAsync(id, token),
-            save: async (services, _, product, version, token) => await services.GetRequiredService<Database>().SaveAsync(product, version.ToString(), token),
+            save: async (services, _, product, version, token) =>
+                await services.GetRequiredService<Database>().SaveAsync(product, version.ToString(), token),
             configure: options =>
             {
                 options.Write = builder.Configuration.GetValue<bool>(WriteBehind) ? SourceWrite.Behind : SourceWrite.Through;
                 options.Expiration = TimeSpan.FromHours(1);
-            });
+            }
+        );
 
         await using var app = builder.Build();
         var cluster = app.Services.GetRequiredService<DistCacheCluster>();
         var number = int.Parse(Self(cluster).NodeName[NamePrefix.Length..]);
-        app.Use((context, next) =>
-        {
-            context.Response.OnStarting(() =>
+        app.Use(
+            (context, next) =>
             {
-                // Also on a page that another instance has made. The browser shows it to the page's script.
-                context.Response.Headers["Server-Timing"] = $"instance;desc={number}";
-                context.Response.Headers.ContentSecurityPolicy = "default-src 'self'; frame-ancestors 'none'";
-                return Task.CompletedTask;
-            });
-            return next(context);
-        });
+                context.Response.OnStarting(() =>
+                {
+                    // Also on a page that another instance has made. The browser shows it to the page's script.
+                    context.Response.Headers["Server-Timing"] = $"instance;desc={number}";
+                    context.Response.Headers.ContentSecurityPolicy = "default-src 'self'; frame-ancestors 'none'";
+                    return Task.CompletedTask;
+                });
+                return next(context);
+            }
+        );
         app.UseStaticFiles();
         app.UseOutputCache();
         app.UseSession();
@@ -72,9 +79,7 @@ internal static class ShopInstance
         _ = Task.Run(async () =>
         {
             // Reading the console blocks: not on a thread of the pool, which the node needs.
-            while (await Task.Factory.StartNew(Console.ReadLine, TaskCreationOptions.LongRunning) is not null)
-            {
-            }
+            while (await Task.Factory.StartNew(Console.ReadLine, TaskCreationOptions.LongRunning) is not null) { }
 
             app.Lifetime.StopApplication();
         });
@@ -86,18 +91,34 @@ internal static class ShopInstance
     /// <summary>One instance makes the page, and all serve it until a price changes.</summary>
     private static void MapPage(WebApplication app, int number) =>
         app.MapGet("/", async (Catalogue catalogue, CancellationToken token) =>
-        {
-            var products = (await catalogue.ReadAllAsync(token)).Select(static reading => reading.Product).ToArray();
-            return new RazorComponentResult<ShopPage>(new { Products = products, Instance = number, MadeAt = DateTimeOffset.Now });
-        }).CacheOutput(static policy => policy.Expire(TimeSpan.FromHours(1)).SetVaryByHost(false).Tag(Catalogue.PageTag));
+            {
+                var products = (await catalogue.ReadAllAsync(token)).Select(static reading => reading.Product).ToArray();
+                return new RazorComponentResult<ShopPage>(
+                    new
+                    {
+                        Products = products,
+                        Instance = number,
+                        MadeAt = DateTimeOffset.Now,
+                    }
+                );
+            })
+            .CacheOutput(static policy => policy.Expire(TimeSpan.FromHours(1)).SetVaryByHost(false).Tag(Catalogue.PageTag));
 
     private static void MapPrices(WebApplication app)
     {
         app.MapGet("/api/prices", static (Catalogue catalogue, CancellationToken token) => catalogue.ReadAllAsync(token));
-        app.MapPost("/api/prices/{id}", static async Task<Results<Ok<int>, NotFound, BadRequest>> (string id, PriceChange change, Catalogue catalogue, CancellationToken token) =>
-            Math.Abs((long)change.By) > PriceChange.Most ? TypedResults.BadRequest()
+        app.MapPost(
+            "/api/prices/{id}",
+            static async Task<Results<Ok<int>, NotFound, BadRequest>> (
+                string id,
+                PriceChange change,
+                Catalogue catalogue,
+                CancellationToken token
+            ) =>
+                Math.Abs((long)change.By) > PriceChange.Most ? TypedResults.BadRequest()
                 : await catalogue.ChangePriceAsync(id, change.By, token) is { } cents ? TypedResults.Ok(cents)
-                : TypedResults.NotFound());
+                : TypedResults.NotFound()
+        );
     }
 
     /// <summary>The basket is in the visitor's session, which each instance can read.</summary>

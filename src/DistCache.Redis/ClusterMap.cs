@@ -43,7 +43,10 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
 
     public void Start(string? advertised, IPAddress bound, int port)
     {
-        var host = bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any) ? node.Engine.Routing.Current.View.Self.Address.Host : bound.ToString();
+        var host =
+            bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any)
+                ? node.Engine.Routing.Current.View.Self.Address.Host
+                : bound.ToString();
         _address = advertised ?? string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
         _isLocal = advertised is null && IPAddress.IsLoopback(bound);
         _loop = Task.Run(RunAsync);
@@ -54,7 +57,10 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     {
         var routing = node.Engine.Routing.Current;
         var primary = routing[routing.SlotMap.Owners(slot)[0]];
-        return routing.IsSelf(primary) || !node.Engine.PeerClient.IsUsable(primary) || !_known.TryGetValue(primary.Record.Identity, out var address)
+        return
+            routing.IsSelf(primary)
+            || !node.Engine.PeerClient.IsUsable(primary)
+            || !_known.TryGetValue(primary.Record.Identity, out var address)
             ? null
             : new RedisNode("", address.Host, address.Port, IsSelf: false, []);
     }
@@ -63,7 +69,9 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     public int[] ScannedHere(RoutingSnapshot routing)
     {
         var known = _known;
-        var hasPort = Enumerable.Range(0, routing.Owners.Length).ToLookup(index => index == routing.SelfIndex || known.ContainsKey(routing.Owners[index].Record.Identity));
+        var hasPort = Enumerable
+            .Range(0, routing.Owners.Length)
+            .ToLookup(index => index == routing.SelfIndex || known.ContainsKey(routing.Owners[index].Record.Identity));
         var isFirst = hasPort[true].FirstOrDefault(routing.SelfIndex) == routing.SelfIndex;
         return [.. hasPort[true].Where(index => index == routing.SelfIndex), .. isFirst ? hasPort[false] : []];
     }
@@ -83,7 +91,9 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
         for (var number = 0; number < Slot.Count; number++)
         {
             var primary = routing[routing.SlotMap.Owners(new Slot(number))[0]];
-            var led = ranges.TryGetValue(known.ContainsKey(primary.Record.Identity) ? primary : self, out var list) ? list : ranges[known.ContainsKey(primary.Record.Identity) ? primary : self] = [];
+            var led = ranges.TryGetValue(known.ContainsKey(primary.Record.Identity) ? primary : self, out var list)
+                ? list
+                : ranges[known.ContainsKey(primary.Record.Identity) ? primary : self] = [];
             if (led.Count > 0 && led[^1].Last == number - 1)
             {
                 led[^1] = (led[^1].First, number);
@@ -97,8 +107,17 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
         var own = Split(_address);
         IReadOnlyList<RedisNode> nodes =
         [
-            .. ranges.Select(pair => routing.IsSelf(pair.Key) ? new RedisNode(IdOf(pair.Key), own.Host, own.Port, IsSelf: true, pair.Value)
-                : new RedisNode(IdOf(pair.Key), known[pair.Key.Record.Identity].Host, known[pair.Key.Record.Identity].Port, IsSelf: false, pair.Value)),
+            .. ranges.Select(pair =>
+                routing.IsSelf(pair.Key)
+                    ? new RedisNode(IdOf(pair.Key), own.Host, own.Port, IsSelf: true, pair.Value)
+                    : new RedisNode(
+                        IdOf(pair.Key),
+                        known[pair.Key.Record.Identity].Host,
+                        known[pair.Key.Record.Identity].Port,
+                        IsSelf: false,
+                        pair.Value
+                    )
+            ),
         ];
         _rendered = new Rendered(routing, known, nodes);
         return nodes;
@@ -132,7 +151,10 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     }
 
     private static (string Host, int Port) Split(string address) =>
-        address.LastIndexOf(':') is >= 0 and var colon && int.TryParse(address.AsSpan(colon + 1), CultureInfo.InvariantCulture, out var port) ? (address[..colon].Trim('[', ']'), port) : (address, 0);
+        address.LastIndexOf(':') is >= 0 and var colon
+        && int.TryParse(address.AsSpan(colon + 1), CultureInfo.InvariantCulture, out var port)
+            ? (address[..colon].Trim('[', ']'), port)
+            : (address, 0);
 
     private async Task RunAsync()
     {
@@ -143,7 +165,13 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
                 if (round % (int)(Lifetime / Interval / 3) == 0)
                 {
                     var lifetime = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = Lifetime };
-                    await _ports.SetAsync(KeyOf(node.Engine.Routing.Current.View.Self), Encoding.UTF8.GetBytes(_isLocal ? LocalMark + _address : _address), lifetime).ConfigureAwait(false);
+                    await _ports
+                        .SetAsync(
+                            KeyOf(node.Engine.Routing.Current.View.Self),
+                            Encoding.UTF8.GetBytes(_isLocal ? LocalMark + _address : _address),
+                            lifetime
+                        )
+                        .ConfigureAwait(false);
                 }
 
                 await LearnAsync().ConfigureAwait(false);
@@ -184,5 +212,9 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
 
     private static string KeyOf(Member member) => member.Record.Identity.ToString();
 
-    private sealed record Rendered(RoutingSnapshot Routing, Dictionary<NodeIdentity, (string Host, int Port)> Known, IReadOnlyList<RedisNode> Nodes);
+    private sealed record Rendered(
+        RoutingSnapshot Routing,
+        Dictionary<NodeIdentity, (string Host, int Port)> Known,
+        IReadOnlyList<RedisNode> Nodes
+    );
 }

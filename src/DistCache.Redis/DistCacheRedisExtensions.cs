@@ -17,13 +17,20 @@ public static class DistCacheRedisExtensions
     /// <param name="listen">The address to listen on, such as <c>127.0.0.1:6379</c>. Port 0 lets the system choose.</param>
     /// <param name="configure">Sets password, certificate and limits.</param>
     /// <exception cref="ArgumentException">The address or an option is wrong.</exception>
-    public static IServiceCollection AddDistCacheRedisPort(this IServiceCollection services, string listen, Action<RedisPortOptions>? configure = null)
+    public static IServiceCollection AddDistCacheRedisPort(
+        this IServiceCollection services,
+        string listen,
+        Action<RedisPortOptions>? configure = null
+    )
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(listen);
         if (!PeerAddress.TryParse(listen, out var address))
         {
-            throw new ArgumentException($"\"{listen}\" is no address to listen on. Use a host and a port, such as 127.0.0.1:6379.", nameof(listen));
+            throw new ArgumentException(
+                $"\"{listen}\" is no address to listen on. Use a host and a port, such as 127.0.0.1:6379.",
+                nameof(listen)
+            );
         }
 
         var options = new RedisPortOptions();
@@ -32,7 +39,10 @@ public static class DistCacheRedisExtensions
         ArgumentOutOfRangeException.ThrowIfEqual(options.Password, "", nameof(RedisPortOptions.Password));
         if (options.Advertise is { } advertised && (!PeerAddress.TryParse(advertised, out var told) || told.Port == 0))
         {
-            throw new ArgumentException($"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). Use a host and a port, such as 10.0.0.5:6379.", nameof(configure));
+            throw new ArgumentException(
+                $"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). Use a host and a port, such as 10.0.0.5:6379.",
+                nameof(configure)
+            );
         }
 
         // The node first: a host stops its services in the reverse order.
@@ -41,7 +51,12 @@ public static class DistCacheRedisExtensions
             services.AddDistCache();
         }
 
-        return services.AddSingleton<IHostedService>(provider =>
-            new RedisPortService(provider.GetRequiredService<NodeLife>(), provider.GetRequiredService<Node>(), provider.GetRequiredService<TimeProvider>(), address, options));
+        return services.AddSingleton<IHostedService>(provider => new RedisPortService(
+            provider.GetRequiredService<NodeLife>(),
+            provider.GetRequiredService<Node>(),
+            provider.GetRequiredService<TimeProvider>(),
+            address,
+            options
+        ));
     }
 }

@@ -34,15 +34,26 @@ internal static class KeyScan
     /// <param name="type">The type of their values; null for all.</param>
     /// <param name="ports">The Redis ports, if the client scans each of them; null to go over all nodes.</param>
     /// <returns>The next cursor, 0 at the end, and the keys.</returns>
-    public static async ValueTask<(ulong Cursor, List<ReadOnlyMemory<byte>> Keys)> RunAsync(Node node, ulong cursor, int count, GlobPattern? pattern, string? type, ClusterMap? ports)
+    public static async ValueTask<(ulong Cursor, List<ReadOnlyMemory<byte>> Keys)> RunAsync(
+        Node node,
+        ulong cursor,
+        int count,
+        GlobPattern? pattern,
+        string? type,
+        ClusterMap? ports
+    )
     {
         var routing = node.Engine.Routing.Current;
         var owners = ports?.ScannedHere(routing) ?? [.. Enumerable.Range(0, routing.Owners.Length)];
-        var firstTag = owners.Aggregate(routing.SlotMap.Hash, (hash, owner) => StableHash.Mix(hash ^ routing.Owners[owner].Record.Identity.Origin)) % Tags;
+        var firstTag =
+            owners.Aggregate(routing.SlotMap.Hash, (hash, owner) => StableHash.Mix(hash ^ routing.Owners[owner].Record.Identity.Origin))
+            % Tags;
         var turn = cursor == 0 ? 0 : (int)(((cursor >> TagShift) + Tags - 1 - firstTag) % Tags);
         if (turn >= owners.Length)
         {
-            return cursor == 0 ? (0, []) : throw new Protocol.RedisException("ERR the members have changed since this cursor was returned: begin the scan again");
+            return cursor == 0
+                ? (0, [])
+                : throw new Protocol.RedisException("ERR the members have changed since this cursor was returned: begin the scan again");
         }
 
         var start = cursor & ((1UL << TagShift) - 1);
@@ -68,7 +79,13 @@ internal static class KeyScan
         return counter.Count;
     }
 
-    private static async ValueTask<(ulong Position, bool IsEnd)> VisitAsync(Node node, RoutingSnapshot routing, int owner, ulong position, Filter filter)
+    private static async ValueTask<(ulong Position, bool IsEnd)> VisitAsync(
+        Node node,
+        RoutingSnapshot routing,
+        int owner,
+        ulong position,
+        Filter filter
+    )
     {
         if (owner == routing.SelfIndex)
         {
@@ -78,7 +95,9 @@ internal static class KeyScan
         }
 
         var request = new TransferRequest(LedBy(routing, owner), position, TransferBytes);
-        var reply = await node.Engine.PeerClient.SendAsync(routing.Owners[owner], request, routing, node.Options.Replication.Timeout, CancellationToken.None).ConfigureAwait(false);
+        var reply = await node
+            .Engine.PeerClient.SendAsync(routing.Owners[owner], request, routing, node.Options.Replication.Timeout, CancellationToken.None)
+            .ConfigureAwait(false);
         if (reply is not TransferReply part || (!part.IsEnd && part.Cursor == position))
         {
             reply.Release();

@@ -15,7 +15,8 @@ namespace DistCache.Redis;
 /// <param name="node">This node.</param>
 /// <param name="time">The clock of expirations.</param>
 /// <param name="watched">The versions that a transaction expects of its keys when it first writes them.</param>
-internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? watched = null) : RedisStore(time)
+internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? watched = null)
+    : RedisStore(time)
 {
     /// <summary>Shorter values are not counted: the number of commands that run at once bounds them.</summary>
     private const int LargeValueBytes = 4 << 10;
@@ -32,7 +33,8 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
 
     private static RedisException TooLarge => new("OOM the value does not fit into the memory budget of a node (Memory.SizeLimit)");
 
-    private static RedisException TooFewMembers => new("ERR nothing was changed: fewer nodes are reachable than Replication.MinimumMembers requires");
+    private static RedisException TooFewMembers =>
+        new("ERR nothing was changed: fewer nodes are reachable than Replication.MinimumMembers requires");
 
     /// <summary>No word that makes a client repeat the command.</summary>
     private static RedisException Unknown => new("ERR whether the command took effect is unknown: a node did not answer in time");
@@ -42,7 +44,11 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     public int MaximumValueBytes => node.Options.Memory.MaximumValueBytes;
 
     /// <summary>The large values that were read for replies. The client sets it to 0 when it has sent them.</summary>
-    public long UnsentBytes { get => _unsentBytes; set => _unsentBytes = value; }
+    public long UnsentBytes
+    {
+        get => _unsentBytes;
+        set => _unsentBytes = value;
+    }
 
     /// <summary>The same entries, with a count of unsent bytes of their own.</summary>
     public NodeStore ForClient() => new(node, Time);
@@ -52,13 +58,21 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     public NodeStore Watching(ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> versions) => new(node, Time, versions);
 
     /// <inheritdoc/>
-    public override ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) => ReadAsync(key, isUse, withValue, isForChange: false);
+    public override ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse = true, bool withValue = true) =>
+        ReadAsync(key, isUse, withValue, isForChange: false);
 
     /// <summary>The version that a transaction depends on; default if there is no entry.</summary>
-    public async ValueTask<EntryVersion> ReadVersionAsync(ReadOnlyMemory<byte> key) => (await ReadCertainlyAsync(key, isUse: false, withValue: false).ConfigureAwait(false)).Version;
+    public async ValueTask<EntryVersion> ReadVersionAsync(ReadOnlyMemory<byte> key) =>
+        (await ReadCertainlyAsync(key, isUse: false, withValue: false).ConfigureAwait(false)).Version;
 
     /// <inheritdoc/>
-    public override async ValueTask<bool> TryWriteAsync(ReadOnlyMemory<byte> key, ChangeCondition condition, EntryVersion expected, RedisValue? value, RemainingTime? remaining)
+    public override async ValueTask<bool> TryWriteAsync(
+        ReadOnlyMemory<byte> key,
+        ChangeCondition condition,
+        EntryVersion expected,
+        RedisValue? value,
+        RemainingTime? remaining
+    )
     {
         Check(key.Span);
         var isWatched = TryGetWatched(key, out var version);
@@ -78,12 +92,26 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
             throw new RedisException("ERR string exceeds maximum allowed size (Memory.MaximumValueBytes)");
         }
 
-        if (condition == ChangeCondition.Always && value is not null && remaining is { } lifetime && TryWriteAlone(key.Span, bytes, lifetime))
+        if (
+            condition == ChangeCondition.Always
+            && value is not null
+            && remaining is { } lifetime
+            && TryWriteAlone(key.Span, bytes, lifetime)
+        )
         {
             return true;
         }
 
-        var request = new CompareAndSetRequest(key, condition, expected, value is null, remaining is null, remaining ?? RemainingTime.Unlimited, bytes, 0);
+        var request = new CompareAndSetRequest(
+            key,
+            condition,
+            expected,
+            value is null,
+            remaining is null,
+            remaining ?? RemainingTime.Unlimited,
+            bytes,
+            0
+        );
         var isWritten = (await ChangeAsync(request).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
         if (isWatched)
         {
@@ -151,8 +179,11 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
         for (var isRepeated = false; ; isRepeated = true)
         {
             var held = await ReadAsync(key, isUse, withValue, isForChange: true).ConfigureAwait(false);
-            if (held.Exists || !node.Engine.Changes.HasSilentOwners(key.Span)
-                || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed)
+            if (
+                held.Exists
+                || !node.Engine.Changes.HasSilentOwners(key.Span)
+                || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed
+            )
             {
                 return held;
             }
@@ -232,7 +263,11 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
         try
         {
             return node.Engine.Routing.Current.Owners.Length == 1
-                && node.Cache.TryWriteLocal(key, new ReadOnlySequence<byte>(value), remaining == RemainingTime.Unlimited ? Expiration.None : remaining.ToExpiration(Now));
+                && node.Cache.TryWriteLocal(
+                    key,
+                    new ReadOnlySequence<byte>(value),
+                    remaining == RemainingTime.Unlimited ? Expiration.None : remaining.ToExpiration(Now)
+                );
         }
         catch (Exception exception) when (exception is ArgumentException or DistCacheUnavailableException)
         {

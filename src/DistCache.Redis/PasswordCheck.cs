@@ -26,7 +26,13 @@ internal sealed partial class PasswordCheck(RedisPortOptions options, ILogger lo
         var address = from.GetAddressBytes();
         var queue = _queues[StableHash.Compute(address.AsSpan(0, Math.Min(address.Length, NetworkBytes))) % (uint)_queues.Length];
         await queue.WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (user is null or "default" && CryptographicOperations.FixedTimeEquals(SHA256.HashData(password.Span), SHA256.HashData(Encoding.UTF8.GetBytes(options.Password!))))
+        if (
+            user is null or "default"
+            && CryptographicOperations.FixedTimeEquals(
+                SHA256.HashData(password.Span),
+                SHA256.HashData(Encoding.UTF8.GetBytes(options.Password!))
+            )
+        )
         {
             queue.Release();
             return true;
@@ -48,6 +54,10 @@ internal sealed partial class PasswordCheck(RedisPortOptions options, ILogger lo
         queue.Release();
     }
 
-    [LoggerMessage(900, LogLevel.Warning, "A Redis client at {Address} sent a wrong password. Wrong passwords since the start: {Count}. Correct that client's password, or keep it away from the Redis port.")]
+    [LoggerMessage(
+        900,
+        LogLevel.Warning,
+        "A Redis client at {Address} sent a wrong password. Wrong passwords since the start: {Count}. Correct that client's password, or keep it away from the Redis port."
+    )]
     private static partial void LogWrongPassword(ILogger logger, IPAddress address, long count);
 }

@@ -74,7 +74,8 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
 
     public bool IsSubscribed(string channel) => _subscriptions?.Has(channel) == true;
 
-    public void Reset() => (IsResp3, Name, KnowsCluster, IsAuthenticated, Transaction) = (false, "", false, port.Options.Password is null, new());
+    public void Reset() =>
+        (IsResp3, Name, KnowsCluster, IsAuthenticated, Transaction) = (false, "", false, port.Options.Password is null, new());
 
     /// <summary>Ends a transaction, and returns it.</summary>
     public Transaction EndTransaction()
@@ -88,7 +89,9 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
     {
         if (port.Options.Password is null)
         {
-            throw new RedisException("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?");
+            throw new RedisException(
+                "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
+            );
         }
 
         if (await port.Passwords.IsRightAsync(AddressOf(connection.RemoteEndPoint), user, password, _deadline.Token).ConfigureAwait(false))
@@ -150,7 +153,8 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
         }
     }
 
-    private static IPAddress AddressOf(EndPoint? endPoint) => ((IPEndPoint)endPoint!).Address is var address && address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
+    private static IPAddress AddressOf(EndPoint? endPoint) =>
+        ((IPEndPoint)endPoint!).Address is var address && address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
 
     private bool TryRead(ref ReadOnlySequence<byte> buffer, out ReadOnlyMemory<byte>[] arguments) =>
         RespReader.TryRead(ref buffer, port.Store.MaximumValueBytes, IsAuthenticated, out arguments);
@@ -173,7 +177,12 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
         }
 
         var hasKeys = !command.KeysOf(arguments).IsEmpty;
-        if (!hasKeys || _running.Count >= MaximumAtOnce || _store.UnsentBytes >= FlushBytes || Conflicts(command, command.KeysOf(arguments)))
+        if (
+            !hasKeys
+            || _running.Count >= MaximumAtOnce
+            || _store.UnsentBytes >= FlushBytes
+            || Conflicts(command, command.KeysOf(arguments))
+        )
         {
             await ReplyAsync().ConfigureAwait(false);
         }
@@ -209,9 +218,10 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
 
     private void Start(CommandCall call, ReadOnlySpan<ReadOnlyMemory<byte>> keys)
     {
-        var running = KnowsCluster && keys.Length > 0 && Slot.Of(keys[0].Span) is var slot && port.Map.FindOther(slot) is { } other
-            ? new(Reply.Error($"MOVED {slot} {other.Host}:{other.Port}"))
-            : RunAsync(call);
+        var running =
+            KnowsCluster && keys.Length > 0 && Slot.Of(keys[0].Span) is var slot && port.Map.FindOther(slot) is { } other
+                ? new(Reply.Error($"MOVED {slot} {other.Host}:{other.Port}"))
+                : RunAsync(call);
         _running.Enqueue(running);
 
         // What has ended cannot be overtaken. But values in the replies to writes are not counted as unsent, so they are sent before the key is used again.
@@ -227,11 +237,14 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
     private static Reply Refuse(Command? command, ReadOnlyMemory<byte>[] arguments)
     {
         const int Shown = 128;
-        static string Show(ReadOnlyMemory<byte> text) => Encoding.Latin1.GetString(text.Span[..Math.Min(text.Length, Shown)]).Split('\0')[0];
+        static string Show(ReadOnlyMemory<byte> text) =>
+            Encoding.Latin1.GetString(text.Span[..Math.Min(text.Length, Shown)]).Split('\0')[0];
         return Reply.Error(
-            command is null ? $"ERR unknown command '{Show(arguments[0])}', with args beginning with: {string.Concat(arguments.Skip(1).Take(Shown / 8).Select(static argument => $"'{Show(argument)}' "))}"
+            command is null
+                ? $"ERR unknown command '{Show(arguments[0])}', with args beginning with: {string.Concat(arguments.Skip(1).Take(Shown / 8).Select(static argument => $"'{Show(argument)}' "))}"
             : !command.Takes(arguments.Length) ? RedisException.WrongCount(command.Name).Message
-            : "NOAUTH Authentication required.");
+            : "NOAUTH Authentication required."
+        );
     }
 
     /// <summary>Runs a command; its failures become replies.</summary>

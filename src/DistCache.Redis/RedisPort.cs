@@ -29,24 +29,26 @@ internal sealed class RedisPort : IAsyncDisposable
         Map = new ClusterMap(node, TimeProvider.System);
         Passwords = new PasswordCheck(options, node.Logger);
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
-        builder.WebHost.UseKestrelCore().UseSockets(static sockets =>
-        {
-            // No command blocks, so it runs and is answered on the thread that has received it.
-            sockets.UnsafePreferInlineScheduling = true;
-
-            // Else each read is two calls of the system. It costs 4 KiB for a connection that is silent.
-            sockets.WaitForDataBeforeAllocatingBuffer = false;
-        });
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(endPoint, listener =>
-        {
-            _listener = listener;
-            if (options.Certificate is { } certificate)
+        builder
+            .WebHost.UseKestrelCore()
+            .UseSockets(static sockets =>
             {
-                listener.UseHttps(certificate);
-            }
+                // No command blocks, so it runs and is answered on the thread that has received it.
+                sockets.UnsafePreferInlineScheduling = true;
 
-            listener.Run(ServeAsync);
-        }));
+                // Else each read is two calls of the system. It costs 4 KiB for a connection that is silent.
+                sockets.WaitForDataBeforeAllocatingBuffer = false;
+            });
+        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(endPoint, listener =>
+            {
+                _listener = listener;
+                if (options.Certificate is { } certificate)
+                {
+                    listener.UseHttps(certificate);
+                }
+
+                listener.Run(ServeAsync);
+            }));
         _application = builder.Build();
         _server = _application.Services.GetRequiredService<IServer>();
     }
@@ -64,7 +66,13 @@ internal sealed class RedisPort : IAsyncDisposable
     public int Port => _listener?.IPEndPoint?.Port ?? 0;
 
     /// <exception cref="IOException">The port cannot be opened.</exception>
-    public static async Task<RedisPort> StartAsync(Node node, IPEndPoint endPoint, RedisPortOptions options, TimeProvider applicationTime, CancellationToken cancellationToken)
+    public static async Task<RedisPort> StartAsync(
+        Node node,
+        IPEndPoint endPoint,
+        RedisPortOptions options,
+        TimeProvider applicationTime,
+        CancellationToken cancellationToken
+    )
     {
         var port = await CreateAsync(node, endPoint, options, applicationTime).ConfigureAwait(false);
         await port._server.StartAsync(new NoHttp(), cancellationToken).ConfigureAwait(false);
@@ -116,8 +124,6 @@ internal sealed class RedisPort : IAsyncDisposable
 
         public Task ProcessRequestAsync(int context) => Task.CompletedTask;
 
-        public void DisposeContext(int context, Exception? exception)
-        {
-        }
+        public void DisposeContext(int context, Exception? exception) { }
     }
 }

@@ -6,7 +6,9 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Redis;
 
 /// <summary>Opens the port when the node has joined, and closes it before the node leaves.</summary>
-internal sealed class RedisPortService(NodeLife life, Node node, TimeProvider applicationTime, PeerAddress listen, RedisPortOptions options) : IHostedLifecycleService, IAsyncDisposable
+internal sealed class RedisPortService(NodeLife life, Node node, TimeProvider applicationTime, PeerAddress listen, RedisPortOptions options)
+    : IHostedLifecycleService,
+        IAsyncDisposable
 {
     private RedisPort? _port;
 
@@ -18,10 +20,17 @@ internal sealed class RedisPortService(NodeLife life, Node node, TimeProvider ap
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         life.Use();
-        var endPoint = new IPEndPoint(IPAddress.TryParse(listen.Host, out var address) ? address : (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[0], listen.Port);
+        var endPoint = new IPEndPoint(
+            IPAddress.TryParse(listen.Host, out var address)
+                ? address
+                : (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[0],
+            listen.Port
+        );
         if (!IPAddress.IsLoopback(endPoint.Address) && options.Password is null)
         {
-            throw new InvalidOperationException($"The Redis port {listen} accepts connections from other machines, and no password is set. Set RedisPortOptions.Password, or listen on 127.0.0.1.");
+            throw new InvalidOperationException(
+                $"The Redis port {listen} accepts connections from other machines, and no password is set. Set RedisPortOptions.Password, or listen on 127.0.0.1."
+            );
         }
 
         try

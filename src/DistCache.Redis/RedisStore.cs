@@ -51,13 +51,23 @@ internal abstract class RedisStore(TimeProvider time)
     /// <param name="value">The new value; null to remove the entry.</param>
     /// <param name="remaining">When the new entry expires; null to keep the expiration.</param>
     /// <returns>False if the present entry is not the expected one.</returns>
-    public abstract ValueTask<bool> TryWriteAsync(ReadOnlyMemory<byte> key, ChangeCondition condition, EntryVersion expected, RedisValue? value, RemainingTime? remaining);
+    public abstract ValueTask<bool> TryWriteAsync(
+        ReadOnlyMemory<byte> key,
+        ChangeCondition condition,
+        EntryVersion expected,
+        RedisValue? value,
+        RemainingTime? remaining
+    );
 
     /// <summary>
     /// Computes the next entry from the present one and stores it, unless the function returns null: then nothing changes. If another client was faster, the function is called
     /// again with its result.
     /// </summary>
-    public async ValueTask<Reply> UpdateAsync(ReadOnlyMemory<byte> key, Func<RedisEntry, (RedisUpdate? Next, Reply Reply)> function, bool withValue = true)
+    public async ValueTask<Reply> UpdateAsync(
+        ReadOnlyMemory<byte> key,
+        Func<RedisEntry, (RedisUpdate? Next, Reply Reply)> function,
+        bool withValue = true
+    )
     {
         var queue = Queues[(uint)BytesComparer.Instance.GetHashCode(key) % Queues.Length];
         await queue.WaitAsync(Cancellation).ConfigureAwait(false);
@@ -73,14 +83,25 @@ internal abstract class RedisStore(TimeProvider time)
                 }
 
                 var value = update.Value is { IsEmpty: false } kept ? kept : null;
-                if ((value is null && !held.Exists)
-                    || await TryWriteAsync(key, held.Exists ? ChangeCondition.Version : ChangeCondition.Nothing, held.Version, value, update.Remaining).ConfigureAwait(false))
+                if (
+                    (value is null && !held.Exists)
+                    || await TryWriteAsync(
+                            key,
+                            held.Exists ? ChangeCondition.Version : ChangeCondition.Nothing,
+                            held.Version,
+                            value,
+                            update.Remaining
+                        )
+                        .ConfigureAwait(false)
+                )
                 {
                     return reply;
                 }
             }
 
-            throw new DistCacheUnavailableException("The key is changed by too many callers at once, and nothing was changed for this one. Try again.");
+            throw new DistCacheUnavailableException(
+                "The key is changed by too many callers at once, and nothing was changed for this one. Try again."
+            );
         }
         finally
         {
@@ -98,7 +119,8 @@ internal abstract class RedisStore(TimeProvider time)
     /// <summary>Removes what other nodes may still have of a key that a read has missed.</summary>
     public virtual ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key) => default;
 
-    protected virtual ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) => ReadAsync(key, withValue: withValue);
+    protected virtual ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>
+        ReadAsync(key, withValue: withValue);
 
     private static (RedisUpdate? Next, Reply Reply) Increment(RedisEntry held, long by)
     {
@@ -109,7 +131,14 @@ internal abstract class RedisStore(TimeProvider time)
         }
 
         var sum = unchecked(number + by);
-        return ((number ^ sum) & (by ^ sum)) < 0 ? throw RedisException.Overflow
-            : (new RedisUpdate(new StringValue(Reply.Of(sum.ToString(CultureInfo.InvariantCulture)).Bytes), held.Exists ? null : RemainingTime.Unlimited), Reply.Of(sum));
+        return ((number ^ sum) & (by ^ sum)) < 0
+            ? throw RedisException.Overflow
+            : (
+                new RedisUpdate(
+                    new StringValue(Reply.Of(sum.ToString(CultureInfo.InvariantCulture)).Bytes),
+                    held.Exists ? null : RemainingTime.Unlimited
+                ),
+                Reply.Of(sum)
+            );
     }
 }

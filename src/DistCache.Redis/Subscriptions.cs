@@ -18,7 +18,9 @@ internal sealed class Subscriptions(DistCacheCluster cluster, Action disconnect)
     private const int MaximumWaitingBytes = 32 << 20;
 
     private readonly ConcurrentDictionary<string, IDisposable> _channels = new();
-    private readonly Channel<Reply> _waiting = Channel.CreateBounded<Reply>(new BoundedChannelOptions(MaximumWaiting) { SingleReader = true });
+    private readonly Channel<Reply> _waiting = Channel.CreateBounded<Reply>(
+        new BoundedChannelOptions(MaximumWaiting) { SingleReader = true }
+    );
     private long _waitingBytes;
 
     public string[] Channels => [.. _channels.Keys];
@@ -51,13 +53,17 @@ internal sealed class Subscriptions(DistCacheCluster cluster, Action disconnect)
             {
                 // Only what is ahead counts, so that the longest message fits.
                 var aheadBytes = Interlocked.Add(ref _waitingBytes, message.Length) - message.Length;
-                if (aheadBytes > MaximumWaitingBytes || !_waiting.Writer.TryWrite(Reply.Push(Reply.Of("message"), Reply.Of(name), Reply.Of(message.ToArray()))))
+                if (
+                    aheadBytes > MaximumWaitingBytes
+                    || !_waiting.Writer.TryWrite(Reply.Push(Reply.Of("message"), Reply.Of(name), Reply.Of(message.ToArray())))
+                )
                 {
                     // The reader may be waiting for the client to take an earlier message.
                     disconnect();
                 }
             },
-            static () => { });
+            static () => { }
+        );
     }
 
     public void Remove(string channel)

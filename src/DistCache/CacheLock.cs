@@ -15,11 +15,24 @@ public sealed class CacheLock : IAsyncDisposable
 
     // The two starts are from before the request. The wall clock also counts the time that a machine was suspended.
     // "ended" is called once, at the release or at the end of the lease.
-    internal CacheLock(long token, TimeSpan lease, long startedAt, DateTimeOffset startedOn, TimeProvider time, Func<ValueTask> release, Action ended)
+    internal CacheLock(
+        long token,
+        TimeSpan lease,
+        long startedAt,
+        DateTimeOffset startedOn,
+        TimeProvider time,
+        Func<ValueTask> release,
+        Action ended
+    )
     {
         (Token, _lease, _startedAt, _startedOn, _time, _release, _ended) = (token, lease, startedAt, startedOn, time, release, ended);
         var left = lease - time.GetElapsedTime(startedAt);
-        _end = time.CreateTimer(static self => ((CacheLock)self!).EndLease(), this, left > TimeSpan.Zero ? left : TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+        _end = time.CreateTimer(
+            static self => ((CacheLock)self!).EndLease(),
+            this,
+            left > TimeSpan.Zero ? left : TimeSpan.Zero,
+            Timeout.InfiniteTimeSpan
+        );
     }
 
     /// <summary>

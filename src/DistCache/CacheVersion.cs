@@ -50,14 +50,16 @@ public readonly record struct CacheVersion : IComparable<CacheVersion>, ISpanFor
     /// <param name="s">24 hexadecimal digits.</param>
     /// <param name="provider">Not used.</param>
     /// <param name="result">The version.</param>
-    public static bool TryParse([NotNullWhen(true)] string? s, IFormatProvider? provider, out CacheVersion result) => TryParse(s.AsSpan(), provider, out result);
+    public static bool TryParse([NotNullWhen(true)] string? s, IFormatProvider? provider, out CacheVersion result) =>
+        TryParse(s.AsSpan(), provider, out result);
 
     /// <inheritdoc cref="TryParse(string?, IFormatProvider?, out CacheVersion)"/>
     public static bool TryParse(ReadOnlySpan<char> s, IFormatProvider? provider, out CacheVersion result)
     {
         ulong clock = 0;
         uint origin = 0;
-        var isVersion = s.Length == ClockDigits + OriginDigits
+        var isVersion =
+            s.Length == ClockDigits + OriginDigits
             && ulong.TryParse(s[..ClockDigits], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out clock)
             && uint.TryParse(s[ClockDigits..], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out origin);
         result = isVersion ? new CacheVersion(new EntryVersion(clock, origin)) : None;

@@ -48,7 +48,8 @@ public sealed class ClusterView
             member.Record.Zone,
             member.State,
             index < 0 ? 0 : _routing.SlotMap.ShareOf(index),
-            _routing.IsSelf(member));
+            _routing.IsSelf(member)
+        );
     }
 }
 
@@ -61,4 +62,11 @@ public sealed class ClusterView
 /// <param name="ShareOfSlots">The share of the key space of which the member is the primary, from 0 to 1.</param>
 /// <param name="IsSelf">The member is this node.</param>
 public sealed record ClusterMember(
-    string NodeName, long Incarnation, string Address, string Zone, MemberState State, double ShareOfSlots, bool IsSelf);
+    string NodeName,
+    long Incarnation,
+    string Address,
+    string Zone,
+    MemberState State,
+    double ShareOfSlots,
+    bool IsSelf
+);

@@ -10,24 +10,24 @@ namespace DistCache;
 public sealed class DistCacheUnavailableException : Exception
 {
     /// <summary>Creates the exception.</summary>
-    public DistCacheUnavailableException()
-    {
-    }
+    public DistCacheUnavailableException() { }
 
     /// <summary>Creates the exception with a message.</summary>
     public DistCacheUnavailableException(string message)
-        : base(message)
-    {
-    }
+        : base(message) { }
 
     /// <summary>Creates the exception with a message and its cause.</summary>
     public DistCacheUnavailableException(string message, Exception innerException)
-        : base(message, innerException)
-    {
-    }
+        : base(message, innerException) { }
 
     internal DistCacheUnavailableException(string operation, int neededCopies, int copies, string? cause)
-        : base(string.Create(CultureInfo.InvariantCulture, $"The {operation} was not acknowledged: {neededCopies} copies are needed, {copies} exist. {cause}").TrimEnd())
+        : base(
+            string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"The {operation} was not acknowledged: {neededCopies} copies are needed, {copies} exist. {cause}"
+                )
+                .TrimEnd()
+        )
     {
         NeededCopies = neededCopies;
         Copies = copies;

@@ -33,7 +33,11 @@ public interface IDistCache
     /// <param name="cancellationToken">Cancels the wait. The entry may still be stored.</param>
     /// <exception cref="DistCacheUnavailableException">The entry was not stored, or whether it was is unknown.</exception>
     ValueTask<CacheVersion> SetAsync(
-        string key, ReadOnlyMemory<byte> value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default);
+        string key,
+        ReadOnlyMemory<byte> value,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Stores an entry only if the present one has the expected version. Returns the new version; null if another caller was faster.</summary>
     /// <param name="key">The key.</param>
@@ -43,7 +47,12 @@ public interface IDistCache
     /// <param name="cancellationToken">Cancels the wait. The entry may still be stored.</param>
     /// <exception cref="DistCacheUnavailableException">The entry was not stored, or whether it was is unknown.</exception>
     ValueTask<CacheVersion?> TrySetAsync(
-        string key, ReadOnlyMemory<byte> value, CacheVersion expected, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default);
+        string key,
+        ReadOnlyMemory<byte> value,
+        CacheVersion expected,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Removes an entry only if it has the expected version; false if it has another one, or if there is none.</summary>
     /// <param name="key">The key.</param>
@@ -63,7 +72,12 @@ public interface IDistCache
     /// <exception cref="InvalidOperationException">The value is no number.</exception>
     /// <exception cref="OverflowException">The sum exceeds 64 bits. The number stays as it was.</exception>
     /// <exception cref="DistCacheUnavailableException">The number was not changed, or whether it was is unknown.</exception>
-    ValueTask<long> IncrementAsync(string key, long by = 1, DistributedCacheEntryOptions? whenCreated = null, CancellationToken cancellationToken = default);
+    ValueTask<long> IncrementAsync(
+        string key,
+        long by = 1,
+        DistributedCacheEntryOptions? whenCreated = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Acquires a lock; null if another holder kept it for the whole wait. Dispose the result to release the lock.</summary>
     /// <remarks>
@@ -75,7 +89,12 @@ public interface IDistCache
     /// <param name="waitAtMost">How long to wait for another holder; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit.</param>
     /// <param name="cancellationToken">Cancels the wait. If the lock was acquired meanwhile, the node releases it.</param>
     /// <exception cref="DistCacheUnavailableException">The lock was refused, or no answer came. If it was acquired all the same, the node releases it.</exception>
-    ValueTask<CacheLock?> TryLockAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default);
+    ValueTask<CacheLock?> TryLockAsync(
+        string name,
+        TimeSpan lease,
+        TimeSpan waitAtMost = default,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Reads several entries at once, and returns those that exist.</summary>
     /// <param name="keys">The keys, of any nodes and in any number. The entries are read one by one: there is no common moment.</param>
@@ -91,7 +110,10 @@ public interface IDistCache
     /// At least one entry was not acknowledged. <see cref="DistCacheUnavailableException.WrittenKeys"/> has the keys of those that were.
     /// </exception>
     ValueTask SetManyAsync(
-        IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default);
+        IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Removes several entries at once. Each is removed on its own, as by <see cref="IDistributedCache"/>.</summary>
     /// <param name="keys">The keys, of any nodes and in any number.</param>

@@ -31,35 +31,54 @@ internal sealed class EntryContextTests
         for (var seed = 0; seed < 128; seed++)
         {
             await DifferentialTests.CompareAsync(
-                seed, static (seed, time, cache, microsoft) => new ContextSequence(seed, time) { Cache = cache, Microsoft = microsoft }, token);
+                seed,
+                static (seed, time, cache, microsoft) => new ContextSequence(seed, time) { Cache = cache, Microsoft = microsoft },
+                token
+            );
         }
     }
 
     [Test]
-    public async Task Removal_OnAnyNodeWhileTheFactoryRuns_Lasts([Values("key", "tag", "set")] string change, [Values(0, 1)] int node, CancellationToken token)
+    public async Task Removal_OnAnyNodeWhileTheFactoryRuns_Lasts(
+        [Values("key", "tag", "set")] string change,
+        [Values(0, 1)] int node,
+        CancellationToken token
+    )
     {
         var caches = await StartTwoAsync(token);
         var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
-        var slow = caches[0].GetOrCreateAsync("k", async (context, _) =>
-        {
-            context.Expiration = TimeSpan.FromHours(1);
-            runs.SetResult();
-            await mayEnd.Task;
-            return "old";
-        }, tags: ["t"], cancellationToken: token).AsTask();
+        var slow = caches[0]
+            .GetOrCreateAsync(
+                "k",
+                async (context, _) =>
+                {
+                    context.Expiration = TimeSpan.FromHours(1);
+                    runs.SetResult();
+                    await mayEnd.Task;
+                    return "old";
+                },
+                tags: ["t"],
+                cancellationToken: token
+            )
+            .AsTask();
         await runs.Task.WaitAsync(token);
-        await (change switch
-        {
-            "key" => caches[node].RemoveAsync("k", token),
-            "tag" => caches[node].RemoveByTagAsync("t", token),
-            _ => caches[node].SetAsync("k", "new", cancellationToken: token),
-        });
+        await (
+            change switch
+            {
+                "key" => caches[node].RemoveAsync("k", token),
+                "tag" => caches[node].RemoveByTagAsync("t", token),
+                _ => caches[node].SetAsync("k", "new", cancellationToken: token),
+            }
+        );
         mayEnd.SetResult();
 
         Assert.That(await slow, Is.EqualTo("old"));
         foreach (var cache in caches)
         {
-            Assert.That(await cache.GetOrCreateAsync("k", static (_, _) => new ValueTask<string>("new"), cancellationToken: token), Is.EqualTo("new"));
+            Assert.That(
+                await cache.GetOrCreateAsync("k", static (_, _) => new ValueTask<string>("new"), cancellationToken: token),
+                Is.EqualTo("new")
+            );
         }
     }
 
@@ -68,11 +87,22 @@ internal sealed class EntryContextTests
     {
         var caches = await StartTwoAsync(token);
         var (runs, mayEnd) = (0, new TaskCompletionSource());
-        var callers = Enumerable.Range(0, 20).Select(caller => caches[caller % 2].GetOrCreateAsync("k", async (_, _) =>
-        {
-            await mayEnd.Task;
-            return Interlocked.Increment(ref runs);
-        }, cancellationToken: token).AsTask()).ToArray();
+        var callers = Enumerable
+            .Range(0, 20)
+            .Select(caller =>
+                caches[caller % 2]
+                    .GetOrCreateAsync(
+                        "k",
+                        async (_, _) =>
+                        {
+                            await mayEnd.Task;
+                            return Interlocked.Increment(ref runs);
+                        },
+                        cancellationToken: token
+                    )
+                    .AsTask()
+            )
+            .ToArray();
         mayEnd.SetResult();
         Assert.That(await Task.WhenAll(callers), Has.All.EqualTo(1));
     }
@@ -82,15 +112,21 @@ internal sealed class EntryContextTests
         for (var i = 0; i < 2; i++)
         {
             var builder = Host.CreateEmptyApplicationBuilder(null);
-            builder.Services.AddDistCacheHybridCache(static options => options.MaximumWait = Patience.Time).AddDistCache(options =>
-            {
-                (options.Cluster.Listen, options.Cluster.Profile, options.Cluster.JoinTimeout) = ("127.0.0.1:0", ClusterProfile.Fast, Patience.Time);
-                options.Replication.Timeout = TimeSpan.FromSeconds(20);
-                if (_hosts.Count == 2)
+            builder
+                .Services.AddDistCacheHybridCache(static options => options.MaximumWait = Patience.Time)
+                .AddDistCache(options =>
                 {
-                    options.Cluster.Seeds.Add(MembersOf(_hosts[0]).Single(static member => member.IsSelf).Address);
-                }
-            });
+                    (options.Cluster.Listen, options.Cluster.Profile, options.Cluster.JoinTimeout) = (
+                        "127.0.0.1:0",
+                        ClusterProfile.Fast,
+                        Patience.Time
+                    );
+                    options.Replication.Timeout = TimeSpan.FromSeconds(20);
+                    if (_hosts.Count == 2)
+                    {
+                        options.Cluster.Seeds.Add(MembersOf(_hosts[0]).Single(static member => member.IsSelf).Address);
+                    }
+                });
             _hosts.Add(builder.Build());
             await _hosts[i].StartAsync(token);
         }
@@ -109,7 +145,12 @@ internal sealed class EntryContextTests
     private sealed class ContextSequence(int seed, ManualTime time) : CallSequence(seed, time)
     {
         protected override ValueTask<T> AskAsync<T>(
-            string key, Func<CancellationToken, ValueTask<T>> factory, HybridCacheEntryOptions? options, ref HybridCacheEntryFlags flags, CancellationToken token)
+            string key,
+            Func<CancellationToken, ValueTask<T>> factory,
+            HybridCacheEntryOptions? options,
+            ref HybridCacheEntryFlags flags,
+            CancellationToken token
+        )
         {
             const HybridCacheEntryFlags Writes = DisableLocalCacheWrite | DisableDistributedCacheWrite;
             var (kind, minutes, writes) = (Random.Next(4), Random.Next(1, 10), (HybridCacheEntryFlags)Random.Next(16) & Writes);
@@ -120,15 +161,21 @@ internal sealed class EntryContextTests
 
             // A call that was not to use the cluster at all stays out of it: see "Factories with a context" in docs/hybrid-cache.md.
             var revised = flags = kind == 3 && !flags.HasFlag(DisableDistributedCache) ? (flags & ~Writes) | writes : flags;
-            return Cache.GetOrCreateAsync(key, (context, token) =>
-            {
-                if (kind > 1)
+            return Cache.GetOrCreateAsync(
+                key,
+                (context, token) =>
                 {
-                    (context.Expiration, context.Flags) = (TimeSpan.FromMinutes(minutes), revised);
-                }
+                    if (kind > 1)
+                    {
+                        (context.Expiration, context.Flags) = (TimeSpan.FromMinutes(minutes), revised);
+                    }
 
-                return factory(token);
-            }, options, TagsOf(key), token);
+                    return factory(token);
+                },
+                options,
+                TagsOf(key),
+                token
+            );
         }
     }
 }

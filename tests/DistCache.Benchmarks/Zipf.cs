@@ -24,6 +24,8 @@ internal sealed class Zipf
     {
         var u = random.NextDouble();
         var uz = u * _zeta;
-        return uz < 1 ? 0 : uz < 1 + Math.Pow(0.5, _skew) ? 1 : (int)(_count * Math.Pow((_eta * u) - _eta + 1, _alpha)) % _count;
+        return uz < 1 ? 0
+            : uz < 1 + Math.Pow(0.5, _skew) ? 1
+            : (int)(_count * Math.Pow((_eta * u) - _eta + 1, _alpha)) % _count;
     }
 }

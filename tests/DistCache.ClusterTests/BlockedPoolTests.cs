@@ -21,7 +21,8 @@ internal sealed class BlockedPoolTests : ClusterTest
             "--DistCache:Replication:ReplicaCount=0",
             "--DistCache:Replication:OnReadFailure=Miss",
             "--DistCache:Replication:Timeout=00:00:00.3",
-            "--DistCache:Cluster:Profile=Lan");
+            "--DistCache:Cluster:Profile=Lan"
+        );
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, CallersPerThread * CommandLoop.FixedPoolThreads, "blocked");
         string[] keys = [.. entries.Keys];
@@ -31,8 +32,15 @@ internal sealed class BlockedPoolTests : ClusterTest
         var values = await node.GetBlockingAsync(keys);
 
         await cluster.WaitUntilAsync(
-            "callers that do not block get every value again", async () => (await node.GetAsync(keys)).SequenceEqual(entries.Values), Cluster.AgreeTimeout);
-        await cluster.WaitUntilAsync("the starvation is logged", () => Task.FromResult(node.Errors.Contains(StarvedEvent, StringComparison.Ordinal)), Cluster.AgreeTimeout);
+            "callers that do not block get every value again",
+            async () => (await node.GetAsync(keys)).SequenceEqual(entries.Values),
+            Cluster.AgreeTimeout
+        );
+        await cluster.WaitUntilAsync(
+            "the starvation is logged",
+            () => Task.FromResult(node.Errors.Contains(StarvedEvent, StringComparison.Ordinal)),
+            Cluster.AgreeTimeout
+        );
         Assert.Multiple(() =>
         {
             Assert.That(keys.Where((key, i) => values[i] is not null && values[i] != entries[key]), Is.Empty, "a miss or the value");

@@ -15,7 +15,10 @@ internal sealed class ChangeCommands(IDistCache cache, SourcedCache<string, stri
         switch (command.Verb)
         {
             case Command.Increment:
-                return reply with { Values = [$"{await cache.IncrementAsync(command.Keys[0], long.Parse(command.Value!, CultureInfo.InvariantCulture))}"] };
+                return reply with
+                {
+                    Values = [$"{await cache.IncrementAsync(command.Keys[0], long.Parse(command.Value!, CultureInfo.InvariantCulture))}"],
+                };
             case Command.Clear:
                 await cache.ClearAsync(command.Keys[0]);
                 return reply;

@@ -39,7 +39,12 @@ internal sealed class ChangeRunTests : ClusterTest
     {
         var duration = TimeSpan.FromSeconds(LongRunTests.Setting("DISTCACHE_RUN_SECONDS", 10));
         var random = new Random(LongRunTests.Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next()));
-        var cluster = NewCluster(Nodes, NodeHost.ConsoleRole, $"--DistCache:Memory:SizeLimit={BudgetBytes}", "--DistCache:Replication:Timeout=00:00:03");
+        var cluster = NewCluster(
+            Nodes,
+            NodeHost.ConsoleRole,
+            $"--DistCache:Memory:SizeLimit={BudgetBytes}",
+            "--DistCache:Replication:Timeout=00:00:03"
+        );
         await cluster.StartAllAsync();
         foreach (var keys in Enumerable.Range(0, Fillers).Select(static i => $"first filler:{i}").Chunk(100))
         {
@@ -50,7 +55,10 @@ internal sealed class ChangeRunTests : ClusterTest
             });
         }
 
-        var callers = Enumerable.Range(0, Nodes * CallersPerNode).Select(caller => Task.Run(() => CallAsync(cluster, caller % Nodes, caller))).ToArray();
+        var callers = Enumerable
+            .Range(0, Nodes * CallersPerNode)
+            .Select(caller => Task.Run(() => CallAsync(cluster, caller % Nodes, caller)))
+            .ToArray();
         var kills = 0;
         for (var clock = Stopwatch.StartNew(); clock.Elapsed < duration; kills++)
         {
@@ -71,20 +79,31 @@ internal sealed class ChangeRunTests : ClusterTest
 
         await _stop.CancelAsync();
         await Task.WhenAll(callers);
-        var sums = await Task.WhenAll(Enumerable.Range(0, Counters).Select(counter => Cluster.UntilAnsweredAsync(() => cluster[0].IncrementAsync($"counter:{counter}", 0))));
-        TestContext.Out.WriteLine($"{kills} kills; {_acknowledged.Sum():N0} increments acknowledged, {_unknown.Sum():N0} unknown; {_holdings.Sum(static held => held.Count):N0} locks held");
+        var sums = await Task.WhenAll(
+            Enumerable
+                .Range(0, Counters)
+                .Select(counter => Cluster.UntilAnsweredAsync(() => cluster[0].IncrementAsync($"counter:{counter}", 0)))
+        );
+        TestContext.Out.WriteLine(
+            $"{kills} kills; {_acknowledged.Sum():N0} increments acknowledged, {_unknown.Sum():N0} unknown; {_holdings.Sum(static held => held.Count):N0} locks held"
+        );
         if (cluster.Starvations.Any(static starved => Stopwatch.GetElapsedTime(starved.From, starved.To) >= Calm))
         {
-            Assert.Inconclusive("The machine gave a node no processor for so long that the others may have gone on without it, as in a split.");
+            Assert.Inconclusive(
+                "The machine gave a node no processor for so long that the others may have gone on without it, as in a split."
+            );
         }
 
         Assert.Multiple(() =>
         {
             Assert.That(_acknowledged, Is.All.Positive);
             Assert.That(
-                Enumerable.Range(0, Counters).Where(counter => sums[counter] < _acknowledged[counter] || sums[counter] > _acknowledged[counter] + _unknown[counter]),
+                Enumerable
+                    .Range(0, Counters)
+                    .Where(counter => sums[counter] < _acknowledged[counter] || sums[counter] > _acknowledged[counter] + _unknown[counter]),
                 Is.Empty,
-                $"sums {string.Join(", ", sums)}; acknowledged {string.Join(", ", _acknowledged)}; unknown {string.Join(", ", _unknown)}");
+                $"sums {string.Join(", ", sums)}; acknowledged {string.Join(", ", _acknowledged)}; unknown {string.Join(", ", _unknown)}"
+            );
             Assert.That(_holdings.Select(FindOverlap), Is.All.Null);
         });
     }
@@ -103,12 +122,14 @@ internal sealed class ChangeRunTests : ClusterTest
             var node = cluster[index];
             try
             {
-                await (random.Next(10) switch
-                {
-                    0 => FillAsync(node),
-                    1 => HoldAsync(node, random.Next(Locks)),
-                    _ => IncrementAsync(node, random.Next(Counters)),
-                });
+                await (
+                    random.Next(10) switch
+                    {
+                        0 => FillAsync(node),
+                        1 => HoldAsync(node, random.Next(Locks)),
+                        _ => IncrementAsync(node, random.Next(Counters)),
+                    }
+                );
             }
             catch (Exception e) when (e is NodeGoneException or NodeErrorException)
             {
@@ -118,7 +139,8 @@ internal sealed class ChangeRunTests : ClusterTest
         }
     }
 
-    private Task FillAsync(NodeProcess node) => node.SetAsync($"filler:{Interlocked.Increment(ref _fillers)}", new string('.', FillerBytes));
+    private Task FillAsync(NodeProcess node) =>
+        node.SetAsync($"filler:{Interlocked.Increment(ref _fillers)}", new string('.', FillerBytes));
 
     private async Task IncrementAsync(NodeProcess node, int counter)
     {

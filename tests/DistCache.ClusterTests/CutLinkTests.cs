@@ -33,7 +33,11 @@ internal sealed class CutLinkTests : ClusterTest
 
         network.Cut(cutOff);
         var clock = Stopwatch.StartNew();
-        await cluster.WaitUntilAsync("each side has given the other up", async () => await IsSideAsync(cluster, rest) && await IsSideAsync(cluster, cutOff), Cluster.AgreeTimeout);
+        await cluster.WaitUntilAsync(
+            "each side has given the other up",
+            async () => await IsSideAsync(cluster, rest) && await IsSideAsync(cluster, cutOff),
+            Cluster.AgreeTimeout
+        );
         TestContext.Out.WriteLine($"Given up after {clock.Elapsed.TotalSeconds:F1} s.");
 
         // What is written second, on whichever side, is the later one.
@@ -51,12 +55,16 @@ internal sealed class CutLinkTests : ClusterTest
         TestContext.Out.WriteLine(load.Describe());
 
         // The members agree over the control channel; a writer whose data channel is dialled a moment later still passes an owner over, and owes it.
-        await cluster.WaitUntilAsync("every owner has got what it is owed", async () =>
-        {
-            var wrong = await load.CheckAsync();
-            wrong.ForEach(TestContext.Out.WriteLine);
-            return wrong.Count == 0;
-        }, Cluster.AgreeTimeout);
+        await cluster.WaitUntilAsync(
+            "every owner has got what it is owed",
+            async () =>
+            {
+                var wrong = await load.CheckAsync();
+                wrong.ForEach(TestContext.Out.WriteLine);
+                return wrong.Count == 0;
+            },
+            Cluster.AgreeTimeout
+        );
         Assert.That(load.Acknowledged, Is.Positive, string.Join('\n', load.Failures));
     }
 
@@ -76,7 +84,8 @@ internal sealed class CutLinkTests : ClusterTest
                 network.Cut(2);
                 writes = Task.WhenAll(writes, WriteAsync(cluster, 0, entries, key => key % 2 == 0, "meanwhile"));
             },
-            end: network.Heal);
+            end: network.Heal
+        );
 
         await writes;
         await cluster.WaitUntilSafeAsync();
@@ -88,15 +97,28 @@ internal sealed class CutLinkTests : ClusterTest
     {
         var names = side.Select(Cluster.NameOf).ToHashSet();
         var views = await Task.WhenAll(side.Select(index => cluster[index].ViewAsync()));
-        return views.All(view => !view.IsImporting
+        return views.All(view =>
+            !view.IsImporting
             && view.Alive.Select(member => member.Name).ToHashSet().SetEquals(names)
-            && view.Members.All(member => names.Contains(member.Name) == member.Share > 0));
+            && view.Members.All(member => names.Contains(member.Name) == member.Share > 0)
+        );
     }
 
-    private static Task WriteAsync(Cluster cluster, int index, Dictionary<string, string> entries, Func<int, bool> isChosen, string value) =>
-        Task.WhenAll(entries.Keys.ToArray().Where((_, key) => isChosen(key)).Select(key =>
-        {
-            entries[key] = value;
-            return cluster[index].PrepareAsync(key, value);
-        }));
+    private static Task WriteAsync(
+        Cluster cluster,
+        int index,
+        Dictionary<string, string> entries,
+        Func<int, bool> isChosen,
+        string value
+    ) =>
+        Task.WhenAll(
+            entries
+                .Keys.ToArray()
+                .Where((_, key) => isChosen(key))
+                .Select(key =>
+                {
+                    entries[key] = value;
+                    return cluster[index].PrepareAsync(key, value);
+                })
+        );
 }

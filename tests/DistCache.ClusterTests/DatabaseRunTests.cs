@@ -34,7 +34,12 @@ internal sealed class DatabaseRunTests : ClusterTest
         await database.CreateItemsAsync();
         var duration = TimeSpan.FromSeconds(LongRunTests.Setting("DISTCACHE_RUN_SECONDS", 10));
         var random = new Random(LongRunTests.Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next()));
-        var cluster = NewCluster(Nodes, NodeHost.ConsoleRole, $"--{ItemTable.Database}={server.Connection}", $"--{ItemTable.Strategy}={SourceWrite.Behind}");
+        var cluster = NewCluster(
+            Nodes,
+            NodeHost.ConsoleRole,
+            $"--{ItemTable.Database}={server.Connection}",
+            $"--{ItemTable.Strategy}={SourceWrite.Behind}"
+        );
         await cluster.StartAllAsync();
 
         var callers = Enumerable.Range(0, Callers).Select(caller => Task.Run(() => CallAsync(cluster, caller))).ToArray();
@@ -72,7 +77,8 @@ internal sealed class DatabaseRunTests : ClusterTest
 
         // One setback on purpose shows that the trigger notes them.
         await using var setbacks = database.CreateCommand(
-            "INSERT INTO items VALUES ('control', '2', ''); UPDATE items SET value = '1' WHERE id = 'control'; SELECT string_agg(what, ', ') FROM setbacks");
+            "INSERT INTO items VALUES ('control', '2', ''); UPDATE items SET value = '1' WHERE id = 'control'; SELECT string_agg(what, ', ') FROM setbacks"
+        );
         var noted = await setbacks.ExecuteScalarAsync();
         Assert.Multiple(() =>
         {
@@ -105,7 +111,11 @@ internal sealed class DatabaseRunTests : ClusterTest
                         await RunAsync(version == '1' ? older : newer, $"{version}");
                     }
 
-                    Assert.That(await RunAsync(load), Is.EqualTo(newer == save ? "name 2" : null), $"after {start}, in the order {order}: {older} {newer}");
+                    Assert.That(
+                        await RunAsync(load),
+                        Is.EqualTo(newer == save ? "name 2" : null),
+                        $"after {start}, in the order {order}: {older} {newer}"
+                    );
                 }
             }
         }
@@ -113,7 +123,9 @@ internal sealed class DatabaseRunTests : ClusterTest
         async Task<object?> RunAsync(string statement, string version = "")
         {
             await using var command = database.CreateCommand(statement);
-            command.Parameters.AddRange(new NpgsqlParameter[] { new("id", id), new("name", $"name {version}"), new("price", 1m), new("version", version) });
+            command.Parameters.AddRange(
+                new NpgsqlParameter[] { new("id", id), new("name", $"name {version}"), new("price", 1m), new("version", version) }
+            );
             return await command.ExecuteScalarAsync();
         }
     }

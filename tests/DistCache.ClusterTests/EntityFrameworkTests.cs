@@ -61,7 +61,11 @@ internal sealed class EntityFrameworkTests
     [TestCase(SourceWrite.Around, true)]
     [TestCase(SourceWrite.Behind, true)]
     [CancelAfter(300_000)]
-    public async Task Requests_ThatEndInRandomWays_LeaveCacheAndTableEqual(SourceWrite write, bool preservesReferences, CancellationToken token)
+    public async Task Requests_ThatEndInRandomWays_LeaveCacheAndTableEqual(
+        SourceWrite write,
+        bool preservesReferences,
+        CancellationToken token
+    )
     {
         var seed = LongRunTests.Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next());
         TestContext.Out.WriteLine($"DISTCACHE_RUN_SEED={seed}");
@@ -72,7 +76,9 @@ internal sealed class EntityFrameworkTests
         {
             Request[] requests = [.. Enumerable.Range(0, Customers).SelectMany(id => PlanRequests(id, round, random))];
             var outcomes = await WhileReadingAsync(
-                () => Task.WhenAll(requests.Select(request => Task.Run(() => SendAsync(request, token), token))), token);
+                () => Task.WhenAll(requests.Select(request => Task.Run(() => SendAsync(request, token), token))),
+                token
+            );
             for (var id = 0; id < Customers; id++)
             {
                 rows[id] = await CheckAsync(id, rows[id], [.. requests.Zip(outcomes).Where(sent => sent.First.Id == id)], token);
@@ -80,7 +86,10 @@ internal sealed class EntityFrameworkTests
         }
 
         TestContext.Out.WriteLine(string.Join(", ", _outcomes.OrderBy(static counted => counted.Key)));
-        Assert.That(_outcomes.Keys, Does.Contain((Ending.TransactionCommits, Outcome.Written)).And.Contain((Ending.Normally, Outcome.Written)));
+        Assert.That(
+            _outcomes.Keys,
+            Does.Contain((Ending.TransactionCommits, Outcome.Written)).And.Contain((Ending.Normally, Outcome.Written))
+        );
 
         // A cache that keeps nothing would agree with the table too.
         await CacheOf(0).SetAsync(Customers, new Customer(Customers, "last", new Address("Street", "Town")), token);
@@ -94,13 +103,19 @@ internal sealed class EntityFrameworkTests
     private static Request[] PlanRequests(int id, int round, Random random)
     {
         var count = random.Next(4) == 0 ? 2 : 1;
-        return [.. Enumerable.Range(0, count).Select(i => new Request(
-            id,
-            random.Next(8) == 0 ? null : NewCustomer(id, $"{id}.{round}.{i}", random),
-            random.Next(Nodes),
-            (Ending)random.Next(Enum.GetValues<Ending>().Length),
-            TimeSpan.FromMilliseconds(random.Next(40)),
-            IsAlone: count == 1))];
+        return
+        [
+            .. Enumerable
+                .Range(0, count)
+                .Select(i => new Request(
+                    id,
+                    random.Next(8) == 0 ? null : NewCustomer(id, $"{id}.{round}.{i}", random),
+                    random.Next(Nodes),
+                    (Ending)random.Next(Enum.GetValues<Ending>().Length),
+                    TimeSpan.FromMilliseconds(random.Next(40)),
+                    IsAlone: count == 1
+                )),
+        ];
     }
 
     private static Customer NewCustomer(int id, string name, Random random)
@@ -135,12 +150,15 @@ internal sealed class EntityFrameworkTests
                 }
             });
             builder.Services.AddSingleton(_faults).AddDbContext<CustomerContext>(options => options.UseNpgsql(connection));
-            builder.Services.AddSourcedCache<int, Customer, CustomerSource>(
-                "customers", options => (options.Write, options.Expiration) = (write, TimeSpan.FromHours(1)));
+            builder.Services.AddSourcedCache<int, Customer, CustomerSource>("customers", options =>
+                (options.Write, options.Expiration) = (write, TimeSpan.FromHours(1))
+            );
             if (preservesReferences)
             {
                 builder.Services.AddKeyedSingleton<JsonSerializerOptions>(
-                    typeof(IHybridCacheSerializer<>), new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve });
+                    typeof(IHybridCacheSerializer<>),
+                    new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve }
+                );
             }
 
             var host = builder.Build();
@@ -166,14 +184,18 @@ internal sealed class EntityFrameworkTests
     private async Task<Outcome[]> WhileReadingAsync(Func<Task<Outcome[]>> send, CancellationToken token)
     {
         var sending = SendAndFlushAsync();
-        await Task.WhenAll(Enumerable.Range(0, Nodes).Select(async node =>
-        {
-            while (!sending.IsCompleted)
-            {
-                await CacheOf(node).GetManyAsync(Enumerable.Range(0, Customers), token);
-                await Task.Delay(2, token);
-            }
-        }));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, Nodes)
+                .Select(async node =>
+                {
+                    while (!sending.IsCompleted)
+                    {
+                        await CacheOf(node).GetManyAsync(Enumerable.Range(0, Customers), token);
+                        await Task.Delay(2, token);
+                    }
+                })
+        );
         return await sending;
 
         async Task<Outcome[]> SendAndFlushAsync()
@@ -187,7 +209,9 @@ internal sealed class EntityFrameworkTests
     private async Task<Outcome> SendAsync(Request request, CancellationToken token)
     {
         // Not disposed: with write-behind the save aborts it after the request has ended.
-        var aborted = new CancellationTokenSource(request.Ending == Ending.AbortedAtAnyTime ? request.AbortAfter : Timeout.InfiniteTimeSpan);
+        var aborted = new CancellationTokenSource(
+            request.Ending == Ending.AbortedAtAnyTime ? request.AbortAfter : Timeout.InfiniteTimeSpan
+        );
         if (request is { Ending: Ending.AbortedAtCommit, Value: not null })
         {
             _faults.BeforeCommit[request.Value.Name] = aborted.Cancel;
@@ -204,7 +228,8 @@ internal sealed class EntityFrameworkTests
             outcome = await WriteAsync(request, aborted.Token).WaitAsync(token);
             Assert.That(isRefused, Is.False, "Write-behind would lose the password.");
         }
-        catch (InvalidOperationException exception) when (isRefused && exception.Message.Contains("Customer.PasswordHash", StringComparison.Ordinal))
+        catch (InvalidOperationException exception)
+            when (isRefused && exception.Message.Contains("Customer.PasswordHash", StringComparison.Ordinal))
         {
             outcome = Outcome.NotWritten;
         }
@@ -222,14 +247,26 @@ internal sealed class EntityFrameworkTests
         var (cache, other) = (CacheOf(request.Node), CacheOf((request.Node + 1) % Nodes));
         var options = new TransactionOptions { IsolationLevel = IsolationLevel.ReadCommitted };
         var hasTransaction = request.Ending is Ending.TransactionCommits or Ending.TransactionRollsBack;
-        using (var scope = hasTransaction ? new TransactionScope(TransactionScopeOption.Required, options, TransactionScopeAsyncFlowOption.Enabled) : null)
+        using (
+            var scope = hasTransaction
+                ? new TransactionScope(TransactionScopeOption.Required, options, TransactionScopeAsyncFlowOption.Enabled)
+                : null
+        )
         {
             await (request.Value is null ? cache.RemoveAsync(request.Id, aborted) : cache.SetAsync(request.Id, request.Value, aborted));
             if (hasTransaction && request.IsAlone)
             {
-                Assert.That(Describe(await cache.GetAsync(request.Id, aborted)), Is.EqualTo(request.Row), "A transaction reads its own write.");
+                Assert.That(
+                    Describe(await cache.GetAsync(request.Id, aborted)),
+                    Is.EqualTo(request.Row),
+                    "A transaction reads its own write."
+                );
                 using var outside = new TransactionScope(TransactionScopeOption.Suppress, TransactionScopeAsyncFlowOption.Enabled);
-                Assert.That(Describe(await other.GetAsync(request.Id, aborted)), Is.Not.EqualTo(request.Row).Or.EqualTo(NoRow), "Others do not.");
+                Assert.That(
+                    Describe(await other.GetAsync(request.Id, aborted)),
+                    Is.Not.EqualTo(request.Row).Or.EqualTo(NoRow),
+                    "Others do not."
+                );
             }
 
             if (request.Ending == Ending.TransactionRollsBack)
@@ -253,15 +290,19 @@ internal sealed class EntityFrameworkTests
     {
         await using var scope = _hosts[0].Services.CreateAsyncScope();
         var database = scope.ServiceProvider.GetRequiredService<CustomerContext>();
-        var allowed = sent.Where(static one => one.Outcome != Outcome.NotWritten).Select(static one => one.Request.Row)
-            .Concat(sent.Any(static one => one.Outcome == Outcome.Written) ? [] : [before]).ToArray();
+        var allowed = sent.Where(static one => one.Outcome != Outcome.NotWritten)
+            .Select(static one => one.Request.Row)
+            .Concat(sent.Any(static one => one.Outcome == Outcome.Written) ? [] : [before])
+            .ToArray();
 
         // On a busy machine an aborted save may outlive its call, so the cache may need a moment. A stale value would stay for an hour.
         using var patience = new CancellationTokenSource(sent.Any(static one => one.Outcome == Outcome.Unknown) ? 10_000 : 0);
         while (true)
         {
             var row = Describe(await database.ReadAsync(id, token));
-            var read = await Task.WhenAll(Enumerable.Range(0, Nodes).Select(async node => Describe(await CacheOf(node).GetAsync(id, token))));
+            var read = await Task.WhenAll(
+                Enumerable.Range(0, Nodes).Select(async node => Describe(await CacheOf(node).GetAsync(id, token)))
+            );
             Assert.That(allowed, Does.Contain(row), $"The table after {string.Join(" and ", sent)}.");
             if (read.All(row.Equals) || patience.IsCancellationRequested)
             {

@@ -35,19 +35,33 @@ internal sealed class FaultTests : ClusterTest
         var before = (await cluster[0].ViewAsync()).Find(Cluster.NameOf(2))!;
 
         cluster[2].Pause();
-        await cluster.WaitUntilAsync("both others have given the paused node up", async () => await HasGivenUpAsync(0) && await HasGivenUpAsync(1), Cluster.AgreeTimeout);
+        await cluster.WaitUntilAsync(
+            "both others have given the paused node up",
+            async () => await HasGivenUpAsync(0) && await HasGivenUpAsync(1),
+            Cluster.AgreeTimeout
+        );
 
         // Overwritten behind its back: what it remembers is old now.
-        await Task.WhenAll(entries.Keys.ToArray().Select((key, i) =>
-        {
-            entries[key] = $"rewritten {i}";
-            return cluster[i % 2].PrepareAsync(key, entries[key]);
-        }));
+        await Task.WhenAll(
+            entries
+                .Keys.ToArray()
+                .Select(
+                    (key, i) =>
+                    {
+                        entries[key] = $"rewritten {i}";
+                        return cluster[i % 2].PrepareAsync(key, entries[key]);
+                    }
+                )
+        );
         cluster[2].Continue();
         await cluster.WaitUntilAgreedAsync();
 
         await AssertHoldsAsync(cluster, entries);
-        Assert.That((await cluster[0].ViewAsync()).Find(Cluster.NameOf(2))!.Incarnation, Is.EqualTo(before.Incarnation), "it did not start anew");
+        Assert.That(
+            (await cluster[0].ViewAsync()).Find(Cluster.NameOf(2))!.Incarnation,
+            Is.EqualTo(before.Incarnation),
+            "it did not start anew"
+        );
 
         async Task<bool> HasGivenUpAsync(int index)
         {
@@ -70,7 +84,8 @@ internal sealed class FaultTests : ClusterTest
         await cluster.WaitUntilAsync(
             "the new life is known",
             async () => (await cluster[0].ViewAsync()).Find(Cluster.NameOf(1))?.Incarnation > former && await cluster.IsAgreedAsync(),
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
         await AssertHoldsAsync(cluster, entries);
 
         // Its copies are real: it is the only one left that could have them.

@@ -27,7 +27,9 @@ internal sealed class HybridCacheTests : ClusterTest
         await AssertOnceAsync(cluster, async key =>
         {
             var before = await CountAsync(cluster);
-            var values = await Task.WhenAll(cluster.Running.Select(index => cluster[index].CreateAsync(Repeat(key), Cluster.NameOf(index), Short)));
+            var values = await Task.WhenAll(
+                cluster.Running.Select(index => cluster[index].CreateAsync(Repeat(key), Cluster.NameOf(index), Short))
+            );
             Assert.That(values.SelectMany(static value => value), Has.Exactly(Nodes * CallersPerNode).Items);
             return (await CountAsync(cluster) - before, values.SelectMany(static value => value).Distinct().Count());
         });
@@ -37,7 +39,11 @@ internal sealed class HybridCacheTests : ClusterTest
             await Task.WhenAll(cluster.Running.Select(index => cluster[index].CreateAsync(Keys(20), $"old {remover}", TimeSpan.Zero)));
             await cluster[remover].RemoveTagAsync();
             var made = await Task.WhenAll(cluster.Running.Select(index => cluster[index].CreateAsync(Keys(20), "new", TimeSpan.Zero)));
-            Assert.That(made.SelectMany(static value => value), Has.All.EqualTo("new"), "A removed tag is gone on all nodes when the call has returned.");
+            Assert.That(
+                made.SelectMany(static value => value),
+                Has.All.EqualTo("new"),
+                "A removed tag is gone on all nodes when the call has returned."
+            );
             await cluster[remover].RemoveTagAsync();
         }
     }
@@ -50,7 +56,11 @@ internal sealed class HybridCacheTests : ClusterTest
         {
             var before = await cluster[0].CountFactoriesAsync();
             var lost = cluster[0].CreateAsync([key], "lost", Endless);
-            await cluster.WaitUntilAsync("the first node runs its factory", async () => await cluster[0].CountFactoriesAsync() > before, Cluster.AgreeTimeout);
+            await cluster.WaitUntilAsync(
+                "the first node runs its factory",
+                async () => await cluster[0].CountFactoriesAsync() > before,
+                Cluster.AgreeTimeout
+            );
             int[] others = [1, 2];
             before = await cluster[1].CountFactoriesAsync() + await cluster[2].CountFactoriesAsync();
             var waiting = Task.WhenAll(others.Select(index => cluster[index].CreateAsync(Repeat(key), Cluster.NameOf(index), Short)));
@@ -74,11 +84,17 @@ internal sealed class HybridCacheTests : ClusterTest
         var keys = Keys(30);
         var made = Task.WhenAll(cluster[0].CreateAsync(keys, "first", 10 * Short), cluster[1].CreateAsync(keys, "second", 10 * Short));
         await cluster.WaitUntilAsync(
-            "the factories run", async () => await cluster[0].CountFactoriesAsync() + await cluster[1].CountFactoriesAsync() >= keys.Length, Cluster.AgreeTimeout);
+            "the factories run",
+            async () => await cluster[0].CountFactoriesAsync() + await cluster[1].CountFactoriesAsync() >= keys.Length,
+            Cluster.AgreeTimeout
+        );
         await cluster[2].KillAsync();
 
         Assert.That((await made).SelectMany(static value => value), Has.All.EqualTo("first").Or.EqualTo("second"));
-        Assert.That(await cluster[0].CountFactoriesAsync() + await cluster[1].CountFactoriesAsync(), Is.InRange(keys.Length, 3 * keys.Length));
+        Assert.That(
+            await cluster[0].CountFactoriesAsync() + await cluster[1].CountFactoriesAsync(),
+            Is.InRange(keys.Length, 3 * keys.Length)
+        );
     }
 
     [Test]
@@ -92,7 +108,10 @@ internal sealed class HybridCacheTests : ClusterTest
 
         cluster[2].Continue();
         await cluster.WaitUntilAsync(
-            "the paused node has heard of it", async () => !(await cluster[2].CreateAsync(Keys(20), "newer", TimeSpan.Zero)).Contains("old"), Cluster.AgreeTimeout);
+            "the paused node has heard of it",
+            async () => !(await cluster[2].CreateAsync(Keys(20), "newer", TimeSpan.Zero)).Contains("old"),
+            Cluster.AgreeTimeout
+        );
     }
 
     [Test]
@@ -119,7 +138,10 @@ internal sealed class HybridCacheTests : ClusterTest
     public void AddHybridCache_BehindAddDistCache_IsMicrosofts()
     {
         Assert.That(TypeOf(static services => services.AddDistCache(static _ => { }).AddHybridCache()), Does.StartWith("Microsoft."));
-        Assert.That(TypeOf(static services => services.AddDistCache(static _ => { }).AddDistCacheHybridCache()), Does.StartWith("DistCache."));
+        Assert.That(
+            TypeOf(static services => services.AddDistCache(static _ => { }).AddDistCacheHybridCache()),
+            Does.StartWith("DistCache.")
+        );
         Assert.That(TypeOf(static services => services.AddDistCacheHybridCache().AddHybridCache()), Does.StartWith("DistCache."));
         Assert.That(TypeOf(static services => services.AddHybridCache().Services.AddDistCacheHybridCache()), Does.StartWith("DistCache."));
 
@@ -146,7 +168,10 @@ internal sealed class HybridCacheTests : ClusterTest
 
             // A process reports its starvation by another way than its replies.
             await Task.Delay(TimeSpan.FromSeconds(1));
-            Assert.That(cluster.Starvations.Any(starved => starved.To > began), $"{result.Runs} factories ran, and callers got {result.Values} values.");
+            Assert.That(
+                cluster.Starvations.Any(starved => starved.To > began),
+                $"{result.Runs} factories ran, and callers got {result.Values} values."
+            );
             TestContext.Out.WriteLine($"Attempt {attempt}, busy machine: {result.Runs} factories.");
         }
 
@@ -157,7 +182,8 @@ internal sealed class HybridCacheTests : ClusterTest
 
     private static string[] Keys(int count) => [.. Enumerable.Range(0, count).Select(static i => $"key:{i}")];
 
-    private static async Task<int> CountAsync(Cluster cluster) => (await Task.WhenAll(cluster.Running.Select(index => cluster[index].CountFactoriesAsync()))).Sum();
+    private static async Task<int> CountAsync(Cluster cluster) =>
+        (await Task.WhenAll(cluster.Running.Select(index => cluster[index].CountFactoriesAsync()))).Sum();
 
     private async Task<Cluster> StartAsync()
     {

@@ -16,11 +16,18 @@ internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Tas
         switch (command.Verb)
         {
             case Command.Create:
-                var values = await Task.WhenAll(command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), tags: [Tag]).AsTask()));
+                var values = await Task.WhenAll(
+                    command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), tags: [Tag]).AsTask())
+                );
                 return reply with { Values = values };
             case Command.Replace:
-                var forced = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableLocalCache | HybridCacheEntryFlags.DisableDistributedCacheRead };
-                await Task.WhenAll(command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), forced, [Tag]).AsTask()));
+                var forced = new HybridCacheEntryOptions
+                {
+                    Flags = HybridCacheEntryFlags.DisableLocalCache | HybridCacheEntryFlags.DisableDistributedCacheRead,
+                };
+                await Task.WhenAll(
+                    command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), forced, [Tag]).AsTask())
+                );
                 return reply;
             case Command.RemoveTag:
                 await cache.RemoveByTagAsync(Tag);

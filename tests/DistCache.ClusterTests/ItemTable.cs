@@ -44,7 +44,14 @@ internal static class ItemTable
             save: async (services, id, value, version, token) =>
             {
                 await using var command = services.GetRequiredService<NpgsqlDataSource>().CreateCommand(SaveItem);
-                command.Parameters.AddRange(new NpgsqlParameter[] { new() { Value = id }, new() { Value = value }, new() { Value = version.ToString() } });
+                command.Parameters.AddRange(
+                    new NpgsqlParameter[]
+                    {
+                        new() { Value = id },
+                        new() { Value = value },
+                        new() { Value = version.ToString() },
+                    }
+                );
                 await command.ExecuteNonQueryAsync(token);
             },
             configure: options =>
@@ -53,7 +60,8 @@ internal static class ItemTable
 
                 // The lock of a node that was killed ends so late.
                 options.SaveTimeout = TimeSpan.FromSeconds(2);
-            });
+            }
+        );
     }
 
     public static async Task CreateItemsAsync(this NpgsqlDataSource database)

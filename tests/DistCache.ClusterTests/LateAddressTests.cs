@@ -28,13 +28,18 @@ internal sealed class LateAddressTests : ClusterTest
         [
             // The first seed is the machine's own name, which Debian resolves to 127.0.1.1.
             new("0.0.0.0", ["127.0.1.1", "10.213.0.1", "10.213.0.2"], "10.213.0.{0}/24", []),
-
             // Each has the same address at the bridge of its container runtime, and no other at first.
             new(
                 "0.0.0.0",
                 ["10.213.0.1", "10.213.0.2"],
                 "10.213.0.{0}/24",
-                ["link add bridge0 type veth peer name bridge1", "link set bridge0 up", "link set bridge1 up", "address add 172.17.0.1/16 dev bridge0"]),
+                [
+                    "link add bridge0 type veth peer name bridge1",
+                    "link set bridge0 up",
+                    "link set bridge1 up",
+                    "address add 172.17.0.1/16 dev bridge0",
+                ]
+            ),
         ];
         if (Socket.OSSupportsIPv6)
         {
@@ -54,7 +59,8 @@ internal sealed class LateAddressTests : ClusterTest
                 "--DistCache:Cluster:JoinTimeout=00:00:00.5",
                 $"--DistCache:Cluster:Listen={machines.Listen}:7600",
                 .. machines.Seeds.Select((seed, i) => $"--DistCache:Cluster:Seeds:{i}={seed}:7600"),
-            ]);
+            ]
+        );
         for (var i = 0; i < cluster.Count; i++)
         {
             network.Configure(i, "address flush dev eth0 scope global");

@@ -19,10 +19,19 @@ internal sealed class NewcomerTests : ClusterTest
         for (var attempt = 1; attempt <= Attempts; attempt++)
         {
             // As long as a busy machine may keep a newcomer from its answer, the write waits for that copy.
-            var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Cluster:Profile=Lan", "--DistCache:Replication:Timeout=00:00:20");
+            var cluster = NewCluster(
+                3,
+                NodeHost.ConsoleRole,
+                "--DistCache:Cluster:Profile=Lan",
+                "--DistCache:Replication:Timeout=00:00:20"
+            );
             await cluster.StartAsync(0);
             var newcomers = Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
-            await cluster.WaitUntilAsync("the others are members", async () => (await cluster[0].ViewAsync()).Alive.Count() == 3, 2 * Cluster.AgreeTimeout);
+            await cluster.WaitUntilAsync(
+                "the others are members",
+                async () => (await cluster[0].ViewAsync()).Alive.Count() == 3,
+                2 * Cluster.AgreeTimeout
+            );
 
             // By the first node: it takes a while until the others have said that they are ready.
             var sessions = Enumerable.Range(0, Sessions).ToDictionary(i => $"session:{i}", i => $"visitor {i}");
@@ -43,7 +52,9 @@ internal sealed class NewcomerTests : ClusterTest
 
             var wasStarved = cluster.Starvations.Any();
             failures += ownsAll && !wasStarved ? 1 : 0;
-            TestContext.Out.WriteLine($"Attempt {attempt}: {lost} sessions lost; the first node {(ownsAll ? "owned all" : "shared")} slots{(wasStarved ? ", and a node was starved" : "")}.");
+            TestContext.Out.WriteLine(
+                $"Attempt {attempt}: {lost} sessions lost; the first node {(ownsAll ? "owned all" : "shared")} slots{(wasStarved ? ", and a node was starved" : "")}."
+            );
             await Task.WhenAll(cluster.Running.ToArray().Select(index => cluster[index].KillAsync()));
         }
 

@@ -30,15 +30,28 @@ internal sealed class PackageTests
         await Task.WhenAll(instances.Select(static instance => instance.DisposeAsync().AsTask()));
         if (TestContext.CurrentContext.Result.Outcome.Status == NUnit.Framework.Interfaces.TestStatus.Failed)
         {
-            Array.ForEach(instances, static instance => TestContext.Out.WriteLine($"--- {instance.Url} logged:{Environment.NewLine}{instance.Log}"));
+            Array.ForEach(instances, static instance =>
+                TestContext.Out.WriteLine($"--- {instance.Url} logged:{Environment.NewLine}{instance.Log}")
+            );
         }
     }
 
     /// <summary>Each one takes part in the choice of versions of the application, so a new one is a decision (docs/decisions/0004).</summary>
     [Test]
-    public void Package_DependsOnTheseOnly() => Assert.That(
-        _library.ReadDependencies(),
-        Is.EquivalentTo(new[] { "Grpc.AspNetCore.Server 2.70.0", "Grpc.Net.Client 2.70.0", "MessagePack 2.5.307", "Microsoft.Extensions.Caching.Hybrid 9.10.0", "Microsoft.AspNetCore.App" }));
+    public void Package_DependsOnTheseOnly() =>
+        Assert.That(
+            _library.ReadDependencies(),
+            Is.EquivalentTo(
+                new[]
+                {
+                    "Grpc.AspNetCore.Server 2.70.0",
+                    "Grpc.Net.Client 2.70.0",
+                    "MessagePack 2.5.307",
+                    "Microsoft.Extensions.Caching.Hybrid 9.10.0",
+                    "Microsoft.AspNetCore.App",
+                }
+            )
+        );
 
     /// <summary>It uses internal types of the core, which may differ in any other version.</summary>
     [Test]
@@ -75,7 +88,11 @@ internal sealed class PackageTests
     /// <summary>The instances have just joined, and a busy machine may pause one of them: how soon they agree is not what is tested.</summary>
     private static async Task WaitForAsync(HttpClient browser, SampleInstance reader, string news)
     {
-        for (var clock = Stopwatch.StartNew(); await SampleInstance.AskAsync(() => browser.GetAsync($"{reader.Url}/news")) is var found && found != news;)
+        for (
+            var clock = Stopwatch.StartNew();
+            await SampleInstance.AskAsync(() => browser.GetAsync($"{reader.Url}/news")) is var found && found != news;
+
+        )
         {
             Assert.That(clock.Elapsed, Is.LessThan(SampleInstance.Patience), $"{reader.Url} has \"{found}\", not \"{news}\"");
             await Task.Delay(PollInterval);

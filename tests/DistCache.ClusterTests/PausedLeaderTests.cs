@@ -26,14 +26,20 @@ internal sealed class PausedLeaderTests : ClusterTest
     [Test]
     public async Task Counters_WhoseOnlyOwnerIsSilent_AreRefusedAndNotReset()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, "--DistCache:Replication:ReplicaCount=0", "--DistCache:Replication:MinimumMembers=2");
+        var cluster = NewCluster(
+            3,
+            NodeHost.ConsoleRole,
+            "--DistCache:Replication:ReplicaCount=0",
+            "--DistCache:Replication:MinimumMembers=2"
+        );
         await StartWithCountersAsync(cluster);
 
         cluster[2].Pause();
         await cluster.WaitUntilAsync(
             "the others have taken its slots",
             async () => await HasGivenUpAsync(cluster[0]) && await HasGivenUpAsync(cluster[1]),
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
         var sums = await Task.WhenAll(Keys.Select(key => TryIncrementAsync(cluster[0], key)));
         cluster[2].Continue();
         await cluster.WaitUntilAgreedAsync();

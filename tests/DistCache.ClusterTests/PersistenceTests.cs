@@ -56,8 +56,14 @@ internal sealed class PersistenceTests : ClusterTest
     }
 
     /// <summary>A busy machine may start one process long after another.</summary>
-    private Cluster NewCluster() => NewCluster(
-        3, NodeHost.ConsoleRole, PatientCalls, "--DistCache:Cluster:JoinTimeout=00:02:00", $"--DistCache:Persistence:Folder={Path.Combine(_folder.FullName, Cluster.Self)}");
+    private Cluster NewCluster() =>
+        NewCluster(
+            3,
+            NodeHost.ConsoleRole,
+            PatientCalls,
+            "--DistCache:Cluster:JoinTimeout=00:02:00",
+            $"--DistCache:Persistence:Folder={Path.Combine(_folder.FullName, Cluster.Self)}"
+        );
 
     private static async Task<(Dictionary<string, string> Entries, string[] Removed)> WriteAsync(Cluster cluster)
     {
@@ -96,14 +102,21 @@ internal sealed class PersistenceTests : ClusterTest
     private async Task WaitForDiskAsync(Cluster cluster)
     {
         await FillAsync(cluster, 100, "last");
-        await cluster.WaitUntilAsync("each node has written the last changes", () => Task.FromResult(_folder.GetDirectories().All(HasLast)), Cluster.AgreeTimeout);
+        await cluster.WaitUntilAsync(
+            "each node has written the last changes",
+            () => Task.FromResult(_folder.GetDirectories().All(HasLast)),
+            Cluster.AgreeTimeout
+        );
 
-        static bool HasLast(DirectoryInfo folder) => folder.GetFiles("*.log").Any(static file =>
-        {
-            using var stream = file.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-            using var bytes = new MemoryStream();
-            stream.CopyTo(bytes);
-            return bytes.GetBuffer().AsSpan().IndexOf("last:"u8) >= 0;
-        });
+        static bool HasLast(DirectoryInfo folder) =>
+            folder
+                .GetFiles("*.log")
+                .Any(static file =>
+                {
+                    using var stream = file.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+                    using var bytes = new MemoryStream();
+                    stream.CopyTo(bytes);
+                    return bytes.GetBuffer().AsSpan().IndexOf("last:"u8) >= 0;
+                });
     }
 }

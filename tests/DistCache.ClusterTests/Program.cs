@@ -14,19 +14,24 @@ internal static class Program
     {
         if (args is not [NodeHost.ConsoleRole or NodeHost.WebRole, ..])
         {
-            await Console.Error.WriteLineAsync($"This is a test project: run it with \"dotnet test\". Its own use: {NodeHost.ConsoleRole} | {NodeHost.WebRole} [configuration]");
+            await Console.Error.WriteLineAsync(
+                $"This is a test project: run it with \"dotnet test\". Its own use: {NodeHost.ConsoleRole} | {NodeHost.WebRole} [configuration]"
+            );
             return 2;
         }
 
         try
         {
             var host = args[0] == NodeHost.WebRole ? WebNode.Build(args[1..]) : NodeHost.Build(args[1..], static builder =>
-            {
-                builder.Services.AddDistCacheHybridCache();
-                ItemTable.AddTo(builder);
-            });
+                    {
+                        builder.Services.AddDistCacheHybridCache();
+                        ItemTable.AddTo(builder);
+                    });
             var services = host.Services;
-            var changes = new ChangeCommands(services.GetRequiredService<IDistCache>(), services.GetService<SourcedCache<string, string>>());
+            var changes = new ChangeCommands(
+                services.GetRequiredService<IDistCache>(),
+                services.GetService<SourcedCache<string, string>>()
+            );
             await NodeHost.RunAsync(host, new HybridCommands(services.GetRequiredService<HybridCache>(), changes.DoAsync).DoAsync);
             return 0;
         }

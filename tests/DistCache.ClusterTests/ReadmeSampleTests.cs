@@ -116,7 +116,11 @@ internal sealed class ReadmeSampleTests
         using var json = new MemoryStream(Encoding.UTF8.GetBytes(ReadmeSample.BlockOf("jsonc", "\"DistCache\"")));
         var options = new DistCacheOptions();
 
-        new ConfigurationBuilder().AddJsonStream(json).Build().GetSection("DistCache").Bind(options, binder => binder.ErrorOnUnknownConfiguration = true);
+        new ConfigurationBuilder()
+            .AddJsonStream(json)
+            .Build()
+            .GetSection("DistCache")
+            .Bind(options, binder => binder.ErrorOnUnknownConfiguration = true);
 
         Assert.That(new DistCacheOptionsValidator().Validate(name: null, options).FailureMessage, Is.Null);
         Assert.That(options.Cluster.Seeds, Has.Count.EqualTo(2));
@@ -138,13 +142,22 @@ internal sealed class ReadmeSampleTests
     private Task LogInAsync(SampleInstance instance, string name, HttpClient? browser = null) =>
         SampleInstance.AskAsync(() => (browser ?? _browser).PostAsync($"{instance.Url}/login/{name}", content: null));
 
-    private Task<string> GreetAsync(SampleInstance instance, HttpClient? browser = null) => SampleInstance.AskAsync(() => (browser ?? _browser).GetAsync(instance.Url));
+    private Task<string> GreetAsync(SampleInstance instance, HttpClient? browser = null) =>
+        SampleInstance.AskAsync(() => (browser ?? _browser).GetAsync(instance.Url));
 
     private async Task WaitUntilCopiedAsync(SampleInstance instance)
     {
-        for (var clock = Stopwatch.StartNew(); await SampleInstance.AskAsync(() => _browser.GetAsync($"{instance.Url}/health")) is var health && health != "Healthy";)
+        for (
+            var clock = Stopwatch.StartNew();
+            await SampleInstance.AskAsync(() => _browser.GetAsync($"{instance.Url}/health")) is var health && health != "Healthy";
+
+        )
         {
-            Assert.That(clock.Elapsed, Is.LessThan(CopyTimeout), $"The instance at {instance.Url} is {health}; the other one should have a copy of everything by now.");
+            Assert.That(
+                clock.Elapsed,
+                Is.LessThan(CopyTimeout),
+                $"The instance at {instance.Url} is {health}; the other one should have a copy of everything by now."
+            );
             await Task.Delay(PollInterval);
         }
     }

@@ -36,13 +36,16 @@ internal sealed class SecureClusterTests : ClusterTest
     [TestCase("cache.internal")]
     public async Task ThreeNodes_WithTlsAndASecret_FormAClusterAndServe(string? peerName)
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole,
-        [
-            $"--DistCache:Cluster:Tls:CertificatePath={Path.Combine(_folder, "node.pem")}",
-            $"--DistCache:Cluster:Tls:AuthorityPath={Path.Combine(_folder, "authority.crt")}",
-            .. peerName is null ? Array.Empty<string>() : [$"--DistCache:Cluster:Tls:PeerName={peerName}"],
-            "--DistCache:Cluster:SharedSecret=a secret of more than 16 characters",
-        ]);
+        var cluster = NewCluster(
+            3,
+            NodeHost.ConsoleRole,
+            [
+                $"--DistCache:Cluster:Tls:CertificatePath={Path.Combine(_folder, "node.pem")}",
+                $"--DistCache:Cluster:Tls:AuthorityPath={Path.Combine(_folder, "authority.crt")}",
+                .. peerName is null ? Array.Empty<string>() : [$"--DistCache:Cluster:Tls:PeerName={peerName}"],
+                "--DistCache:Cluster:SharedSecret=a secret of more than 16 characters",
+            ]
+        );
         await cluster.StartAllAsync();
 
         await AssertHoldsAsync(cluster, await FillAsync(cluster, 300, "secure"));

@@ -23,7 +23,12 @@ internal sealed class ShopTests
     /// <summary>So that it asks nothing of the network.</summary>
     private static readonly string[] Switches =
     [
-        "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
+        "--disable-gpu",
+        "--disable-quic",
+        "--no-first-run",
+        "--disable-background-networking",
+        "--disable-component-update",
+        "--disable-sync",
     ];
 
     [Test]
@@ -38,7 +43,14 @@ internal sealed class ShopTests
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
         using var playwright = await Playwright.CreateAsync();
-        await using var browser = await playwright.Chromium.LaunchAsync(new() { ExecutablePath = chromium, Args = Switches, Timeout = PatienceMilliseconds });
+        await using var browser = await playwright.Chromium.LaunchAsync(
+            new()
+            {
+                ExecutablePath = chromium,
+                Args = Switches,
+                Timeout = PatienceMilliseconds,
+            }
+        );
 
         await ChangePriceAsync(browser, url, ColorScheme.Light, width: 1280, "€2.40", "€2.50");
         await ChangePriceAsync(browser, url, ColorScheme.Dark, width: 390, "€2.50", "€2.60");
@@ -67,7 +79,13 @@ internal sealed class ShopTests
 
     private static async Task ChangePriceAsync(IBrowser browser, string url, ColorScheme scheme, int width, string before, string after)
     {
-        await using var context = await browser.NewContextAsync(new() { ColorScheme = scheme, ViewportSize = new() { Width = width, Height = 860 } });
+        await using var context = await browser.NewContextAsync(
+            new()
+            {
+                ColorScheme = scheme,
+                ViewportSize = new() { Width = width, Height = 860 },
+            }
+        );
         context.SetDefaultTimeout(PatienceMilliseconds);
         var page = await context.NewPageAsync();
         var problems = new ConcurrentQueue<string>();
@@ -97,7 +115,10 @@ internal sealed class ShopTests
         await page.GetByText($"{Name}0 in the basket").WaitForAsync();
 
         await WaitForPricesAsync(page, after);
-        Assert.That(await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"), "nothing is wider than the window");
+        Assert.That(
+            await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"),
+            "nothing is wider than the window"
+        );
         if (Pictures is not null)
         {
             await page.ScreenshotAsync(new() { Path = Path.Combine(Pictures, $"shop-{scheme}-{width}.png"), FullPage = true });
@@ -107,10 +128,16 @@ internal sealed class ShopTests
     }
 
     private static Task WaitForPricesAsync(IPage page, string price) =>
-        page.WaitForFunctionAsync("([selector, price]) => [...document.querySelectorAll(selector)].every(shown => shown.textContent === price)", new[] { Prices, price });
+        page.WaitForFunctionAsync(
+            "([selector, price]) => [...document.querySelectorAll(selector)].every(shown => shown.textContent === price)",
+            new[] { Prices, price }
+        );
 
     private static string? FindChromium() =>
         Environment.GetEnvironmentVariable("CHROMIUM") is { Length: > 0 } named
             ? named
-            : (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).SelectMany(static folder => Names.Select(name => Path.Combine(folder, name))).FirstOrDefault(File.Exists);
+            : (Environment.GetEnvironmentVariable("PATH") ?? "")
+                .Split(Path.PathSeparator)
+                .SelectMany(static folder => Names.Select(name => Path.Combine(folder, name)))
+                .FirstOrDefault(File.Exists);
 }

@@ -33,7 +33,8 @@ internal sealed class StopTests : ClusterTest
             await cluster.WaitUntilAsync(
                 $"the others have logged that {identity} is leaving",
                 () => Task.FromResult(witnesses.All(witness => ChangesOf(identity, witness).Contains("Leaving"))),
-                Cluster.AgreeTimeout);
+                Cluster.AgreeTimeout
+            );
             await cluster.StartAsync(index);
             await cluster.WaitUntilAgreedAsync();
             load.Use(index);
@@ -41,8 +42,11 @@ internal sealed class StopTests : ClusterTest
 
         await load.StopAsync();
         var restarting = load.TakeReadPercentile99();
-        TestContext.Out.WriteLine(FormattableString.Invariant(
-            $"{load.Describe()}; p99 of reads {quiet:F2} ms quiet, {restarting:F2} ms meanwhile: {restarting / quiet:F1} x"));
+        TestContext.Out.WriteLine(
+            FormattableString.Invariant(
+                $"{load.Describe()}; p99 of reads {quiet:F2} ms quiet, {restarting:F2} ms meanwhile: {restarting / quiet:F1} x"
+            )
+        );
         var lost = await load.CheckAsync();
         var starvations = load.Starvations.ToArray();
         Array.ForEach(starvations, TestContext.Out.WriteLine);
@@ -55,7 +59,11 @@ internal sealed class StopTests : ClusterTest
             foreach (var (identity, witness) in starved < LongestStarvation ? stops : [])
             {
                 // Before that a node which got no processor for a while may have been suspected, and refuted it.
-                Assert.That(ChangesOf(identity, witness).SkipWhile(state => state != "Leaving"), Has.None.EqualTo("Suspect").And.None.EqualTo("Dead"), $"{identity} was taken for crashed");
+                Assert.That(
+                    ChangesOf(identity, witness).SkipWhile(state => state != "Leaving"),
+                    Has.None.EqualTo("Suspect").And.None.EqualTo("Dead"),
+                    $"{identity} was taken for crashed"
+                );
             }
         });
     }

@@ -47,7 +47,9 @@ internal sealed class UpgradeTests(string release) : ClusterTest
         {
             var isUpgrade = step / Nodes % 2 == 0;
             await ReplaceAsync(cluster, load, step % Nodes, isUpgrade ? null : _released.Program);
-            TestContext.Out.WriteLine($"{load.Elapsed.TotalSeconds:F1} s: {Cluster.NameOf(step % Nodes)} is {(isUpgrade ? "upgraded" : "taken back")}");
+            TestContext.Out.WriteLine(
+                $"{load.Elapsed.TotalSeconds:F1} s: {Cluster.NameOf(step % Nodes)} is {(isUpgrade ? "upgraded" : "taken back")}"
+            );
         }
 
         await load.StopAsync();
@@ -104,7 +106,10 @@ internal sealed class UpgradeTests(string release) : ClusterTest
         await cluster.WaitUntilAgreedAsync();
         string[] keys = [.. Enumerable.Range(0, 10).SelectMany(static i => Enumerable.Repeat($"{i}", 10))];
 
-        await Task.WhenAll(cluster[1].CreateAsync(keys, "first", TimeSpan.FromSeconds(1)), cluster[2].CreateAsync(keys, "first", TimeSpan.FromSeconds(1)));
+        await Task.WhenAll(
+            cluster[1].CreateAsync(keys, "first", TimeSpan.FromSeconds(1)),
+            cluster[2].CreateAsync(keys, "first", TimeSpan.FromSeconds(1))
+        );
         int[] runs = [await cluster[1].CountFactoriesAsync(), await cluster[2].CountFactoriesAsync()];
         Assert.That(runs, Has.All.InRange(0, 10), "A node runs its factory once, unless the other one was much faster.");
 
@@ -182,5 +187,6 @@ internal sealed class UpgradeTests(string release) : ClusterTest
     }
 
     /// <summary>The released build's default shows a read that no owner answers as a miss, which looks like a lost write.</summary>
-    private Cluster NewMixedCluster(int count) => NewCluster(count, NodeHost.ConsoleRole, PatientCalls, "--DistCache:Replication:OnReadFailure=Throw");
+    private Cluster NewMixedCluster(int count) =>
+        NewCluster(count, NodeHost.ConsoleRole, PatientCalls, "--DistCache:Replication:OnReadFailure=Throw");
 }

@@ -19,15 +19,37 @@ internal sealed class WebCacheTests : ClusterTest
         var cluster = NewCluster(3, NodeHost.WebRole);
         await cluster.StartAllAsync();
 
-        await Task.WhenAll(ChangeObjectsAsync(cluster, "hybrid-copy"), ChangeObjectsAsync(cluster, "fusion-copy"), ChangePagesAsync(cluster));
+        await Task.WhenAll(
+            ChangeObjectsAsync(cluster, "hybrid-copy"),
+            ChangeObjectsAsync(cluster, "fusion-copy"),
+            ChangePagesAsync(cluster)
+        );
     }
 
     private async Task ChangeObjectsAsync(Cluster cluster, string cache)
     {
         // A value that was read before a change and kept after it stays, which is rare; the next change removes it too.
-        await ChangeUntilSeenAsync(cluster, "first value", change => SendAsync(cluster, 0, HttpMethod.Put, $"{cache}/key/first-{change}"), $"{cache}/key", change => $"first-{change}");
-        await ChangeUntilSeenAsync(cluster, "second value", change => SendAsync(cluster, 1, HttpMethod.Put, $"{cache}/key/second-{change}"), $"{cache}/key", change => $"second-{change}");
-        await ChangeUntilSeenAsync(cluster, "removal", _ => SendAsync(cluster, 2, HttpMethod.Delete, $"{cache}/key"), $"{cache}/key", _ => "made");
+        await ChangeUntilSeenAsync(
+            cluster,
+            "first value",
+            change => SendAsync(cluster, 0, HttpMethod.Put, $"{cache}/key/first-{change}"),
+            $"{cache}/key",
+            change => $"first-{change}"
+        );
+        await ChangeUntilSeenAsync(
+            cluster,
+            "second value",
+            change => SendAsync(cluster, 1, HttpMethod.Put, $"{cache}/key/second-{change}"),
+            $"{cache}/key",
+            change => $"second-{change}"
+        );
+        await ChangeUntilSeenAsync(
+            cluster,
+            "removal",
+            _ => SendAsync(cluster, 2, HttpMethod.Delete, $"{cache}/key"),
+            $"{cache}/key",
+            _ => "made"
+        );
     }
 
     private async Task ChangePagesAsync(Cluster cluster)
@@ -43,12 +65,19 @@ internal sealed class WebCacheTests : ClusterTest
                     return await GetAsync(cluster, maker, "pages/1", $"{name}-{change}");
                 },
                 "pages/1",
-                change => $"{name}-{change}");
+                change => $"{name}-{change}"
+            );
         }
     }
 
     /// <summary>Changes something until all three processes return the change: the value that the cache has, or "made" if it has none.</summary>
-    private async Task ChangeUntilSeenAsync(Cluster cluster, string what, Func<int, Task<string?>> changeAsync, string path, Func<int, string> valueOf)
+    private async Task ChangeUntilSeenAsync(
+        Cluster cluster,
+        string what,
+        Func<int, Task<string?>> changeAsync,
+        string path,
+        Func<int, string> valueOf
+    )
     {
         var change = 0;
         await cluster.WaitUntilAsync(
@@ -73,10 +102,12 @@ internal sealed class WebCacheTests : ClusterTest
 
                 return false;
             },
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
     }
 
-    private Task<string?> GetAsync(Cluster cluster, int index, string path, string made) => SendAsync(cluster, index, HttpMethod.Get, path, made);
+    private Task<string?> GetAsync(Cluster cluster, int index, string path, string made) =>
+        SendAsync(cluster, index, HttpMethod.Get, path, made);
 
     /// <summary>Null if the request failed, as one may that ran out of time on a busy machine.</summary>
     private async Task<string?> SendAsync(Cluster cluster, int index, HttpMethod method, string path, string made = "")

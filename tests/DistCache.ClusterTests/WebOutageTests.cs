@@ -39,15 +39,20 @@ internal sealed class WebOutageTests : ClusterTest
         var cluster = await StartAsync();
         var paths = Enumerable.Range(0, Count).Select(i => $"hybrid/entry-{i}?tag=tag-{i}").ToArray();
         await Task.WhenAll(paths.Select(path => StoreAsync(cluster, path, "invalidated")));
-        await Task.WhenAll(Enumerable.Range(0, Count).Select(i =>
-            PrepareAsync(cluster, HttpMethod.Delete, i % 2 == 0 ? $"hybrid/entry-{i}" : $"hybrid-tags/tag-{i}")));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, Count)
+                .Select(i => PrepareAsync(cluster, HttpMethod.Delete, i % 2 == 0 ? $"hybrid/entry-{i}" : $"hybrid-tags/tag-{i}"))
+        );
 
         // From here on it has a HybridCache, which asks at its start whether everything was removed.
         await StoreAsync(cluster, "hybrid/other?tag=other", "other", Asked);
         await cluster.WaitUntilSafeAsync();
 
         string[] meanwhile = [];
-        await WhilePausedAsync(cluster, async () => meanwhile = await Task.WhenAll(paths.Select(path => MakeAsync(cluster, path, "made meanwhile"))));
+        await WhilePausedAsync(cluster, async () =>
+            meanwhile = await Task.WhenAll(paths.Select(path => MakeAsync(cluster, path, "made meanwhile")))
+        );
         var afterwards = await Task.WhenAll(paths.Select(path => MakeAsync(cluster, path, "made afterwards")));
 
         Assert.Multiple(() =>
@@ -65,15 +70,32 @@ internal sealed class WebOutageTests : ClusterTest
         await cluster.WaitUntilSafeAsync();
 
         // Some of the requests block a thread each, as the session does where it was not loaded before.
-        await WhilePausedAsync(cluster, () => Task.WhenAll(cookies.Select(async (cookie, i) =>
-        {
-            using var response = await SendAsync(cluster, HttpMethod.Put, i % 4 == 0 ? "session/visits/1" : "loaded-session/visits/1", CookieHeader(cookie));
-        }).Append(Task.Delay(Pause))));
+        await WhilePausedAsync(cluster, () => Task.WhenAll(
+                cookies
+                    .Select(
+                        async (cookie, i) =>
+                        {
+                            using var response = await SendAsync(
+                                cluster,
+                                HttpMethod.Put,
+                                i % 4 == 0 ? "session/visits/1" : "loaded-session/visits/1",
+                                CookieHeader(cookie)
+                            );
+                        }
+                    )
+                    .Append(Task.Delay(Pause))
+            ));
 
-        await Task.WhenAll(cookies.Select((cookie, i) => cluster.WaitUntilAsync(
-            $"session {i} has what it had before the pause",
-            async () => await ReadUserAsync(cluster, cookie) == $"name-{i}",
-            Cluster.AgreeTimeout)));
+        await Task.WhenAll(
+            cookies.Select(
+                (cookie, i) =>
+                    cluster.WaitUntilAsync(
+                        $"session {i} has what it had before the pause",
+                        async () => await ReadUserAsync(cluster, cookie) == $"name-{i}",
+                        Cluster.AgreeTimeout
+                    )
+            )
+        );
     }
 
     [Test]
@@ -85,9 +107,15 @@ internal sealed class WebOutageTests : ClusterTest
         await cluster.WaitUntilSafeAsync();
 
         string[] pages = [];
-        await WhilePausedAsync(cluster, async () => pages = await Task.WhenAll(paths.Select(path => MakeAsync(cluster, path, "made again"))));
+        await WhilePausedAsync(cluster, async () =>
+            pages = await Task.WhenAll(paths.Select(path => MakeAsync(cluster, path, "made again")))
+        );
 
-        Assert.That(pages.Select(page => page.Split(' ')[0]).Distinct(), Is.EquivalentTo(["stored", "made"]), "the third has copies of some, and cannot read others");
+        Assert.That(
+            pages.Select(page => page.Split(' ')[0]).Distinct(),
+            Is.EquivalentTo(["stored", "made"]),
+            "the third has copies of some, and cannot read others"
+        );
     }
 
     /// <summary>With profile Lan a single node declares a silent one dead after 24 s; then it is alone, and what it never had does not exist.</summary>
@@ -105,7 +133,10 @@ internal sealed class WebOutageTests : ClusterTest
         await action();
         var view = await cluster[Asked].ViewAsync();
         Array.ForEach(others, node => node.Continue());
-        if (view.Members.Length < cluster.Count || view.Members.Any(member => member.State is not (MemberState.Alive or MemberState.Suspect)))
+        if (
+            view.Members.Length < cluster.Count
+            || view.Members.Any(member => member.State is not (MemberState.Alive or MemberState.Suspect))
+        )
         {
             Assert.Inconclusive("This machine was so slow that the paused nodes were declared dead.");
         }
@@ -126,17 +157,20 @@ internal sealed class WebOutageTests : ClusterTest
                 before = await MakeAsync(cluster, path, $"{value} {++requests}", index);
                 return before == last;
             },
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
     }
 
-    private Task PrepareAsync(Cluster cluster, HttpMethod method, string path) => cluster.WaitUntilAsync(
-        $"{method} {path} is acknowledged",
-        async () =>
-        {
-            using var response = await SendAsync(cluster, method, path, index: 0);
-            return response.IsSuccessStatusCode;
-        },
-        Cluster.AgreeTimeout);
+    private Task PrepareAsync(Cluster cluster, HttpMethod method, string path) =>
+        cluster.WaitUntilAsync(
+            $"{method} {path} is acknowledged",
+            async () =>
+            {
+                using var response = await SendAsync(cluster, method, path, index: 0);
+                return response.IsSuccessStatusCode;
+            },
+            Cluster.AgreeTimeout
+        );
 
     /// <summary>What the cache has there, or else <paramref name="value"/>.</summary>
     private async Task<string> MakeAsync(Cluster cluster, string path, string value, int index = Asked) =>
@@ -154,7 +188,8 @@ internal sealed class WebOutageTests : ClusterTest
                 cookie ??= response.Headers.TryGetValues("Set-Cookie", out var cookies) ? cookies.Single().Split(';')[0] : null;
                 return cookie is not null && await ReadUserAsync(cluster, cookie) == name;
             },
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
         return cookie!;
     }
 
@@ -167,7 +202,13 @@ internal sealed class WebOutageTests : ClusterTest
 
     private static (string Name, string Value)? CookieHeader(string? cookie) => cookie is null ? null : ("Cookie", cookie);
 
-    private async Task<HttpResponseMessage> SendAsync(Cluster cluster, HttpMethod method, string path, (string Name, string Value)? header = null, int index = Asked)
+    private async Task<HttpResponseMessage> SendAsync(
+        Cluster cluster,
+        HttpMethod method,
+        string path,
+        (string Name, string Value)? header = null,
+        int index = Asked
+    )
     {
         using var request = new HttpRequestMessage(method, $"{cluster.UrlOf(index)}/{path}");
         if (header is { } given)

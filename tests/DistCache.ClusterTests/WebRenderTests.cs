@@ -68,8 +68,12 @@ internal sealed class WebRenderTests : ClusterTest
         response.EnsureSuccessStatusCode();
     }
 
-    private Task WaitForAsync(Cluster cluster, int index, string counter, int count) => cluster.WaitUntilAsync(
-        $"{counter} of {Cluster.NameOf(index)} is {count}",
-        async () => int.Parse(await _client.GetStringAsync(new Uri($"{cluster.UrlOf(index)}/{counter}")), CultureInfo.InvariantCulture) == count,
-        Cluster.AgreeTimeout);
+    private Task WaitForAsync(Cluster cluster, int index, string counter, int count) =>
+        cluster.WaitUntilAsync(
+            $"{counter} of {Cluster.NameOf(index)} is {count}",
+            async () =>
+                int.Parse(await _client.GetStringAsync(new Uri($"{cluster.UrlOf(index)}/{counter}")), CultureInfo.InvariantCulture)
+                == count,
+            Cluster.AgreeTimeout
+        );
 }

@@ -11,18 +11,22 @@ internal sealed class AtomicityTests
         const int Clients = 8;
         const int Rounds = 100;
         await using var nodes = await RedisNodes.StartAsync(count);
-        var replaced = await Task.WhenAll(Enumerable.Range(0, Clients).Select(async number =>
-        {
-            using var client = await PlainClient.ConnectAsync(nodes.PortOf(number % count));
-            List<string> values = [];
-            for (var round = 0; round < Rounds; round++)
-            {
-                Assert.That(await client.AskAsync("SET", "k", $"set {number} {round}"), Is.EqualTo("+OK"));
-                values.Add(await client.AskAsync("GETSET", "k", $"getset {number} {round}"));
-            }
+        var replaced = await Task.WhenAll(
+            Enumerable
+                .Range(0, Clients)
+                .Select(async number =>
+                {
+                    using var client = await PlainClient.ConnectAsync(nodes.PortOf(number % count));
+                    List<string> values = [];
+                    for (var round = 0; round < Rounds; round++)
+                    {
+                        Assert.That(await client.AskAsync("SET", "k", $"set {number} {round}"), Is.EqualTo("+OK"));
+                        values.Add(await client.AskAsync("GETSET", "k", $"getset {number} {round}"));
+                    }
 
-            return values;
-        }));
+                    return values;
+                })
+        );
         Assert.That(replaced.SelectMany(static values => values), Is.Unique);
     }
 
@@ -40,7 +44,10 @@ internal sealed class AtomicityTests
                 await Task.WhenAll(clients.Select(client => client.AskAsync(line.Split(' '))));
             }
 
-            Assert.That(await Task.WhenAll(clients.Select(static client => client.AskAsync("EXEC"))), Is.EquivalentTo(new[] { "*[:0, :1]", "*-1" }));
+            Assert.That(
+                await Task.WhenAll(clients.Select(static client => client.AskAsync("EXEC"))),
+                Is.EquivalentTo(new[] { "*[:0, :1]", "*-1" })
+            );
         }
     }
 
@@ -51,16 +58,24 @@ internal sealed class AtomicityTests
         using var consumer = await nodes.ConnectAsync();
         string[] items = [.. Enumerable.Range(0, 100).Select(static i => $"{i}")];
         await consumer.AskAsync(["LPUSH", "{q}new", .. items]);
-        var workers = Task.WhenAll(Enumerable.Range(0, 3).Select(async index =>
-        {
-            using var client = await nodes.ConnectAsync(index);
-            for (var i = 0; i < items.Length && await client.AskAsync("RPOPLPUSH", "{q}new", "{q}due") is not "$-1" and var reply; i++)
-            {
-                Assert.That(reply, Does.StartWith("\""));
-            }
-        }));
+        var workers = Task.WhenAll(
+            Enumerable
+                .Range(0, 3)
+                .Select(async index =>
+                {
+                    using var client = await nodes.ConnectAsync(index);
+                    for (
+                        var i = 0;
+                        i < items.Length && await client.AskAsync("RPOPLPUSH", "{q}new", "{q}due") is not "$-1" and var reply;
+                        i++
+                    )
+                    {
+                        Assert.That(reply, Does.StartWith("\""));
+                    }
+                })
+        );
         List<string> delivered = [];
-        for (var isOver = false; !isOver;)
+        for (var isOver = false; !isOver; )
         {
             isOver = workers.IsCompleted;
             delivered.AddRange((await consumer.AskAsync("RPOP", "{q}due", "1000")).Split('"').Where(static (_, i) => i % 2 == 1));

@@ -34,8 +34,9 @@ internal sealed class BadInputTests
     [Test]
     public async Task Set_OfMoreThanTheBudget_IsOutOfMemory_AndTheOldValueStays([Values(Eviction.Lru, Eviction.None)] Eviction eviction)
     {
-        await using var nodes = await RedisNodes.StartAsync(
-            1, register: (_, services) => services.PostConfigure<DistCacheOptions>(options => (options.Memory.SizeLimit, options.Memory.Eviction) = (4 << 20, eviction)));
+        await using var nodes = await RedisNodes.StartAsync(1, register: (_, services) =>
+            services.PostConfigure<DistCacheOptions>(options => (options.Memory.SizeLimit, options.Memory.Eviction) = (4 << 20, eviction))
+        );
         using var client = await nodes.ConnectAsync();
         await client.AskAsync("SET", "k", "old");
         Assert.That(await client.AskAsync("SET", "k", new string('v', 5 << 20)), Does.StartWith("-OOM"));
@@ -122,5 +123,6 @@ internal sealed class BadInputTests
     public void Port_BeyondLoopbackWithoutPassword_DoesNotOpen() =>
         Assert.That(
             async () => await RedisNodes.StartAsync(1, listen: "0.0.0.0:0"),
-            Throws.InvalidOperationException.With.Message.Contains("RedisPortOptions.Password"));
+            Throws.InvalidOperationException.With.Message.Contains("RedisPortOptions.Password")
+        );
 }

@@ -12,7 +12,14 @@ internal sealed class ChildProcess : IDisposable
     {
         try
         {
-            _process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true })!;
+            _process = Process.Start(
+                new ProcessStartInfo(program, arguments)
+                {
+                    RedirectStandardInput = true,
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                }
+            )!;
         }
         catch (Win32Exception)
         {
@@ -48,7 +55,8 @@ internal sealed class ChildProcess : IDisposable
     }
 
     /// <summary>The next line; the program's errors if it has ended.</summary>
-    public async Task<string> ReadLineAsync(CancellationToken token) => await _process.StandardOutput.ReadLineAsync(token) ?? await ReadToEndAsync(token);
+    public async Task<string> ReadLineAsync(CancellationToken token) =>
+        await _process.StandardOutput.ReadLineAsync(token) ?? await ReadToEndAsync(token);
 
     /// <summary>Ends the program's input, and returns the rest of what it prints.</summary>
     public async Task<string> ReadToEndAsync(CancellationToken token)

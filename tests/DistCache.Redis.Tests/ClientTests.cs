@@ -30,14 +30,20 @@ internal sealed class ClientTests
         await Task.WhenAll(Enumerable.Range(0, 300).Select(i => database.StringSetAsync($"key:{i}", i, TimeSpan.FromMinutes(5))));
         var values = await Task.WhenAll(Enumerable.Range(0, 300).Select(i => database.StringGetAsync($"key:{i}")));
         Assert.That(values.Select(static value => (int)value), Is.EqualTo(Enumerable.Range(0, 300)));
-        Assert.That((await database.KeyTimeToLiveAsync("key:0"))!.Value, Is.GreaterThan(TimeSpan.FromMinutes(1)).And.LessThanOrEqualTo(TimeSpan.FromMinutes(5)));
+        Assert.That(
+            (await database.KeyTimeToLiveAsync("key:0"))!.Value,
+            Is.GreaterThan(TimeSpan.FromMinutes(1)).And.LessThanOrEqualTo(TimeSpan.FromMinutes(5))
+        );
 
         var sums = await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => database.StringIncrementAsync("n")));
         Assert.That(sums, Is.EquivalentTo(Enumerable.Range(1, 100)));
         await database.HashSetAsync("h", [new("a", 1), new("b", 2)]);
         Assert.That((await database.HashGetAllAsync("h")).ToDictionary(), Has.Count.EqualTo(2));
         await database.SortedSetAddAsync("z", [new("low", 1), new("high", 2)]);
-        Assert.That((await database.SortedSetRangeByRankWithScoresAsync("z", order: Order.Descending))[0], Is.EqualTo(new SortedSetEntry("high", 2)));
+        Assert.That(
+            (await database.SortedSetRangeByRankWithScoresAsync("z", order: Order.Descending))[0],
+            Is.EqualTo(new SortedSetEntry("high", 2))
+        );
 
         // The application sees the same entries.
         Assert.That(await _nodes.Hosts[1].Services.GetRequiredService<IDistributedCache>().GetStringAsync("key:7", token), Is.EqualTo("7"));
@@ -88,13 +94,28 @@ internal sealed class ClientTests
     [Test]
     public async Task MicrosoftsCache_SharesEntriesWithTheApplication(CancellationToken token)
     {
-        await using var services = new ServiceCollection().AddStackExchangeRedisCache(options => options.ConfigurationOptions = Configure(0)).BuildServiceProvider();
-        var (theirs, ours) = (services.GetRequiredService<IDistributedCache>(), _nodes.Hosts[2].Services.GetRequiredService<IDistributedCache>());
+        await using var services = new ServiceCollection()
+            .AddStackExchangeRedisCache(options => options.ConfigurationOptions = Configure(0))
+            .BuildServiceProvider();
+        var (theirs, ours) = (
+            services.GetRequiredService<IDistributedCache>(),
+            _nodes.Hosts[2].Services.GetRequiredService<IDistributedCache>()
+        );
         Assert.That(theirs, Is.InstanceOf<RedisCache>());
-        await theirs.SetStringAsync("session", "from Redis", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) }, token);
+        await theirs.SetStringAsync(
+            "session",
+            "from Redis",
+            new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) },
+            token
+        );
         Assert.That(await ours.GetStringAsync("session", token), Is.EqualTo("from Redis"));
 
-        await ours.SetStringAsync("session", "from .NET", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) }, token);
+        await ours.SetStringAsync(
+            "session",
+            "from .NET",
+            new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) },
+            token
+        );
         Assert.That(await theirs.GetStringAsync("session", token), Is.EqualTo("from .NET"));
         await theirs.RefreshAsync("session", token);
         Assert.That(await theirs.GetStringAsync("session", token), Is.EqualTo("from .NET"));
@@ -105,13 +126,31 @@ internal sealed class ClientTests
     [Test]
     public async Task MicrosoftsCache_InVersions8And10_SharesEntries(CancellationToken token)
     {
-        await using var services = new ServiceCollection().AddStackExchangeRedisCache(options => options.ConfigurationOptions = Configure(0)).BuildServiceProvider();
-        var (version10, ours) = (services.GetRequiredService<IDistributedCache>(), _nodes.Hosts[1].Services.GetRequiredService<IDistCache>());
-        await version10.SetStringAsync("of 10", "from 10", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) }, token);
+        await using var services = new ServiceCollection()
+            .AddStackExchangeRedisCache(options => options.ConfigurationOptions = Configure(0))
+            .BuildServiceProvider();
+        var (version10, ours) = (
+            services.GetRequiredService<IDistributedCache>(),
+            _nodes.Hosts[1].Services.GetRequiredService<IDistCache>()
+        );
+        await version10.SetStringAsync(
+            "of 10",
+            "from 10",
+            new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) },
+            token
+        );
         await ours.SetAsync("ours", "from DistCache"u8.ToArray(), cancellationToken: token);
 
-        var program = Path.Combine(ChildProcess.FindTests(), "RedisCache8", Path.GetRelativePath(Path.Combine(ChildProcess.FindTests(), "DistCache.Redis.Tests"), AppContext.BaseDirectory), "RedisCache8.dll");
-        Assert.That(await ChildProcess.RunAsync("dotnet", [program, Configure(1).ToString(includePassword: true), "of 10", "ours"], token), Is.EqualTo("version 8\nfrom 10\nfrom DistCache\n"));
+        var program = Path.Combine(
+            ChildProcess.FindTests(),
+            "RedisCache8",
+            Path.GetRelativePath(Path.Combine(ChildProcess.FindTests(), "DistCache.Redis.Tests"), AppContext.BaseDirectory),
+            "RedisCache8.dll"
+        );
+        Assert.That(
+            await ChildProcess.RunAsync("dotnet", [program, Configure(1).ToString(includePassword: true), "of 10", "ours"], token),
+            Is.EqualTo("version 8\nfrom 10\nfrom DistCache\n")
+        );
         foreach (var (key, minutes) in new[] { ("sliding", 20), ("absolute", 5) })
         {
             Assert.That(await version10.GetStringAsync(key, token), Is.EqualTo("from 8"));
@@ -124,11 +163,17 @@ internal sealed class ClientTests
     [Test]
     public async Task MicrosoftsOutputCache_KeepsPagesUntilTheirTagIsEvicted(CancellationToken token)
     {
-        var services = new ServiceCollection().AddLogging().AddStackExchangeRedisOutputCache(options => options.ConfigurationOptions = Configure(0));
+        var services = new ServiceCollection()
+            .AddLogging()
+            .AddStackExchangeRedisOutputCache(options => options.ConfigurationOptions = Configure(0));
         await using var provider = services.BuildServiceProvider();
         var pages = provider.GetRequiredService<IOutputCacheStore>();
         string[] keys = [.. Enumerable.Range(0, 50).Select(static i => $"GET/prices/{i}")];
-        await Task.WhenAll(keys.Select(async key => await pages.SetAsync(key, Encoding.UTF8.GetBytes(key), ["prices", key], TimeSpan.FromMinutes(5), token)));
+        await Task.WhenAll(
+            keys.Select(async key =>
+                await pages.SetAsync(key, Encoding.UTF8.GetBytes(key), ["prices", key], TimeSpan.FromMinutes(5), token)
+            )
+        );
         await pages.SetAsync("GET/about", "about"u8.ToArray(), [], TimeSpan.FromMinutes(5), token);
         foreach (var key in keys)
         {
@@ -150,7 +195,10 @@ internal sealed class ClientTests
 
         // What the package does every five minutes: it forgets tags whose pages have all expired. A tag counts as used for a moment longer than its page.
         var collect = pages.GetType().GetMethod("ExecuteGarbageCollectionAsync", BindingFlags.Instance | BindingFlags.NonPublic)!;
-        Assert.That(await (ValueTask<long?>)collect.Invoke(pages, [DateTimeOffset.UtcNow.AddMinutes(1).ToUnixTimeMilliseconds(), token])!, Is.EqualTo(1));
+        Assert.That(
+            await (ValueTask<long?>)collect.Invoke(pages, [DateTimeOffset.UtcNow.AddMinutes(1).ToUnixTimeMilliseconds(), token])!,
+            Is.EqualTo(1)
+        );
     }
 
     [Test]
@@ -164,14 +212,22 @@ internal sealed class ClientTests
     public async Task RedisCliAndRedisBenchmark_InClusterMode_UseAllNodes(CancellationToken token)
     {
         string[] server = ["-h", "127.0.0.1", "-p", $"{_nodes.PortOf(0)}", "-a", "secret"];
-        Task<string> CliAsync(params string[] words) => ChildProcess.RunAsync("redis-cli", [.. server, "--no-auth-warning", .. words], token);
+        Task<string> CliAsync(params string[] words) =>
+            ChildProcess.RunAsync("redis-cli", [.. server, "--no-auth-warning", .. words], token);
         await RedisNodes.UntilAsync(async () => (await CliAsync("cluster", "info")).Contains("cluster_size:3", StringComparison.Ordinal));
         Assert.That(await CliAsync("-c", "set", "product:42", "tea"), Is.EqualTo("OK\n"));
         Assert.That(await CliAsync("-3", "get", "product:42"), Is.EqualTo("tea\n"));
         Assert.That(await CliAsync("--scan"), Is.EqualTo("product:42\n"));
 
-        var output = await ChildProcess.RunAsync("redis-benchmark", [.. server, "--cluster", "-n", "300", "-c", "6", "-t", "set,get", "--csv"], token);
-        Assert.That(output, Does.Contain("Cluster has 3 master nodes").And.Contain("\"SET\",").And.Contain("\"GET\",").And.Not.Contain("error").IgnoreCase);
+        var output = await ChildProcess.RunAsync(
+            "redis-benchmark",
+            [.. server, "--cluster", "-n", "300", "-c", "6", "-t", "set,get", "--csv"],
+            token
+        );
+        Assert.That(
+            output,
+            Does.Contain("Cluster has 3 master nodes").And.Contain("\"SET\",").And.Contain("\"GET\",").And.Not.Contain("error").IgnoreCase
+        );
     }
 
     public static async Task<T> UntilAnsweredAsync<T>(Func<Task<T>> ask, CancellationToken token)
@@ -186,20 +242,19 @@ internal sealed class ClientTests
             {
                 await Task.Delay(50, token);
             }
-            catch (TimeoutException) when (!token.IsCancellationRequested)
-            {
-            }
+            catch (TimeoutException) when (!token.IsCancellationRequested) { }
         }
     }
 
     private async Task<ConnectionMultiplexer> ConnectAsync(int node) => await ConnectionMultiplexer.ConnectAsync(Configure(node));
 
-    private ConfigurationOptions Configure(int node) => new()
-    {
-        EndPoints = { $"127.0.0.1:{_nodes.PortOf(node)}" },
-        Password = "secret",
-        ConnectTimeout = 30_000,
-        SyncTimeout = 30_000,
-        AsyncTimeout = 30_000,
-    };
+    private ConfigurationOptions Configure(int node) =>
+        new()
+        {
+            EndPoints = { $"127.0.0.1:{_nodes.PortOf(node)}" },
+            Password = "secret",
+            ConnectTimeout = 30_000,
+            SyncTimeout = 30_000,
+            AsyncTimeout = 30_000,
+        };
 }

@@ -31,7 +31,9 @@ internal sealed class ClusterTests
     [Test]
     public async Task Writes_WhoseReadIsNotAnswered_FailAlthoughReadsMiss()
     {
-        await using var nodes = await RedisNodes.StartAsync(2, register: static (_, services) => services.Configure<DistCacheOptions>(static options => options.Replication.OnReadFailure = OnReadFailure.Miss));
+        await using var nodes = await RedisNodes.StartAsync(2, register: static (_, services) =>
+            services.Configure<DistCacheOptions>(static options => options.Replication.OnReadFailure = OnReadFailure.Miss)
+        );
         using var client = await nodes.ConnectAsync();
         await client.AskAsync("SET", "k", "v");
         nodes.NodeOf(0).Engine.Reads.Close();
@@ -46,13 +48,19 @@ internal sealed class ClusterTests
     public async Task Removals_OfAKeyThatOnlyASilentMemberMayHave_AreRefused()
     {
         await using var nodes = await RedisNodes.StartAsync(2, register: static (_, services) =>
-            services.Configure<DistCacheOptions>(static options => (options.Replication.MinimumMembers, options.Replication.ReplicaCount) = (2, 0)));
+            services.Configure<DistCacheOptions>(static options =>
+                (options.Replication.MinimumMembers, options.Replication.ReplicaCount) = (2, 0)
+            )
+        );
         using var client = await nodes.ConnectAsync(1);
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
         var address = new PeerAddress("127.0.0.1", ((IPEndPoint)silent.LocalEndpoint).Port);
         var routingManager = nodes.NodeOf(1).Engine.Routing;
-        routingManager.Silent.Merge([new SilentOwner(new NodeIdentity(NodeName.Parse("silent"), 1), address, SlotSet.All(), 0, 300_000)], routingManager.Current);
+        routingManager.Silent.Merge(
+            [new SilentOwner(new NodeIdentity(NodeName.Parse("silent"), 1), address, SlotSet.All(), 0, 300_000)],
+            routingManager.Current
+        );
 
         var key = Keys.First(key => nodes.NodeOf(1).Engine.Reads.CanReadLocally(Slot.Of(Encoding.UTF8.GetBytes(key))));
         Assert.That(await client.AskAsync("SREM", key, "member"), Does.StartWith("-ERR nothing was changed"));
@@ -67,7 +75,10 @@ internal sealed class ClusterTests
         using var client = await nodes.ConnectAsync();
         var key = LedBy(nodes, 1);
         Assert.That(await client.AskAsync("GET", key), Is.EqualTo("$-1"));
-        Assert.That(await client.AskAsync("CLUSTER", "SLOTS"), Does.Contain("\"cache.invalid\", :7000").And.Contain("\"cache.invalid\", :7001"));
+        Assert.That(
+            await client.AskAsync("CLUSTER", "SLOTS"),
+            Does.Contain("\"cache.invalid\", :7000").And.Contain("\"cache.invalid\", :7001")
+        );
         Assert.That(await client.AskAsync("GET", LedBy(nodes, 0)), Is.EqualTo("$-1"));
 
         // While the other node is suspected, this one serves the command.
@@ -81,9 +92,13 @@ internal sealed class ClusterTests
     [Platform("Linux")]
     public async Task Map_OfPortsOnLoopback_HasOnlyThoseOfTheSameMachine()
     {
-        await using var nodes = await RedisNodes.StartAsync(2, register: static (i, services) => services.Configure<DistCacheOptions>(options => options.Cluster.Listen = $"127.0.0.{i + 2}:0"));
+        await using var nodes = await RedisNodes.StartAsync(2, register: static (i, services) =>
+            services.Configure<DistCacheOptions>(options => options.Cluster.Listen = $"127.0.0.{i + 2}:0")
+        );
         var other = nodes.NodeOf(1).Engine.Routing.Current.View.Self.Record.Identity;
-        await RedisNodes.UntilAsync(async () => await nodes.NodeOf(0).Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null);
+        await RedisNodes.UntilAsync(async () =>
+            await nodes.NodeOf(0).Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null
+        );
         using var client = await nodes.ConnectAsync();
         Assert.That(await client.AskAsync("CLUSTER", "SLOTS"), Does.StartWith($"*[*[:0, :16383, *[\"127.0.0.1\", :{nodes.PortOf(0)},"));
         Assert.That(await client.AskAsync("GET", LedBy(nodes, 1)), Is.EqualTo("$-1"));
@@ -131,7 +146,8 @@ internal sealed class ClusterTests
         Assert.That((await client.ScanAsync()).Distinct(), Is.EquivalentTo(Keys));
     }
 
-    private static async Task FillAsync(PlainClient client) => Assert.That(await client.AskAsync(["MSET", .. Keys.SelectMany(static key => new[] { key, "v" })]), Is.EqualTo("+OK"));
+    private static async Task FillAsync(PlainClient client) =>
+        Assert.That(await client.AskAsync(["MSET", .. Keys.SelectMany(static key => new[] { key, "v" })]), Is.EqualTo("+OK"));
 
     private static string LedBy(RedisNodes nodes, int index)
     {

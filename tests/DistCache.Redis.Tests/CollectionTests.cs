@@ -77,7 +77,10 @@ internal sealed class CollectionTests
         Assert.That(await hash.GetAsync("none"), Is.Null);
         Assert.That(await hash.RemoveAsync("city"), Is.True);
         Assert.That(await hash.CountAsync(), Is.EqualTo(2));
-        Assert.That(async () => await hash.IncrementAsync("name"), Throws.InvalidOperationException.With.Message.EqualTo("The hash was not changed: hash value is not an integer."));
+        Assert.That(
+            async () => await hash.IncrementAsync("name"),
+            Throws.InvalidOperationException.With.Message.EqualTo("The hash was not changed: hash value is not an integer.")
+        );
     }
 
     [Test]
@@ -87,11 +90,20 @@ internal sealed class CollectionTests
         Assert.That(await set.AddAsync([("a", 1.5), ("b", double.PositiveInfinity), ("c", 1e20)]), Is.EqualTo(3));
         Assert.That(await set.AddAsync("a", 2), Is.False);
         Assert.That(await set.IncrementAsync("d", -0.25), Is.EqualTo(-0.25));
-        Assert.That(await _client.AskAsync("ZRANGE", "scores", "0", "-1", "WITHSCORES"), Is.EqualTo("*[\"d\", \"-0.25\", \"a\", \"2\", \"c\", \"1e+20\", \"b\", \"inf\"]"));
+        Assert.That(
+            await _client.AskAsync("ZRANGE", "scores", "0", "-1", "WITHSCORES"),
+            Is.EqualTo("*[\"d\", \"-0.25\", \"a\", \"2\", \"c\", \"1e+20\", \"b\", \"inf\"]")
+        );
         await _client.AskAsync("ZADD", "scores", "7", "e");
-        Assert.That(await set.GetRangeAsync(0, 1, descending: true), Is.EqualTo(new (RedisItem, double)[] { ("b", double.PositiveInfinity), ("c", 1e20) }));
+        Assert.That(
+            await set.GetRangeAsync(0, 1, descending: true),
+            Is.EqualTo(new (RedisItem, double)[] { ("b", double.PositiveInfinity), ("c", 1e20) })
+        );
         Assert.That(await set.GetByScoreAsync(2, 7), Is.EqualTo(new (RedisItem, double)[] { ("a", 2), ("e", 7) }));
-        Assert.That((await set.GetRankAsync("d"), await set.GetRankAsync("d", descending: true), await set.GetRankAsync("none")), Is.EqualTo((0, 4, (int?)null)));
+        Assert.That(
+            (await set.GetRankAsync("d"), await set.GetRankAsync("d", descending: true), await set.GetRankAsync("none")),
+            Is.EqualTo((0, 4, (int?)null))
+        );
         Assert.That((await set.GetScoreAsync("e"), await set.GetScoreAsync("none")), Is.EqualTo((7.0, (double?)null)));
         Assert.That(await set.RemoveByScoreAsync(double.NegativeInfinity, 2), Is.EqualTo(2));
         Assert.That(await set.RemoveAsync("b"), Is.True);
@@ -104,7 +116,10 @@ internal sealed class CollectionTests
         await _client.AskAsync("SET", "text", "x");
         Assert.That(
             async () => await _cache.RedisList("text").AddLastAsync("a"),
-            Throws.InvalidOperationException.With.Message.EqualTo("The key holds a string, and a list was expected. Use another key, or remove the entry first."));
+            Throws.InvalidOperationException.With.Message.EqualTo(
+                "The key holds a string, and a list was expected. Use another key, or remove the entry first."
+            )
+        );
         Assert.That(await _client.AskAsync("GET", "text"), Is.EqualTo("\"x\""));
     }
 
@@ -112,12 +127,27 @@ internal sealed class CollectionTests
     public async Task BadInput_IsRefused()
     {
         Assert.That(() => _cache.RedisSet(null!), Throws.ArgumentNullException);
-        Assert.That(async () => await _cache.RedisSet("bad").AddAsync((string)null!), Throws.ArgumentException.With.Message.Contains("is null"));
+        Assert.That(
+            async () => await _cache.RedisSet("bad").AddAsync((string)null!),
+            Throws.ArgumentException.With.Message.Contains("is null")
+        );
         Assert.That(async () => await _cache.RedisSet("bad").AddAsync(["a", (string)null!]), Throws.ArgumentException);
-        Assert.That(async () => await _cache.RedisSortedSet("bad").AddAsync("a", double.NaN), Throws.ArgumentException.With.Message.Contains("NaN"));
-        Assert.That(async () => await _cache.RedisSet(new string('k', 5_000)).AddAsync("a"), Throws.ArgumentException.With.Message.Contains("5000 bytes"));
-        Assert.That(async () => await _cache.RedisList("bad").AddLastAsync(new byte[64 << 20]), Throws.ArgumentException.With.Message.Contains("Memory.MaximumValueBytes"));
-        Assert.That(async () => await _cache.RedisSet("bad").AddAsync("a", new CancellationToken(canceled: true)), Throws.InstanceOf<OperationCanceledException>());
+        Assert.That(
+            async () => await _cache.RedisSortedSet("bad").AddAsync("a", double.NaN),
+            Throws.ArgumentException.With.Message.Contains("NaN")
+        );
+        Assert.That(
+            async () => await _cache.RedisSet(new string('k', 5_000)).AddAsync("a"),
+            Throws.ArgumentException.With.Message.Contains("5000 bytes")
+        );
+        Assert.That(
+            async () => await _cache.RedisList("bad").AddLastAsync(new byte[64 << 20]),
+            Throws.ArgumentException.With.Message.Contains("Memory.MaximumValueBytes")
+        );
+        Assert.That(
+            async () => await _cache.RedisSet("bad").AddAsync("a", new CancellationToken(canceled: true)),
+            Throws.InstanceOf<OperationCanceledException>()
+        );
         Assert.That(await _cache.RedisSortedSet("bad").AddAsync([]), Is.Zero);
         Assert.That(await _client.AskAsync("EXISTS", "bad"), Is.EqualTo(":0"));
 
@@ -138,9 +168,16 @@ internal sealed class CollectionTests
     [Test]
     public async Task WhenCreated_CountsForNewCollectionsOnly()
     {
-        await _cache.RedisList("short", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(100) }).AddLastAsync("a");
-        await _cache.RedisList("short", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(10_000) }).AddLastAsync("b");
-        Assert.That(await _client.AskAsync("TTL", "short"), Is.AnyOf(Enumerable.Range(1, 100).Select(static seconds => $":{seconds}").ToArray()));
+        await _cache
+            .RedisList("short", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(100) })
+            .AddLastAsync("a");
+        await _cache
+            .RedisList("short", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(10_000) })
+            .AddLastAsync("b");
+        Assert.That(
+            await _client.AskAsync("TTL", "short"),
+            Is.AnyOf(Enumerable.Range(1, 100).Select(static seconds => $":{seconds}").ToArray())
+        );
         await _cache.RedisList("long").AddLastAsync("a");
         Assert.That(await _client.AskAsync("TTL", "long"), Is.EqualTo(":-1"));
     }
@@ -151,7 +188,10 @@ internal sealed class CollectionTests
         await _cache.RedisList("other").AddLastAsync("from another node");
         var cache = InterruptedCache.Of(_cache, async () => await _cache.SetAsync("shared", (await _cache.GetAsync("other"))!.Value));
         await Task.WhenAll(Enumerable.Range(0, 200).Select(async i => await cache.RedisList("shared").AddLastAsync($"{i}")));
-        Assert.That((await _cache.RedisList("shared").GetRangeAsync()).Select(static item => item.ToString()), Is.EquivalentTo([.. Enumerable.Range(0, 200).Select(static i => $"{i}"), "from another node"]));
+        Assert.That(
+            (await _cache.RedisList("shared").GetRangeAsync()).Select(static item => item.ToString()),
+            Is.EquivalentTo([.. Enumerable.Range(0, 200).Select(static i => $"{i}"), "from another node"])
+        );
     }
 
     /// <summary>A command that went on would find that the entry has changed, and be made again on top of the caller's next one.</summary>
@@ -166,7 +206,9 @@ internal sealed class CollectionTests
             await _cache.SetAsync("cancelled", (await _cache.GetAsync("newest"))!.Value);
         });
 
-        Assert.CatchAsync<OperationCanceledException>(async () => await cache.RedisHash("cancelled").SetAsync("field", "older", cancellation.Token));
+        Assert.CatchAsync<OperationCanceledException>(async () =>
+            await cache.RedisHash("cancelled").SetAsync("field", "older", cancellation.Token)
+        );
         Assert.That(await _cache.RedisHash("cancelled").GetAsync("field"), Is.EqualTo((RedisItem)"newest"));
     }
 

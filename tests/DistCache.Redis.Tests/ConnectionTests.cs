@@ -17,10 +17,17 @@ internal sealed class ConnectionTests
     public async Task Tls_WithResp3_ServesStackExchangeRedisAndNoPlainText()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        using var made = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256).CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
+        using var made = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256).CreateSelfSigned(
+            DateTimeOffset.UtcNow.AddDays(-1),
+            DateTimeOffset.UtcNow.AddDays(1)
+        );
         using var certificate = X509CertificateLoader.LoadPkcs12(made.Export(X509ContentType.Pkcs12), null);
-        await using var nodes = await RedisNodes.StartAsync(1, options => (options.Certificate, options.Password) = (certificate, "secret"));
-        var configuration = ConfigurationOptions.Parse($"127.0.0.1:{nodes.PortOf(0)},ssl=true,password=secret,protocol=resp3,connectTimeout=30000,asyncTimeout=30000");
+        await using var nodes = await RedisNodes.StartAsync(1, options =>
+            (options.Certificate, options.Password) = (certificate, "secret")
+        );
+        var configuration = ConfigurationOptions.Parse(
+            $"127.0.0.1:{nodes.PortOf(0)},ssl=true,password=secret,protocol=resp3,connectTimeout=30000,asyncTimeout=30000"
+        );
         configuration.CertificateValidation += (_, shown, _, _) => shown?.GetCertHashString() == certificate.Thumbprint;
         await using var client = await ConnectionMultiplexer.ConnectAsync(configuration);
         await client.GetDatabase().HashSetAsync("h", "a", 1);
@@ -34,7 +41,8 @@ internal sealed class ConnectionTests
     public async Task Messages_InResp3_ArePushedBetweenReplies()
     {
         await using var nodes = await RedisNodes.StartAsync(1);
-        using PlainClient client = await nodes.ConnectAsync(), sender = await nodes.ConnectAsync();
+        using PlainClient client = await nodes.ConnectAsync(),
+            sender = await nodes.ConnectAsync();
         await client.AskAsync("HELLO", "3");
         Assert.That(await client.AskAsync("SUBSCRIBE", "news"), Is.EqualTo(">[\"subscribe\", \"news\", :1]"));
         Assert.That(await client.AskAsync("GET", "k"), Is.EqualTo("_"));
@@ -47,7 +55,8 @@ internal sealed class ConnectionTests
     {
         using var server = await RedisServer.StartAsync();
         await using var nodes = await RedisNodes.StartAsync(1);
-        using PlainClient ours = await nodes.ConnectAsync(), redis = await PlainClient.ConnectAsync(server.Port);
+        using PlainClient ours = await nodes.ConnectAsync(),
+            redis = await PlainClient.ConnectAsync(server.Port);
         static string[] NumbersOf(string row) => [.. row.Split(", ").Where(static word => word[0] == ':').Take(4)];
         var all = await ours.AskAsync("COMMAND");
         foreach (var name in Commands.CommandTable.All.Select(static command => command.Name).Except(["delex"]))
@@ -93,8 +102,11 @@ internal sealed class ConnectionTests
     [Test]
     public async Task Password_NotSentInTime_EndsOnlyThatConnection()
     {
-        await using var nodes = await RedisNodes.StartAsync(1, static options => (options.Password, options.AuthenticationTimeout) = ("secret", TimeSpan.FromMilliseconds(300)));
-        using PlainClient known = await UntilAcceptedAsync(nodes, "AUTH", "secret"), silent = await nodes.ConnectAsync();
+        await using var nodes = await RedisNodes.StartAsync(1, static options =>
+            (options.Password, options.AuthenticationTimeout) = ("secret", TimeSpan.FromMilliseconds(300))
+        );
+        using PlainClient known = await UntilAcceptedAsync(nodes, "AUTH", "secret"),
+            silent = await nodes.ConnectAsync();
         Assert.That(await silent.ReadAsync(), Is.EqualTo("end"));
         Assert.That(await known.AskAsync("PING"), Is.EqualTo("+PONG"));
     }
@@ -103,13 +115,20 @@ internal sealed class ConnectionTests
     public async Task Password_GuessedAThousandTimes_IsRefusedAndLoggedRarely()
     {
         using var log = new PasswordLog();
-        await using var nodes = await RedisNodes.StartAsync(1, static options => (options.Password, options.DelayAfterWrongPassword) = ("secret", TimeSpan.Zero), register: log.Register);
+        await using var nodes = await RedisNodes.StartAsync(
+            1,
+            static options => (options.Password, options.DelayAfterWrongPassword) = ("secret", TimeSpan.Zero),
+            register: log.Register
+        );
         for (var connection = 0; connection < 100; connection++)
         {
             using var client = await nodes.ConnectAsync();
             for (var i = 0; i < 10; i++)
             {
-                Assert.That(await client.AskAsync(i % 2 == 0 ? ["AUTH", $"attempt {i}"] : ["HELLO", "3", "AUTH", "default", $"attempt {i}"]), Does.StartWith("-WRONGPASS"));
+                Assert.That(
+                    await client.AskAsync(i % 2 == 0 ? ["AUTH", $"attempt {i}"] : ["HELLO", "3", "AUTH", "default", $"attempt {i}"]),
+                    Does.StartWith("-WRONGPASS")
+                );
             }
 
             Assert.That(await client.ReadAsync(), Is.EqualTo("end"));
@@ -125,12 +144,18 @@ internal sealed class ConnectionTests
     public async Task Password_AfterAWrongOneFromTheSameAddress_Waits()
     {
         using var deadline = new CancellationTokenSource();
-        var check = new PasswordCheck(new RedisPortOptions { Password = "secret", DelayAfterWrongPassword = Timeout.InfiniteTimeSpan }, new PasswordLog());
+        var check = new PasswordCheck(
+            new RedisPortOptions { Password = "secret", DelayAfterWrongPassword = Timeout.InfiniteTimeSpan },
+            new PasswordLog()
+        );
         var wrong = check.IsRightAsync(IPAddress.Loopback, null, "wrong"u8.ToArray(), deadline.Token);
         await deadline.CancelAsync();
         await Assert.ThatAsync(() => wrong, Throws.InstanceOf<OperationCanceledException>());
         Assert.That(check.IsRightAsync(IPAddress.Loopback, null, "secret"u8.ToArray(), default).IsCompleted, Is.False);
-        Assert.That(await check.IsRightAsync(IPAddress.IPv6Loopback, null, "secret"u8.ToArray(), TestContext.CurrentContext.CancellationToken), Is.True);
+        Assert.That(
+            await check.IsRightAsync(IPAddress.IPv6Loopback, null, "secret"u8.ToArray(), TestContext.CurrentContext.CancellationToken),
+            Is.True
+        );
     }
 
     private static async Task<PlainClient> UntilAcceptedAsync(RedisNodes nodes, params string[] command)
@@ -165,7 +190,13 @@ internal sealed class ConnectionTests
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        )
         {
             if (eventId.Id == 900)
             {
@@ -173,8 +204,6 @@ internal sealed class ConnectionTests
             }
         }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

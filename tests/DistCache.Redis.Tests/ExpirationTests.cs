@@ -16,8 +16,18 @@ internal sealed class ExpirationTests
         clock.Advance(0.25);
         (string, string)[] steps =
         [
-            ("PTTL k", ":99750"), ("TTL k", ":100"), ("PEXPIRETIME k", ":1000000100000"), ("EXPIRETIME k", ":1000000100"), ("PEXPIRE k 99750 GT", ":0"), ("PEXPIRE k 99750 LT", ":0"),
-            ("PEXPIRE k 99751 GT", ":1"), ("EXPIREAT k 1000000010", ":1"), ("PTTL k", ":9750"), ("TIME", "*[\"1000000000\", \"250000\"]"), ("SET k v PXAT 1", "+OK"), ("GET k", "$-1"),
+            ("PTTL k", ":99750"),
+            ("TTL k", ":100"),
+            ("PEXPIRETIME k", ":1000000100000"),
+            ("EXPIRETIME k", ":1000000100"),
+            ("PEXPIRE k 99750 GT", ":0"),
+            ("PEXPIRE k 99750 LT", ":0"),
+            ("PEXPIRE k 99751 GT", ":1"),
+            ("EXPIREAT k 1000000010", ":1"),
+            ("PTTL k", ":9750"),
+            ("TIME", "*[\"1000000000\", \"250000\"]"),
+            ("SET k v PXAT 1", "+OK"),
+            ("GET k", "$-1"),
         ];
         foreach (var (command, reply) in steps)
         {
@@ -30,7 +40,13 @@ internal sealed class ExpirationTests
     {
         var clock = new StoppedClock();
         await using var nodes = await RedisNodes.StartAsync(1, register: clock.Register);
-        using var theirs = new RedisCache(new RedisCacheOptions { Configuration = $"127.0.0.1:{nodes.PortOf(0)},connectTimeout=30000,asyncTimeout=30000", InstanceName = "shop:" });
+        using var theirs = new RedisCache(
+            new RedisCacheOptions
+            {
+                Configuration = $"127.0.0.1:{nodes.PortOf(0)},connectTimeout=30000,asyncTimeout=30000",
+                InstanceName = "shop:",
+            }
+        );
         IDistributedCache ours = nodes.NodeOf(0).Cache;
         var options = new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromSeconds(seconds) };
         await (isTheirs ? theirs.SetStringAsync("session", "cart", options) : ours.SetStringAsync("shop:session", "cart", options));
@@ -50,7 +66,16 @@ internal sealed class ExpirationTests
         var clock = new StoppedClock();
         await using var nodes = await RedisNodes.StartAsync(1, register: clock.Register);
         using var client = await nodes.ConnectAsync();
-        await client.AskAsync("HMSET", "session", "absexp", $"{clock.GetUtcNow().AddSeconds(20).Ticks}", "sldexp", $"{10 * TimeSpan.TicksPerSecond}", "data", "cart");
+        await client.AskAsync(
+            "HMSET",
+            "session",
+            "absexp",
+            $"{clock.GetUtcNow().AddSeconds(20).Ticks}",
+            "sldexp",
+            $"{10 * TimeSpan.TicksPerSecond}",
+            "data",
+            "cart"
+        );
         await client.AskAsync("EXPIRE", "session", "10");
         foreach (var reply in new[] { "\"cart\"", "\"cart\"", "$-1" })
         {

@@ -10,7 +10,8 @@ internal sealed class MemoryLimitTests
     public async Task Subscriber_ThatDoesNotRead_IsDisconnectedAndOneThatReadsIsNot()
     {
         await using var nodes = await RedisNodes.StartAsync(1);
-        using PlainClient slow = await nodes.ConnectAsync(), fast = await nodes.ConnectAsync();
+        using PlainClient slow = await nodes.ConnectAsync(),
+            fast = await nodes.ConnectAsync();
         await slow.AskAsync("SUBSCRIBE", "news");
         await fast.AskAsync("SUBSCRIBE", "news");
         var message = new byte[Mebibyte.Length];
@@ -44,7 +45,8 @@ internal sealed class MemoryLimitTests
     public async Task Pipeline_OfLargeReplies_WaitsForTheClientToRead()
     {
         await using var nodes = await RedisNodes.StartAsync(1);
-        using PlainClient client = await nodes.ConnectAsync(), other = await nodes.ConnectAsync();
+        using PlainClient client = await nodes.ConnectAsync(),
+            other = await nodes.ConnectAsync();
         await client.AskAsync("SET", "k", Mebibyte);
         client.SendRaw(string.Concat(Enumerable.Repeat("GET k\r\n", 64)) + "INCR n\r\n");
         await client.ReadAsync();

@@ -81,7 +81,11 @@ internal sealed class PlainClient : IDisposable
             Assert.That(page, Is.LessThan(10_000));
             string[] words = [.. reply.Split('"').Where(static (_, i) => i % 2 == 1)];
             cursor = words[0];
-            Assert.That(ulong.Parse(cursor, CultureInfo.InvariantCulture), Is.LessThan(1UL << 53), "A number of JavaScript holds the cursor.");
+            Assert.That(
+                ulong.Parse(cursor, CultureInfo.InvariantCulture),
+                Is.LessThan(1UL << 53),
+                "A number of JavaScript holds the cursor."
+            );
             keys.AddRange(words[1..]);
         }
 

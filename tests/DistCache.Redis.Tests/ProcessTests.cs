@@ -22,18 +22,23 @@ internal sealed class ProcessTests
         await RedisNodes.UntilAsync(async () => await nodes.NodeOf(0).Cluster.IsSafeToStopAsync(token));
 
         using var script = ChildProcess.StartScript("follow.mjs", $"{nodes.PortOf(0)}");
-        await using var client = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{nodes.PortOf(0)},connectTimeout=30000,asyncTimeout=1000,configCheckSeconds=1");
+        await using var client = await ConnectionMultiplexer.ConnectAsync(
+            $"127.0.0.1:{nodes.PortOf(0)},connectTimeout=30000,asyncTimeout=1000,configCheckSeconds=1"
+        );
         Assert.That(client.GetEndPoints().Select(static address => $"{address}"), Does.Contain($"127.0.0.1:{port}"));
         Assert.That(await script.ReadLineAsync(token), Is.EqualTo("nodes 3"));
 
         var (database, rounds, last) = (client.GetDatabase(), 0, int.MaxValue);
-        var load = Task.Run(async () =>
-        {
-            for (; rounds < Volatile.Read(ref last); Interlocked.Increment(ref rounds))
+        var load = Task.Run(
+            async () =>
             {
-                await ForRoundAsync(rounds, key => database.StringSetAsync(key, key), token);
-            }
-        }, token);
+                for (; rounds < Volatile.Read(ref last); Interlocked.Increment(ref rounds))
+                {
+                    await ForRoundAsync(rounds, key => database.StringSetAsync(key, key), token);
+                }
+            },
+            token
+        );
         await RedisNodes.UntilAsync(() => Volatile.Read(ref rounds) > 2);
         third.Kill();
         Volatile.Write(ref last, Volatile.Read(ref rounds) + 3);
@@ -65,7 +70,9 @@ internal sealed class ProcessTests
                 }
             }
 
-            await RedisNodes.UntilAsync(async () => (await clients[0].AskAsync("INFO")).Contains("connected_clients:10000", StringComparison.Ordinal));
+            await RedisNodes.UntilAsync(async () =>
+                (await clients[0].AskAsync("INFO")).Contains("connected_clients:10000", StringComparison.Ordinal)
+            );
             using var next = await PlainClient.ConnectAsync(port);
             Assert.That(await next.ReadAsync(), Is.EqualTo("end"));
             Assert.That(await clients[1].AskAsync("GET", "n"), Is.EqualTo("\"10000\""));

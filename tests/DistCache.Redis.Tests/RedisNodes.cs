@@ -30,14 +30,26 @@ internal sealed class RedisNodes : IAsyncDisposable
     /// <param name="ports">Only so many nodes have a Redis port.</param>
     /// <param name="seed">Joins another cluster, and does not wait for slots.</param>
     public static async Task<RedisNodes> StartAsync(
-        int count, Action<RedisPortOptions>? configure = null, string listen = "127.0.0.1:0", Action<int, IServiceCollection>? register = null, int ports = int.MaxValue, string? seed = null)
+        int count,
+        Action<RedisPortOptions>? configure = null,
+        string listen = "127.0.0.1:0",
+        Action<int, IServiceCollection>? register = null,
+        int ports = int.MaxValue,
+        string? seed = null
+    )
     {
         var nodes = new RedisNodes();
         try
         {
             for (var i = 0; i < count; i++)
             {
-                await nodes.AddAsync(isAlone: count == 1 && seed is null, i > 0 ? nodes.Seed : seed, i < ports ? listen : null, configure, register);
+                await nodes.AddAsync(
+                    isAlone: count == 1 && seed is null,
+                    i > 0 ? nodes.Seed : seed,
+                    i < ports ? listen : null,
+                    configure,
+                    register
+                );
             }
 
             await UntilAsync(() => seed is not null || Enumerable.Range(0, count).All(i => nodes.IsSettled(i, count)));
@@ -62,13 +74,16 @@ internal sealed class RedisNodes : IAsyncDisposable
     }
 
     /// <summary>The node knows so many owners of slots, and has the entries of its own slots.</summary>
-    public bool IsSettled(int index, int owners) => NodeOf(index).Engine.Routing.Current is var routing && routing.Owners.Length == owners && routing.Import.PendingSlots().Count == 0;
+    public bool IsSettled(int index, int owners) =>
+        NodeOf(index).Engine.Routing.Current is var routing && routing.Owners.Length == owners && routing.Import.PendingSlots().Count == 0;
 
     /// <summary>Waits until the node names so many Redis ports.</summary>
     public async Task UntilNamesAsync(int index, int ports)
     {
         using var client = await ConnectAsync(index);
-        await UntilAsync(async () => (await client.AskAsync("CLUSTER", "INFO")).Contains($"cluster_size:{ports}\r", StringComparison.Ordinal));
+        await UntilAsync(async () =>
+            (await client.AskAsync("CLUSTER", "INFO")).Contains($"cluster_size:{ports}\r", StringComparison.Ordinal)
+        );
     }
 
     public async Task StopAsync(int index)
@@ -80,7 +95,11 @@ internal sealed class RedisNodes : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         // All ports first: right after a node has left, the next one may need seconds to withdraw its address.
-        await Task.WhenAll(_hosts.SelectMany(static host => host.Services.GetServices<IHostedService>().OfType<RedisPortService>()).Select(static port => port.DisposeAsync().AsTask()));
+        await Task.WhenAll(
+            _hosts
+                .SelectMany(static host => host.Services.GetServices<IHostedService>().OfType<RedisPortService>())
+                .Select(static port => port.DisposeAsync().AsTask())
+        );
         foreach (var host in _hosts)
         {
             using var timeout = new CancellationTokenSource(Patience);
@@ -89,7 +108,13 @@ internal sealed class RedisNodes : IAsyncDisposable
         }
     }
 
-    private async Task AddAsync(bool isAlone, string? seed, string? listen, Action<RedisPortOptions>? configure, Action<int, IServiceCollection>? register)
+    private async Task AddAsync(
+        bool isAlone,
+        string? seed,
+        string? listen,
+        Action<RedisPortOptions>? configure,
+        Action<int, IServiceCollection>? register
+    )
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.ClearProviders();

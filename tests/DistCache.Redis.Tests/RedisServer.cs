@@ -25,7 +25,12 @@ internal sealed class RedisServer : IDisposable
             Process process;
             try
             {
-                process = Process.Start(new ProcessStartInfo("redis-server", $"--port {port} --bind 127.0.0.1 --save \"\" --appendonly no") { RedirectStandardOutput = true })!;
+                process = Process.Start(
+                    new ProcessStartInfo("redis-server", $"--port {port} --bind 127.0.0.1 --save \"\" --appendonly no")
+                    {
+                        RedirectStandardOutput = true,
+                    }
+                )!;
             }
             catch (Win32Exception)
             {
@@ -73,9 +78,7 @@ internal sealed class RedisServer : IDisposable
                 using var client = await PlainClient.ConnectAsync(Port);
                 return await client.AskAsync("PING") == "+PONG";
             }
-            catch (SocketException)
-            {
-            }
+            catch (SocketException) { }
         }
 
         return false;

@@ -23,7 +23,24 @@ internal sealed partial class SameAsRedisTests
     private const long Step = 10_000;
 
     private static readonly string[] Keys = ["{a}", "b", "{a}1", "k3", "", "key with blanks\r\n"];
-    private static readonly string[] Values = ["", "0", "1", "-7", "10", "3.5", "007", "+1", "9223372036854775807", "text", "\0\xff", "inf", "nan", "1e3", "x y"];
+    private static readonly string[] Values =
+    [
+        "",
+        "0",
+        "1",
+        "-7",
+        "10",
+        "3.5",
+        "007",
+        "+1",
+        "9223372036854775807",
+        "text",
+        "\0\xff",
+        "inf",
+        "nan",
+        "1e3",
+        "x y",
+    ];
     private static readonly string[] Members = ["m", "n", "o", "p", "1", ""];
     private static readonly string[] Numbers = ["0", "1", "-1", "2", "-2", "5", "100", "-100", "9223372036854775807", "x", "1.5"];
 
@@ -36,17 +53,133 @@ internal sealed partial class SameAsRedisTests
     /// </summary>
     private static readonly string[] Templates =
     [
-        "GET K", "SET K V", "SET K V NX|XX|GET|KEEPTTL|XY", "SET K V EX S", "SET K V EX E", "SETNX K V", "GETSET K V", "GETDEL K", "SETEX K E V", "MGET K K K", "MSET K V K V", "MSET K V K", "APPEND K V",
-        "STRLEN K", "GETRANGE K N N", "INCR K", "DECR K", "INCRBY K N", "DECRBY K N", "INCRBYFLOAT K F", "DEL K K", "UNLINK K", "EXISTS K K", "TYPE K", "EXPIRE K S", "EXPIRE K E", "EXPIRE K S NX|XX|GT|LT|XY",
-        "PERSIST K", "TTL K", "HSET K M V M V", "HSET K M", "HMSET K M V", "HSETNX K M V", "HGET K M", "HMGET K M M", "HGETALL K", "HDEL K M M", "HEXISTS K M", "HLEN K", "HKEYS K", "HVALS K", "HSTRLEN K M",
-        "HINCRBY K M N", "HINCRBYFLOAT K M F", "LPUSH K V V", "RPUSH K V V", "LPUSHX K V", "RPUSHX K V", "LPOP K", "RPOP K", "LPOP K N", "LLEN K", "LRANGE K N N", "LINDEX K N", "LSET K N V", "LREM K N V", "LTRIM K N N",
-        "RPOPLPUSH A B", "LMOVE A|B A|B LEFT|RIGHT|UP LEFT|RIGHT", "SADD K M M", "SREM K M", "SMEMBERS K", "SISMEMBER K M", "SMISMEMBER K M M", "SCARD K", "ZADD K F M F M", "ZADD K NX|XX|GT|LT|CH F M", "ZADD K INCR F M",
-        "ZADD K F", "ZINCRBY K F M", "ZREM K M", "ZSCORE K M", "ZMSCORE K M M", "ZCARD K", "ZRANK K M", "ZREVRANK K M", "ZCOUNT K F F", "ZRANGE K N N", "ZRANGE K N N REV|WITHSCORES", "ZRANGE K F F BYSCORE",
-        "ZRANGE K F F BYSCORE LIMIT N N", "ZREVRANGE K N N", "ZRANGEBYSCORE K F F WITHSCORES", "ZREVRANGEBYSCORE K F F", "ZREMRANGEBYSCORE K F F", "ZREMRANGEBYRANK K N N", "ZPOPMIN K", "ZPOPMAX K N", "NOSUCH K V",
-        "GET", "GET K V", "ECHO V", "PING", "SELECT 0", "SETEX K S V", "PSETEX K MS|E V", "SET K V PX MS|E", "SET K V EXAT @S|E|1", "SET K V PXAT @MS|E|1", "GETEX K", "GETEX K PERSIST|XY", "GETEX K EX S|E",
-        "GETEX K PX MS|E", "GETEX K EXAT @S|1", "GETEX K PXAT @MS|1", "PEXPIRE K MS|E", "PEXPIRE K MS NX|XX|GT|LT", "EXPIREAT K @S|E|1", "EXPIREAT K @S NX|XX|GT|LT", "PEXPIREAT K @MS|E|1", "PTTL K",
-        "EXPIRE|PEXPIRE|EXPIREAT K 9223372036854775807", "SETEX|PSETEX K 9223372036854775807 V", "SET K V EX|PX 9223372036854775807", "EXPIRETIME K", "PEXPIRETIME K", "TOUCH K K", "SPOP K",
-        "SPOP K 0|100|-1|x", "HSCAN|SSCAN|ZSCAN K 0|x COUNT 1000|0|x", "HSCAN|SSCAN|ZSCAN K 0 MATCH|XY *|m|[n-p]|? COUNT 1000", "MULTI", "MULTI", "EXEC", "DISCARD", "UNWATCH", "PUBLISH K V",
+        "GET K",
+        "SET K V",
+        "SET K V NX|XX|GET|KEEPTTL|XY",
+        "SET K V EX S",
+        "SET K V EX E",
+        "SETNX K V",
+        "GETSET K V",
+        "GETDEL K",
+        "SETEX K E V",
+        "MGET K K K",
+        "MSET K V K V",
+        "MSET K V K",
+        "APPEND K V",
+        "STRLEN K",
+        "GETRANGE K N N",
+        "INCR K",
+        "DECR K",
+        "INCRBY K N",
+        "DECRBY K N",
+        "INCRBYFLOAT K F",
+        "DEL K K",
+        "UNLINK K",
+        "EXISTS K K",
+        "TYPE K",
+        "EXPIRE K S",
+        "EXPIRE K E",
+        "EXPIRE K S NX|XX|GT|LT|XY",
+        "PERSIST K",
+        "TTL K",
+        "HSET K M V M V",
+        "HSET K M",
+        "HMSET K M V",
+        "HSETNX K M V",
+        "HGET K M",
+        "HMGET K M M",
+        "HGETALL K",
+        "HDEL K M M",
+        "HEXISTS K M",
+        "HLEN K",
+        "HKEYS K",
+        "HVALS K",
+        "HSTRLEN K M",
+        "HINCRBY K M N",
+        "HINCRBYFLOAT K M F",
+        "LPUSH K V V",
+        "RPUSH K V V",
+        "LPUSHX K V",
+        "RPUSHX K V",
+        "LPOP K",
+        "RPOP K",
+        "LPOP K N",
+        "LLEN K",
+        "LRANGE K N N",
+        "LINDEX K N",
+        "LSET K N V",
+        "LREM K N V",
+        "LTRIM K N N",
+        "RPOPLPUSH A B",
+        "LMOVE A|B A|B LEFT|RIGHT|UP LEFT|RIGHT",
+        "SADD K M M",
+        "SREM K M",
+        "SMEMBERS K",
+        "SISMEMBER K M",
+        "SMISMEMBER K M M",
+        "SCARD K",
+        "ZADD K F M F M",
+        "ZADD K NX|XX|GT|LT|CH F M",
+        "ZADD K INCR F M",
+        "ZADD K F",
+        "ZINCRBY K F M",
+        "ZREM K M",
+        "ZSCORE K M",
+        "ZMSCORE K M M",
+        "ZCARD K",
+        "ZRANK K M",
+        "ZREVRANK K M",
+        "ZCOUNT K F F",
+        "ZRANGE K N N",
+        "ZRANGE K N N REV|WITHSCORES",
+        "ZRANGE K F F BYSCORE",
+        "ZRANGE K F F BYSCORE LIMIT N N",
+        "ZREVRANGE K N N",
+        "ZRANGEBYSCORE K F F WITHSCORES",
+        "ZREVRANGEBYSCORE K F F",
+        "ZREMRANGEBYSCORE K F F",
+        "ZREMRANGEBYRANK K N N",
+        "ZPOPMIN K",
+        "ZPOPMAX K N",
+        "NOSUCH K V",
+        "GET",
+        "GET K V",
+        "ECHO V",
+        "PING",
+        "SELECT 0",
+        "SETEX K S V",
+        "PSETEX K MS|E V",
+        "SET K V PX MS|E",
+        "SET K V EXAT @S|E|1",
+        "SET K V PXAT @MS|E|1",
+        "GETEX K",
+        "GETEX K PERSIST|XY",
+        "GETEX K EX S|E",
+        "GETEX K PX MS|E",
+        "GETEX K EXAT @S|1",
+        "GETEX K PXAT @MS|1",
+        "PEXPIRE K MS|E",
+        "PEXPIRE K MS NX|XX|GT|LT",
+        "EXPIREAT K @S|E|1",
+        "EXPIREAT K @S NX|XX|GT|LT",
+        "PEXPIREAT K @MS|E|1",
+        "PTTL K",
+        "EXPIRE|PEXPIRE|EXPIREAT K 9223372036854775807",
+        "SETEX|PSETEX K 9223372036854775807 V",
+        "SET K V EX|PX 9223372036854775807",
+        "EXPIRETIME K",
+        "PEXPIRETIME K",
+        "TOUCH K K",
+        "SPOP K",
+        "SPOP K 0|100|-1|x",
+        "HSCAN|SSCAN|ZSCAN K 0|x COUNT 1000|0|x",
+        "HSCAN|SSCAN|ZSCAN K 0 MATCH|XY *|m|[n-p]|? COUNT 1000",
+        "MULTI",
+        "MULTI",
+        "EXEC",
+        "DISCARD",
+        "UNWATCH",
+        "PUBLISH K V",
     ];
 
     private static readonly string[] Unordered = ["SMEMBERS", "SPOP", "SSCAN", "ZSCAN"];
@@ -63,8 +196,13 @@ internal sealed partial class SameAsRedisTests
         string[] aboutTheConnection = ["HELLO", "AUTH", "CLIENT", "RESET", "QUIT", "SUBSCRIBE", "UNSUBSCRIBE"];
         string[] lua = ["EVAL", "EVALSHA", "SCRIPT"];
         string[] notInRedis7 = ["DELEX"];
-        var missing = CommandTable.All.Select(static command => command.Name.ToUpperInvariant()).Except(Templates.SelectMany(static template => template.Split(' ')[0].Split('|')));
-        Assert.That(missing, Is.EquivalentTo(besideTemplates.Concat(aboutTheServer).Concat(aboutTheConnection).Concat(lua).Concat(notInRedis7)));
+        var missing = CommandTable
+            .All.Select(static command => command.Name.ToUpperInvariant())
+            .Except(Templates.SelectMany(static template => template.Split(' ')[0].Split('|')));
+        Assert.That(
+            missing,
+            Is.EquivalentTo(besideTemplates.Concat(aboutTheServer).Concat(aboutTheConnection).Concat(lua).Concat(notInRedis7))
+        );
     }
 
     [Test]
@@ -75,18 +213,29 @@ internal sealed partial class SameAsRedisTests
         using var redis = await PlainClient.ConnectAsync(server.Port);
         using var ours = await nodes.ConnectAsync();
         var rounds = int.Parse(Environment.GetEnvironmentVariable("DISTCACHE_ROUNDS") ?? "1", CultureInfo.InvariantCulture);
-        var first = int.Parse(Environment.GetEnvironmentVariable("DISTCACHE_SEED") ?? $"{TestContext.CurrentContext.Random.Next(1 << 29)}", CultureInfo.InvariantCulture);
+        var first = int.Parse(
+            Environment.GetEnvironmentVariable("DISTCACHE_SEED") ?? $"{TestContext.CurrentContext.Random.Next(1 << 29)}",
+            CultureInfo.InvariantCulture
+        );
         List<string> differences = [];
         for (var seed = first; seed < first + rounds; seed++)
         {
             var flush = protocol == 2 ? "FLUSHALL" : "FLUSHDB";
             Assert.That(await ours.AskAsync(flush), Is.EqualTo(await redis.AskAsync(flush)));
-            differences.AddRange((await Task.WhenAll(Enumerable.Range(0, 3).Select(client => FindDifferenceAsync(server, nodes, protocol, seed, client)))).OfType<string>());
+            differences.AddRange(
+                (
+                    await Task.WhenAll(Enumerable.Range(0, 3).Select(client => FindDifferenceAsync(server, nodes, protocol, seed, client)))
+                ).OfType<string>()
+            );
             if (differences.Count == 0)
             {
                 foreach (var options in new string[][] { [], ["MATCH", "*a*", "COUNT", "2"], ["TYPE", "string"] })
                 {
-                    Assert.That((await ours.ScanAsync(options)).Distinct(), Is.EquivalentTo((await redis.ScanAsync(options)).Distinct()), $"DISTCACHE_SEED={seed}");
+                    Assert.That(
+                        (await ours.ScanAsync(options)).Distinct(),
+                        Is.EquivalentTo((await redis.ScanAsync(options)).Distinct()),
+                        $"DISTCACHE_SEED={seed}"
+                    );
                 }
             }
         }
@@ -97,9 +246,15 @@ internal sealed partial class SameAsRedisTests
     /// <summary>One client with keys of its own. It changes the node after each command or transaction.</summary>
     private async Task<string?> FindDifferenceAsync(RedisServer server, RedisNodes nodes, int protocol, int seed, int client)
     {
-        using PlainClient redis = await PlainClient.ConnectAsync(server.Port), first = await nodes.ConnectAsync(0), second = await nodes.ConnectAsync(1), third = await nodes.ConnectAsync(2);
+        using PlainClient redis = await PlainClient.ConnectAsync(server.Port),
+            first = await nodes.ConnectAsync(0),
+            second = await nodes.ConnectAsync(1),
+            third = await nodes.ConnectAsync(2);
         PlainClient[] ports = [first, second, third];
-        Assert.That(await Task.WhenAll(ports.Append(redis).Select(port => port.AskAsync("HELLO", $"{protocol}"))), Has.All.Contain($"\"proto\", :{protocol}"));
+        Assert.That(
+            await Task.WhenAll(ports.Append(redis).Select(port => port.AskAsync("HELLO", $"{protocol}"))),
+            Has.All.Contain($"\"proto\", :{protocol}")
+        );
         var random = new Random((3 * seed) + client);
         List<string> sent = [];
         foreach (var group in MakeGroups(random, new string('#', client)).Take(CommandsPerClient))
@@ -134,7 +289,8 @@ internal sealed partial class SameAsRedisTests
     {
         if (Times.Contains(command) && long.TryParse(reply.TrimStart(':'), CultureInfo.InvariantCulture, out var time) && time > 0)
         {
-            var seconds = (command[0] == 'P' ? time / 1_000 : time) - (command.EndsWith("TIME", StringComparison.Ordinal) ? _startSeconds : 0);
+            var seconds =
+                (command[0] == 'P' ? time / 1_000 : time) - (command.EndsWith("TIME", StringComparison.Ordinal) ? _startSeconds : 0);
             return $"{(seconds + (Step / 2)) / Step} steps";
         }
 
@@ -143,7 +299,10 @@ internal sealed partial class SameAsRedisTests
 
     /// <summary>Before version 7.2 Redis wrote more digits than are needed to read the same number.</summary>
     private static string Shorten(string reply) =>
-        LongFraction().Replace(reply, static number => double.Parse(number.Value, CultureInfo.InvariantCulture).ToString("R", CultureInfo.InvariantCulture));
+        LongFraction()
+            .Replace(reply, static number =>
+                double.Parse(number.Value, CultureInfo.InvariantCulture).ToString("R", CultureInfo.InvariantCulture)
+            );
 
     [GeneratedRegex(@"-?\d+\.\d{10,}")]
     private static partial Regex LongFraction();
@@ -152,7 +311,16 @@ internal sealed partial class SameAsRedisTests
     private static string Sort(string reply, int together)
     {
         var start = reply.LastIndexOf('[') + 1;
-        return reply[..start] + string.Join(", ", reply[start..].TrimEnd(']').Split(", ").Chunk(together).Select(static words => string.Join(' ', words)).Order(StringComparer.Ordinal));
+        return reply[..start]
+            + string.Join(
+                ", ",
+                reply[start..]
+                    .TrimEnd(']')
+                    .Split(", ")
+                    .Chunk(together)
+                    .Select(static words => string.Join(' ', words))
+                    .Order(StringComparer.Ordinal)
+            );
     }
 
     /// <summary>Single commands and whole transactions, without end.</summary>
@@ -169,8 +337,19 @@ internal sealed partial class SameAsRedisTests
             }
 
             // Replies that need more than a comparison stay outside.
-            var queued = Enumerable.Range(0, random.Next(6)).Select(_ => Make(Pick(Templates))).Where(static words => !Unordered.Concat(Times).Concat(Floats).Contains(words[0]));
-            yield return [Make("WATCH K K"), Make("SET K V"), Make("WATCH K"), command, .. queued.Where(static words => words[0] != "MULTI"), Make("EXEC|EXEC|EXEC|DISCARD")];
+            var queued = Enumerable
+                .Range(0, random.Next(6))
+                .Select(_ => Make(Pick(Templates)))
+                .Where(static words => !Unordered.Concat(Times).Concat(Floats).Contains(words[0]));
+            yield return
+            [
+                Make("WATCH K K"),
+                Make("SET K V"),
+                Make("WATCH K"),
+                command,
+                .. queued.Where(static words => words[0] != "MULTI"),
+                Make("EXEC|EXEC|EXEC|DISCARD"),
+            ];
         }
 
         string Pick(string[] words) => words[random.Next(words.Length)];
@@ -178,23 +357,27 @@ internal sealed partial class SameAsRedisTests
         long Seconds() => ((random.Next(10) * 10 * CommandsPerClient) + ++lifetimes) * Step;
 
         string[] Make(string template) =>
-        [
-            .. template.Split(' ').Select(choice => Pick(choice.Split('|')) switch
-            {
-                "K" => prefix + Pick(Keys),
-                "A" => prefix + Keys[0],
-                "B" => prefix + Keys[2],
-                "V" => Pick(Values),
-                "M" => Pick(Members),
-                "N" => Pick(Numbers),
-                "E" => Pick(OddLifetimes),
-                "S" => $"{Seconds()}",
-                "MS" => $"{Seconds() * 1_000}",
-                "@S" => $"{_startSeconds + Seconds()}",
-                "@MS" => $"{(_startSeconds + Seconds()) * 1_000}",
-                "F" => Pick(["0", "1", "-1", "2", "5", "100", "0.1", "0.2", "1.5", "3e2", "(1", "-inf", "+inf", "x"]),
-                var word => word,
-            }),
-        ];
+            [
+                .. template
+                    .Split(' ')
+                    .Select(choice =>
+                        Pick(choice.Split('|')) switch
+                        {
+                            "K" => prefix + Pick(Keys),
+                            "A" => prefix + Keys[0],
+                            "B" => prefix + Keys[2],
+                            "V" => Pick(Values),
+                            "M" => Pick(Members),
+                            "N" => Pick(Numbers),
+                            "E" => Pick(OddLifetimes),
+                            "S" => $"{Seconds()}",
+                            "MS" => $"{Seconds() * 1_000}",
+                            "@S" => $"{_startSeconds + Seconds()}",
+                            "@MS" => $"{(_startSeconds + Seconds()) * 1_000}",
+                            "F" => Pick(["0", "1", "-1", "2", "5", "100", "0.1", "0.2", "1.5", "3e2", "(1", "-inf", "+inf", "x"]),
+                            var word => word,
+                        }
+                    ),
+            ];
     }
 }

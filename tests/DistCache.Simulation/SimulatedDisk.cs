@@ -89,28 +89,28 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
     {
         public string Name => $"/{life.Node.Name}";
 
-        public ValueTask<IReadOnlyList<string>> OpenAsync() => disk.Do<IReadOnlyList<string>>(life, () => [.. disk._files.Keys.Order(StringComparer.Ordinal)]);
+        public ValueTask<IReadOnlyList<string>> OpenAsync() =>
+            disk.Do<IReadOnlyList<string>>(life, () => [.. disk._files.Keys.Order(StringComparer.Ordinal)]);
 
-        public ValueTask<IDiskFile> CreateAsync(string name) => disk.Do<IDiskFile>(life, () => new OpenFile(disk, life, disk._files[name] = new Content()));
+        public ValueTask<IDiskFile> CreateAsync(string name) =>
+            disk.Do<IDiskFile>(life, () => new OpenFile(disk, life, disk._files[name] = new Content()));
 
         public ValueTask<IDiskFile> ReadAsync(string name) => disk.Do<IDiskFile>(life, () => new OpenFile(disk, life, disk._files[name]));
 
         public async ValueTask DeleteAsync(string name) => await disk.Do(life, () =>
-        {
-            if (disk._files.Remove(name, out var content))
             {
-                disk._deleted[name] = (content, life.Node.Simulation.Elapsed);
-            }
+                if (disk._files.Remove(name, out var content))
+                {
+                    disk._deleted[name] = (content, life.Node.Simulation.Elapsed);
+                }
 
-            return true;
-        });
+                return true;
+            });
 
         /// <summary>No node looks into a sub-folder, so a move is a deletion here. A loss of power may undo it in the same way.</summary>
         public ValueTask MoveAsync(string name, string subFolder) => DeleteAsync(name);
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 
     private sealed class OpenFile(SimulatedDisk disk, Life life, Content content) : IDiskFile
@@ -137,9 +137,7 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
             return count;
         }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 
     /// <summary>Completes after a while, if the process lives that long.</summary>

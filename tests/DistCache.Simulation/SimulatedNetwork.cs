@@ -88,7 +88,12 @@ internal sealed class SimulatedNetwork(Simulation simulation)
             Answer(life.Address, call, new PeerFault(FaultKind.Unreachable, "The channel broke."));
         }
 
-        foreach (var from in _channels.Keys.Where(channel => channel.To == life && !channel.From.IsOver).Select(channel => channel.From).ToArray())
+        foreach (
+            var from in _channels
+                .Keys.Where(channel => channel.To == life && !channel.From.IsOver)
+                .Select(channel => channel.From)
+                .ToArray()
+        )
         {
             if (Passes(this[life.Address, from.Address]))
             {
@@ -105,7 +110,11 @@ internal sealed class SimulatedNetwork(Simulation simulation)
     public void Send(Call call)
     {
         _calls.Add(call);
-        if (!call.Request.SkipsBackOff && _rests.TryGetValue((call.From, call.To, call.Request.Channel), out var rest) && simulation.Now < rest.Until)
+        if (
+            !call.Request.SkipsBackOff
+            && _rests.TryGetValue((call.From, call.To, call.Request.Channel), out var rest)
+            && simulation.Now < rest.Until
+        )
         {
             simulation.Schedule(TimeSpan.Zero, call.From, () => call.Complete(Refused));
             return;
@@ -216,8 +225,7 @@ internal sealed class SimulatedNetwork(Simulation simulation)
             ? Link.LongestStall * _random.NextDouble()
             : TimeSpan.Zero;
 
-    private TimeSpan Delay(Link link) =>
-        link.MinimumDelay + ((link.MaximumDelay - link.MinimumDelay) * _random.NextDouble());
+    private TimeSpan Delay(Link link) => link.MinimumDelay + ((link.MaximumDelay - link.MinimumDelay) * _random.NextDouble());
 }
 
 /// <summary>Until when a channel does not dial, after so many failures.</summary>

@@ -23,7 +23,12 @@ internal interface IProcess : IPeerHandler
 /// A machine on which one process after another runs: it starts, is paused, goes on, crashes, leaves, starts again.
 /// </summary>
 internal sealed class SimulatedNode(
-    Simulation simulation, int number, string name, PeerAddress address, Func<SimulatedNode, Seams, IProcess> compose)
+    Simulation simulation,
+    int number,
+    string name,
+    PeerAddress address,
+    Func<SimulatedNode, Seams, IProcess> compose
+)
 {
     private int _starts;
     private long _asleepSince;

@@ -116,7 +116,9 @@ internal sealed class Simulation : IDisposable
 
     public string Describe() =>
         $"\nSeed {Seed}, at {Elapsed}. Replay: DISTCACHE_SEED={Seed} dotnet test tests/DistCache.Simulation --filter \"FullyQualifiedName~{TestContext.CurrentContext.Test.MethodName}\"\n"
-        + string.Join('\n', _nodes.Select(node => node.Describe())) + "\n" + Trace;
+        + string.Join('\n', _nodes.Select(node => node.Describe()))
+        + "\n"
+        + Trace;
 
     public void Dispose() => SynchronizationContext.SetSynchronizationContext(_outerContext);
 

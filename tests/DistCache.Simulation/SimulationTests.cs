@@ -18,20 +18,21 @@ public sealed class SimulationTests
         });
         yield return Case("delay that elapses", async (time, _) => await Task.Delay(Second, time).ConfigureAwait(false));
         yield return Case("WhenAny", async (time, _) =>
-            await Task.WhenAny(Task.Delay(Second, time), new TaskCompletionSource().Task).ConfigureAwait(false));
+            await Task.WhenAny(Task.Delay(Second, time), new TaskCompletionSource().Task).ConfigureAwait(false)
+        );
         yield return Case("WhenAll", async (time, _) =>
-            await Task.WhenAll(Task.Delay(Second, time), Task.Delay(2 * Second, time)).ConfigureAwait(false));
+            await Task.WhenAll(Task.Delay(Second, time), Task.Delay(2 * Second, time)).ConfigureAwait(false)
+        );
         yield return Case("WaitAsync that is fulfilled", async (time, _) =>
-            await Task.Delay(Second, time).WaitAsync(2 * Second, time).ConfigureAwait(false));
+            await Task.Delay(Second, time).WaitAsync(2 * Second, time).ConfigureAwait(false)
+        );
         yield return Case("WaitAsync that times out", async (time, _) =>
         {
             try
             {
                 await new TaskCompletionSource().Task.WaitAsync(Second, time).ConfigureAwait(false);
             }
-            catch (TimeoutException)
-            {
-            }
+            catch (TimeoutException) { }
         });
         yield return Case("PeriodicTimer", async (time, _) =>
         {
@@ -63,9 +64,7 @@ public sealed class SimulationTests
             {
                 await Task.Delay(Second * 9, time, cancel.Token).ConfigureAwait(false);
             }
-            catch (OperationCanceledException)
-            {
-            }
+            catch (OperationCanceledException) { }
         });
         yield return Case("SemaphoreSlim", async (time, _) =>
         {
@@ -134,7 +133,11 @@ public sealed class SimulationTests
         to.Crash();
         Assert.That(Ask(cluster, from, to.Address), Is.InstanceOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.NotListening));
         to.Start();
-        Assert.That(Ask(cluster, from, to.Address), Is.InstanceOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.NotListening), "the channel rests");
+        Assert.That(
+            Ask(cluster, from, to.Address),
+            Is.InstanceOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.NotListening),
+            "the channel rests"
+        );
         Assert.That(Ask(cluster, from, to.Address, new ProbeRequest(to.Identity, [])), Is.InstanceOf<ProbeReply>(), "and is dialled anew");
         Assert.That(Ask(cluster, from, to.Address), Is.InstanceOf<ProbeReply>(), "which ends the rest");
         to.Crash(isMachineOff: true);

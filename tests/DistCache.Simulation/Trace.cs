@@ -24,7 +24,7 @@ internal sealed class Trace
 
     public void Write(TimeSpan at, string who, string what)
     {
-        var line = string.Create(CultureInfo.InvariantCulture, $"[{at.TotalSeconds,10:F3}] {who,-6} {what}");
+        var line = string.Create(CultureInfo.InvariantCulture, $"[{at.TotalSeconds, 10:F3}] {who, -6} {what}");
         foreach (var character in line)
         {
             Digest = (Digest ^ character) * 1_099_511_628_211;
@@ -53,7 +53,13 @@ internal sealed class TraceLogger(Simulation simulation, string node) : ILogger
 
     public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+    public void Log<TState>(
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    )
     {
         simulation.CheckThread();
         var line = exception is null ? formatter(state, exception) : $"{formatter(state, exception)} {exception}";

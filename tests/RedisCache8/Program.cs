@@ -12,4 +12,8 @@ foreach (var key in args[1..])
 }
 
 await cache.SetStringAsync("sliding", "from 8", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) });
-await cache.SetStringAsync("absolute", "from 8", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(5) });
+await cache.SetStringAsync(
+    "absolute",
+    "from 8",
+    new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(5) }
+);

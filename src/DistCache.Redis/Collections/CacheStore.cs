@@ -31,8 +31,15 @@ internal sealed class CacheStore : RedisStore
 
     /// <summary>The same entry for one command. A command that went on after its caller has cancelled could replace that caller's next one.</summary>
     private CacheStore(CacheStore entry, CancellationToken cancellationToken)
-        : base(entry.Time) => (_cache, _key, _keyBytes, _type, _whenCreated, Cancellation) =
-            (entry._cache, entry._key, entry._keyBytes, entry._type, entry._whenCreated, cancellationToken);
+        : base(entry.Time) =>
+        (_cache, _key, _keyBytes, _type, _whenCreated, Cancellation) = (
+            entry._cache,
+            entry._key,
+            entry._keyBytes,
+            entry._type,
+            entry._whenCreated,
+            cancellationToken
+        );
 
     protected override CancellationToken Cancellation { get; }
 
@@ -45,14 +52,22 @@ internal sealed class CacheStore : RedisStore
         cancellationToken.ThrowIfCancellationRequested();
         var name = Encoding.ASCII.GetBytes(command);
         var store = cancellationToken.CanBeCanceled ? new CacheStore(this, cancellationToken) : this;
-        var call = new CommandCall(CommandTable.Find(name)!, [name, _keyBytes, .. arguments.Select(static item => item.OrThrow())], store, client: null);
+        var call = new CommandCall(
+            CommandTable.Find(name)!,
+            [name, _keyBytes, .. arguments.Select(static item => item.OrThrow())],
+            store,
+            client: null
+        );
         try
         {
             return await call.Command.Run(call).ConfigureAwait(false);
         }
         catch (WrongTypeException exception)
         {
-            throw new InvalidOperationException($"The key holds a {exception.Held}, and a {_type} was expected. Use another key, or remove the entry first.", exception);
+            throw new InvalidOperationException(
+                $"The key holds a {exception.Held}, and a {_type} was expected. Use another key, or remove the entry first.",
+                exception
+            );
         }
         catch (RedisException exception)
         {
@@ -65,7 +80,13 @@ internal sealed class CacheStore : RedisStore
         EntryOf(await _cache.GetAsync(_key, Cancellation).ConfigureAwait(false));
 
     /// <inheritdoc/>
-    public override async ValueTask<bool> TryWriteAsync(ReadOnlyMemory<byte> key, ChangeCondition condition, EntryVersion expected, RedisValue? value, RemainingTime? remaining)
+    public override async ValueTask<bool> TryWriteAsync(
+        ReadOnlyMemory<byte> key,
+        ChangeCondition condition,
+        EntryVersion expected,
+        RedisValue? value,
+        RemainingTime? remaining
+    )
     {
         var version = new CacheVersion(expected);
         if (value is null)
@@ -79,19 +100,28 @@ internal sealed class CacheStore : RedisStore
             return true;
         }
 
-        return await _cache.TrySetAsync(_key, value.ToBytes(), version, condition == ChangeCondition.Nothing ? _whenCreated : null, Cancellation).ConfigureAwait(false) is not null;
+        return await _cache
+            .TrySetAsync(_key, value.ToBytes(), version, condition == ChangeCondition.Nothing ? _whenCreated : null, Cancellation)
+            .ConfigureAwait(false)
+            is not null;
     }
 
     protected override async ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>
         EntryOf(await _cache.GetForChangeAsync(_key, Cancellation).ConfigureAwait(false));
 
-    private static RedisEntry EntryOf(CacheItem? item) => item is null
-        ? default
-        : new RedisEntry(RedisValue.Read(item.Value), item.Version.Value, new RemainingTime((long?)item.ExpiresIn?.TotalMilliseconds ?? Expiration.Never, 0, 0));
+    private static RedisEntry EntryOf(CacheItem? item) =>
+        item is null
+            ? default
+            : new RedisEntry(
+                RedisValue.Read(item.Value),
+                item.Version.Value,
+                new RemainingTime((long?)item.ExpiresIn?.TotalMilliseconds ?? Expiration.Never, 0, 0)
+            );
 
-    private static DistributedCacheEntryOptions OptionsOf(RemainingTime remaining) => new()
-    {
-        AbsoluteExpirationRelativeToNow = remaining.Absolute == Expiration.Never ? null : TimeSpan.FromMilliseconds(remaining.Absolute),
-        SlidingExpiration = remaining.Window == 0 ? null : TimeSpan.FromMilliseconds(remaining.Window),
-    };
+    private static DistributedCacheEntryOptions OptionsOf(RemainingTime remaining) =>
+        new()
+        {
+            AbsoluteExpirationRelativeToNow = remaining.Absolute == Expiration.Never ? null : TimeSpan.FromMilliseconds(remaining.Absolute),
+            SlidingExpiration = remaining.Window == 0 ? null : TimeSpan.FromMilliseconds(remaining.Window),
+        };
 }

@@ -22,23 +22,27 @@ public static class RedisCollectionExtensions
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="whenCreated">When a new list expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.</param>
-    public static RedisList RedisList(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) => new(new CacheStore(cache, key, "list", whenCreated));
+    public static RedisList RedisList(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) =>
+        new(new CacheStore(cache, key, "list", whenCreated));
 
     /// <summary>The set at a key. It need not exist: the first member creates it.</summary>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="whenCreated">When a new set expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.</param>
-    public static RedisSet RedisSet(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) => new(new CacheStore(cache, key, "set", whenCreated));
+    public static RedisSet RedisSet(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) =>
+        new(new CacheStore(cache, key, "set", whenCreated));
 
     /// <summary>The hash at a key: fields with values. It need not exist: the first field creates it.</summary>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="whenCreated">When a new hash expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.</param>
-    public static RedisHash RedisHash(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) => new(new CacheStore(cache, key, "hash", whenCreated));
+    public static RedisHash RedisHash(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) =>
+        new(new CacheStore(cache, key, "hash", whenCreated));
 
     /// <summary>The sorted set at a key: members with scores. It need not exist: the first member creates it.</summary>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="whenCreated">When a new sorted set expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.</param>
-    public static RedisSortedSet RedisSortedSet(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) => new(new CacheStore(cache, key, "sorted set", whenCreated));
+    public static RedisSortedSet RedisSortedSet(this IDistCache cache, string key, DistributedCacheEntryOptions? whenCreated = null) =>
+        new(new CacheStore(cache, key, "sorted set", whenCreated));
 }

@@ -13,7 +13,8 @@ public sealed class RedisHash
     /// <param name="field">The field.</param>
     /// <param name="value">Its value.</param>
     /// <param name="cancellationToken">Cancels the wait. The field may still be set.</param>
-    public ValueTask<bool> SetAsync(RedisItem field, RedisItem value, CancellationToken cancellationToken = default) => _store.RunAsync("hset", cancellationToken, field, value).ToBooleanAsync();
+    public ValueTask<bool> SetAsync(RedisItem field, RedisItem value, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("hset", cancellationToken, field, value).ToBooleanAsync();
 
     /// <summary>Sets fields (<c>HSET</c>), and returns how many had no value before.</summary>
     /// <param name="fields">The fields with their values.</param>
@@ -21,23 +22,29 @@ public sealed class RedisHash
     public ValueTask<int> SetAsync(IEnumerable<(RedisItem Field, RedisItem Value)> fields, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(fields);
-        return _store.RunAsync("hset", cancellationToken, fields.SelectMany(static field => new[] { field.Field, field.Value })).ToNumberAsync();
+        return _store
+            .RunAsync("hset", cancellationToken, fields.SelectMany(static field => new[] { field.Field, field.Value }))
+            .ToNumberAsync();
     }
 
     /// <summary>Reads a field (<c>HGET</c>); null if it has no value.</summary>
     /// <param name="field">The field.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
-    public ValueTask<RedisItem?> GetAsync(RedisItem field, CancellationToken cancellationToken = default) => _store.RunAsync("hget", cancellationToken, field).ToItemAsync();
+    public ValueTask<RedisItem?> GetAsync(RedisItem field, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("hget", cancellationToken, field).ToItemAsync();
 
     /// <summary>Reads all fields with their values (<c>HGETALL</c>).</summary>
     /// <param name="cancellationToken">Cancels the read.</param>
     public async ValueTask<IReadOnlyDictionary<RedisItem, RedisItem>> GetAllAsync(CancellationToken cancellationToken = default) =>
-        (await _store.RunAsync("hgetall", cancellationToken).ToItemsAsync().ConfigureAwait(false)).Chunk(2).ToDictionary(static field => field[0], static field => field[1]);
+        (await _store.RunAsync("hgetall", cancellationToken).ToItemsAsync().ConfigureAwait(false))
+            .Chunk(2)
+            .ToDictionary(static field => field[0], static field => field[1]);
 
     /// <summary>Removes a field (<c>HDEL</c>); false if it has no value.</summary>
     /// <param name="field">The field.</param>
     /// <param name="cancellationToken">Cancels the wait. The field may still be removed.</param>
-    public ValueTask<bool> RemoveAsync(RedisItem field, CancellationToken cancellationToken = default) => _store.RunAsync("hdel", cancellationToken, field).ToBooleanAsync();
+    public ValueTask<bool> RemoveAsync(RedisItem field, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("hdel", cancellationToken, field).ToBooleanAsync();
 
     /// <summary>Adds to the number in a field (<c>HINCRBY</c>), and returns the sum.</summary>
     /// <param name="field">The field. Without a value it counts as 0.</param>
@@ -49,5 +56,6 @@ public sealed class RedisHash
 
     /// <summary>The number of fields (<c>HLEN</c>).</summary>
     /// <param name="cancellationToken">Cancels the read.</param>
-    public ValueTask<int> CountAsync(CancellationToken cancellationToken = default) => _store.RunAsync("hlen", cancellationToken).ToNumberAsync();
+    public ValueTask<int> CountAsync(CancellationToken cancellationToken = default) =>
+        _store.RunAsync("hlen", cancellationToken).ToNumberAsync();
 }

@@ -39,7 +39,9 @@ public readonly struct RedisItem : IEquatable<RedisItem>
     public override string ToString() => Encoding.UTF8.GetString(Bytes.Span);
 
     /// <summary>The bytes, unless the item was made of null.</summary>
-    internal ReadOnlyMemory<byte> OrThrow() => _bytes ?? throw new ArgumentException("An item, member, field or value is null. Use an empty string, or remove it from the collection.");
+    internal ReadOnlyMemory<byte> OrThrow() =>
+        _bytes
+        ?? throw new ArgumentException("An item, member, field or value is null. Use an empty string, or remove it from the collection.");
 
     /// <inheritdoc/>
     public bool Equals(RedisItem other) => BytesComparer.Instance.Equals(Bytes, other.Bytes);

@@ -12,30 +12,36 @@ public sealed class RedisList
     /// <summary>Adds an item at the beginning (<c>LPUSH</c>), and returns the new length.</summary>
     /// <param name="item">The item.</param>
     /// <param name="cancellationToken">Cancels the wait. The item may still be added.</param>
-    public ValueTask<int> AddFirstAsync(RedisItem item, CancellationToken cancellationToken = default) => _store.RunAsync("lpush", cancellationToken, item).ToNumberAsync();
+    public ValueTask<int> AddFirstAsync(RedisItem item, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("lpush", cancellationToken, item).ToNumberAsync();
 
     /// <summary>Adds an item at the end (<c>RPUSH</c>), and returns the new length.</summary>
     /// <param name="item">The item.</param>
     /// <param name="cancellationToken">Cancels the wait. The item may still be added.</param>
-    public ValueTask<int> AddLastAsync(RedisItem item, CancellationToken cancellationToken = default) => _store.RunAsync("rpush", cancellationToken, item).ToNumberAsync();
+    public ValueTask<int> AddLastAsync(RedisItem item, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("rpush", cancellationToken, item).ToNumberAsync();
 
     /// <summary>Adds items at the end (<c>RPUSH</c>), and returns the new length.</summary>
     /// <param name="items">The items, in their order.</param>
     /// <param name="cancellationToken">Cancels the wait. The items may still be added.</param>
-    public ValueTask<int> AddLastAsync(IEnumerable<RedisItem> items, CancellationToken cancellationToken = default) => _store.RunAsync("rpush", cancellationToken, items ?? throw new ArgumentNullException(nameof(items))).ToNumberAsync();
+    public ValueTask<int> AddLastAsync(IEnumerable<RedisItem> items, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("rpush", cancellationToken, items ?? throw new ArgumentNullException(nameof(items))).ToNumberAsync();
 
     /// <summary>Removes the first item (<c>LPOP</c>), and returns it; null if the list is empty.</summary>
     /// <param name="cancellationToken">Cancels the wait. The item may still be removed.</param>
-    public ValueTask<RedisItem?> RemoveFirstAsync(CancellationToken cancellationToken = default) => _store.RunAsync("lpop", cancellationToken).ToItemAsync();
+    public ValueTask<RedisItem?> RemoveFirstAsync(CancellationToken cancellationToken = default) =>
+        _store.RunAsync("lpop", cancellationToken).ToItemAsync();
 
     /// <summary>Removes the last item (<c>RPOP</c>), and returns it; null if the list is empty.</summary>
     /// <param name="cancellationToken">Cancels the wait. The item may still be removed.</param>
-    public ValueTask<RedisItem?> RemoveLastAsync(CancellationToken cancellationToken = default) => _store.RunAsync("rpop", cancellationToken).ToItemAsync();
+    public ValueTask<RedisItem?> RemoveLastAsync(CancellationToken cancellationToken = default) =>
+        _store.RunAsync("rpop", cancellationToken).ToItemAsync();
 
     /// <summary>Removes all items that are equal to this one (<c>LREM</c>), and returns how many there were.</summary>
     /// <param name="item">The item.</param>
     /// <param name="cancellationToken">Cancels the wait. The items may still be removed.</param>
-    public ValueTask<int> RemoveAsync(RedisItem item, CancellationToken cancellationToken = default) => _store.RunAsync("lrem", cancellationToken, "0", item).ToNumberAsync();
+    public ValueTask<int> RemoveAsync(RedisItem item, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("lrem", cancellationToken, "0", item).ToNumberAsync();
 
     /// <summary>Keeps the items between two positions, and removes all others (<c>LTRIM</c>).</summary>
     /// <param name="first">The first position to keep, from 0. A negative one counts from the end: -1 is the last item.</param>
@@ -53,5 +59,6 @@ public sealed class RedisList
 
     /// <summary>The number of items (<c>LLEN</c>).</summary>
     /// <param name="cancellationToken">Cancels the read.</param>
-    public ValueTask<int> CountAsync(CancellationToken cancellationToken = default) => _store.RunAsync("llen", cancellationToken).ToNumberAsync();
+    public ValueTask<int> CountAsync(CancellationToken cancellationToken = default) =>
+        _store.RunAsync("llen", cancellationToken).ToNumberAsync();
 }

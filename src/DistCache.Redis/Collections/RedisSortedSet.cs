@@ -18,7 +18,8 @@ public sealed class RedisSortedSet
     /// <param name="score">Its score, which may be infinite.</param>
     /// <param name="cancellationToken">Cancels the wait. The member may still be added.</param>
     /// <exception cref="ArgumentException">The score is NaN.</exception>
-    public ValueTask<bool> AddAsync(RedisItem member, double score, CancellationToken cancellationToken = default) => _store.RunAsync("zadd", cancellationToken, ToItem(score), member).ToBooleanAsync();
+    public ValueTask<bool> AddAsync(RedisItem member, double score, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("zadd", cancellationToken, ToItem(score), member).ToBooleanAsync();
 
     /// <summary>Adds members, or gives them other scores (<c>ZADD</c>), and returns how many the set did not have.</summary>
     /// <param name="members">The members with their scores.</param>
@@ -42,7 +43,8 @@ public sealed class RedisSortedSet
     /// <summary>Removes a member (<c>ZREM</c>); false if the set does not have it.</summary>
     /// <param name="member">The member.</param>
     /// <param name="cancellationToken">Cancels the wait. The member may still be removed.</param>
-    public ValueTask<bool> RemoveAsync(RedisItem member, CancellationToken cancellationToken = default) => _store.RunAsync("zrem", cancellationToken, member).ToBooleanAsync();
+    public ValueTask<bool> RemoveAsync(RedisItem member, CancellationToken cancellationToken = default) =>
+        _store.RunAsync("zrem", cancellationToken, member).ToBooleanAsync();
 
     /// <summary>Removes the members whose scores are between two limits (<c>ZREMRANGEBYSCORE</c>), and returns how many there were.</summary>
     /// <param name="lowest">The lowest score to remove.</param>
@@ -56,21 +58,31 @@ public sealed class RedisSortedSet
     /// <param name="member">The member.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     public async ValueTask<double?> GetScoreAsync(RedisItem member, CancellationToken cancellationToken = default) =>
-        await _store.RunAsync("zscore", cancellationToken, member).ConfigureAwait(false) is { Kind: ReplyKind.Double } reply ? reply.Double : null;
+        await _store.RunAsync("zscore", cancellationToken, member).ConfigureAwait(false) is { Kind: ReplyKind.Double } reply
+            ? reply.Double
+            : null;
 
     /// <summary>The position of a member (<c>ZRANK</c>), from 0; null if the set does not have it.</summary>
     /// <param name="member">The member.</param>
     /// <param name="descending">Counts from the highest score (<c>ZREVRANK</c>).</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     public async ValueTask<int?> GetRankAsync(RedisItem member, bool descending = false, CancellationToken cancellationToken = default) =>
-        await _store.RunAsync(descending ? "zrevrank" : "zrank", cancellationToken, member).ConfigureAwait(false) is { Kind: ReplyKind.Number } reply ? (int)reply.Number : null;
+        await _store.RunAsync(descending ? "zrevrank" : "zrank", cancellationToken, member).ConfigureAwait(false)
+            is { Kind: ReplyKind.Number } reply
+            ? (int)reply.Number
+            : null;
 
     /// <summary>Reads the members between two positions with their scores (<c>ZRANGE</c>); without arguments all of them.</summary>
     /// <param name="first">The first position, from 0. A negative one counts from the end: -1 is the last member.</param>
     /// <param name="last">The last position, included.</param>
     /// <param name="descending">Begins with the highest score (<c>ZREVRANGE</c>).</param>
     /// <param name="cancellationToken">Cancels the read.</param>
-    public ValueTask<IReadOnlyList<(RedisItem Member, double Score)>> GetRangeAsync(int first = 0, int last = -1, bool descending = false, CancellationToken cancellationToken = default) =>
+    public ValueTask<IReadOnlyList<(RedisItem Member, double Score)>> GetRangeAsync(
+        int first = 0,
+        int last = -1,
+        bool descending = false,
+        CancellationToken cancellationToken = default
+    ) =>
         ToScoresAsync(_store.RunAsync(descending ? "zrevrange" : "zrange", cancellationToken, first.ToItem(), last.ToItem(), "withscores"));
 
     /// <summary>Reads the members whose scores are between two limits (<c>ZRANGEBYSCORE</c>).</summary>
@@ -78,14 +90,21 @@ public sealed class RedisSortedSet
     /// <param name="highest">The highest score, included.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="ArgumentException">A limit is NaN.</exception>
-    public ValueTask<IReadOnlyList<(RedisItem Member, double Score)>> GetByScoreAsync(double lowest, double highest, CancellationToken cancellationToken = default) =>
-        ToScoresAsync(_store.RunAsync("zrangebyscore", cancellationToken, ToItem(lowest), ToItem(highest), "withscores"));
+    public ValueTask<IReadOnlyList<(RedisItem Member, double Score)>> GetByScoreAsync(
+        double lowest,
+        double highest,
+        CancellationToken cancellationToken = default
+    ) => ToScoresAsync(_store.RunAsync("zrangebyscore", cancellationToken, ToItem(lowest), ToItem(highest), "withscores"));
 
     /// <summary>The number of members (<c>ZCARD</c>).</summary>
     /// <param name="cancellationToken">Cancels the read.</param>
-    public ValueTask<int> CountAsync(CancellationToken cancellationToken = default) => _store.RunAsync("zcard", cancellationToken).ToNumberAsync();
+    public ValueTask<int> CountAsync(CancellationToken cancellationToken = default) =>
+        _store.RunAsync("zcard", cancellationToken).ToNumberAsync();
 
-    private static RedisItem ToItem(double score) => double.IsNaN(score) ? throw new ArgumentException("A score must be a number, and NaN is none.", nameof(score)) : RespWriter.ToText(score);
+    private static RedisItem ToItem(double score) =>
+        double.IsNaN(score)
+            ? throw new ArgumentException("A score must be a number, and NaN is none.", nameof(score))
+            : RespWriter.ToText(score);
 
     private static async ValueTask<IReadOnlyList<(RedisItem Member, double Score)>> ToScoresAsync(ValueTask<Reply> reply) =>
         [.. (await reply.ConfigureAwait(false)).Items!.Chunk(2).Select(static pair => (new RedisItem(pair[0].Bytes), pair[1].Double))];

@@ -14,7 +14,8 @@ internal static class Replies
 
     public static async ValueTask<bool> ToBooleanAsync(this ValueTask<Reply> reply) => (await reply.ConfigureAwait(false)).Number == 1;
 
-    public static async ValueTask<RedisItem?> ToItemAsync(this ValueTask<Reply> reply) => await reply.ConfigureAwait(false) is { Kind: ReplyKind.Bulk } item ? new RedisItem(item.Bytes) : default(RedisItem?);
+    public static async ValueTask<RedisItem?> ToItemAsync(this ValueTask<Reply> reply) =>
+        await reply.ConfigureAwait(false) is { Kind: ReplyKind.Bulk } item ? new RedisItem(item.Bytes) : default(RedisItem?);
 
     public static async ValueTask<IReadOnlyList<RedisItem>> ToItemsAsync(this ValueTask<Reply> reply) =>
         [.. (await reply.ConfigureAwait(false)).Items!.Select(static item => new RedisItem(item.Bytes))];

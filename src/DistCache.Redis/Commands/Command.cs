@@ -11,7 +11,14 @@ namespace DistCache.Redis.Commands;
 /// <param name="KeyStep">From one key to the next.</param>
 /// <param name="IsWrite">It can change entries.</param>
 internal sealed record Command(
-    string Name, int Arity, Func<CommandCall, ValueTask<Reply>> Run, int FirstKey = 0, int LastKey = 0, int KeyStep = 0, bool IsWrite = false)
+    string Name,
+    int Arity,
+    Func<CommandCall, ValueTask<Reply>> Run,
+    int FirstKey = 0,
+    int LastKey = 0,
+    int KeyStep = 0,
+    bool IsWrite = false
+)
 {
     /// <summary>No message of a subscription may come between what it does and its reply.</summary>
     public bool IsExclusive { get; init; }
@@ -33,9 +40,17 @@ internal sealed record Command(
     }
 
     /// <summary>Its row in the reply to <c>COMMAND</c>, by which clients find the keys of a call.</summary>
-    public Reply Describe() => Reply.Array(
-    [
-        Reply.Of(Name), Reply.Of(Arity), new Reply(ReplyKind.Set, Items: [Reply.Text(IsWrite ? "write" : "readonly")]),
-        Reply.Of(FirstKey), Reply.Of(LastKey), Reply.Of(KeyStep), new Reply(ReplyKind.Set, Items: []), Reply.Empty, Reply.Empty, Reply.Empty,
-    ]);
+    public Reply Describe() =>
+        Reply.Array([
+            Reply.Of(Name),
+            Reply.Of(Arity),
+            new Reply(ReplyKind.Set, Items: [Reply.Text(IsWrite ? "write" : "readonly")]),
+            Reply.Of(FirstKey),
+            Reply.Of(LastKey),
+            Reply.Of(KeyStep),
+            new Reply(ReplyKind.Set, Items: []),
+            Reply.Empty,
+            Reply.Empty,
+            Reply.Empty,
+        ]);
 }

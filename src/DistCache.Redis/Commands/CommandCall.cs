@@ -40,13 +40,19 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
     public int Index(int index) => (int)Math.Clamp(Number(index), int.MinValue, int.MaxValue);
 
     public int PositiveIndex(int index) =>
-        TryParse(arguments[index].Span, out var number) && number >= 0 ? (int)Math.Min(number, int.MaxValue) : throw new RedisException("ERR value is out of range, must be positive");
+        TryParse(arguments[index].Span, out var number) && number >= 0
+            ? (int)Math.Min(number, int.MaxValue)
+            : throw new RedisException("ERR value is out of range, must be positive");
 
     public double Score(int index) => TryParseDouble(arguments[index].Span, out var number) ? number : throw RedisException.NoFloat;
 
     /// <summary>An integer as Redis reads it: no sign but a minus, no zeros in front.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out long number) =>
-        Utf8Parser.TryParse(text, out number, out var used) && used == text.Length && text[0] != '+' && (text[0] != '0' || text.Length == 1) && !text.StartsWith("-0"u8);
+        Utf8Parser.TryParse(text, out number, out var used)
+        && used == text.Length
+        && text[0] != '+'
+        && (text[0] != '0' || text.Length == 1)
+        && !text.StartsWith("-0"u8);
 
     public static bool TryParseDouble(ReadOnlySpan<byte> text, out double number)
     {
@@ -58,14 +64,17 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
             return true;
         }
 
-        return double.TryParse(text, NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent, CultureInfo.InvariantCulture, out number)
-            && double.IsFinite(number);
+        return double.TryParse(
+                text,
+                NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent,
+                CultureInfo.InvariantCulture,
+                out number
+            ) && double.IsFinite(number);
     }
 
     /// <summary>Reads an entry that must be of this type; null if there is none.</summary>
     public async ValueTask<T?> ReadAsync<T>(int key = 1)
-        where T : RedisValue =>
-        Expect<T>((await Store.ReadAsync(this[key]).ConfigureAwait(false)).Value);
+        where T : RedisValue => Expect<T>((await Store.ReadAsync(this[key]).ConfigureAwait(false)).Value);
 
     /// <summary>Changes a collection, which is created if there is none.</summary>
     public ValueTask<Reply> ChangeAsync<T>(Func<T, (bool HasChanged, Reply Reply)> change, int key = 1)

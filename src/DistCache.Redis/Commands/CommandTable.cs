@@ -7,11 +7,24 @@ internal static class CommandTable
 {
     private static readonly Dictionary<string, Command> Commands = new[]
     {
-        ConnectionCommands.All, ClusterCommands.All, KeyCommands.All, StringCommands.All, HashCommands.All, ListCommands.All, SetCommands.All, SortedSetCommands.All,
-        ScriptCommands.All, TransactionCommands.All, MessageCommands.All,
-    }.SelectMany(static family => family).ToDictionary(static command => command.Name, StringComparer.OrdinalIgnoreCase);
+        ConnectionCommands.All,
+        ClusterCommands.All,
+        KeyCommands.All,
+        StringCommands.All,
+        HashCommands.All,
+        ListCommands.All,
+        SetCommands.All,
+        SortedSetCommands.All,
+        ScriptCommands.All,
+        TransactionCommands.All,
+        MessageCommands.All,
+    }
+        .SelectMany(static family => family)
+        .ToDictionary(static command => command.Name, StringComparer.OrdinalIgnoreCase);
 
-    private static readonly Dictionary<string, Command>.AlternateLookup<ReadOnlySpan<char>> ByName = Commands.GetAlternateLookup<ReadOnlySpan<char>>();
+    private static readonly Dictionary<string, Command>.AlternateLookup<ReadOnlySpan<char>> ByName = Commands.GetAlternateLookup<
+        ReadOnlySpan<char>
+    >();
 
     public static IEnumerable<Command> All => Commands.Values;
 
@@ -19,6 +32,11 @@ internal static class CommandTable
     {
         const int Longest = 32;
         Span<char> text = stackalloc char[Longest];
-        return name.Length <= Longest && Encoding.UTF8.TryGetChars(name, text, out var length) && ByName.TryGetValue(text[..length], out var command) ? command : null;
+        return
+            name.Length <= Longest
+            && Encoding.UTF8.TryGetChars(name, text, out var length)
+            && ByName.TryGetValue(text[..length], out var command)
+            ? command
+            : null;
     }
 }

@@ -10,34 +10,25 @@ internal static class ConnectionCommands
     /// <summary>With this version clients release a lock by one command (<c>DELEX … IFEQ</c>) instead of a transaction.</summary>
     public const string Version = "8.4.0";
 
-    public static readonly Command[] All =
-    [
-        new("ping", -1, static call => new(call.Count > 2 ? throw RedisException.WrongCount("ping") : call.Client.HasSubscriptions && !call.Client.IsResp3 ? Reply.Array([Reply.Of("pong"), call.Count == 2 ? Reply.Of(call[1]) : Reply.Of("")])
-            : call.Count == 2 ? Reply.Of(call[1]) : Reply.Text("PONG"))),
-        new("echo", 2, static call => new(Reply.Of(call[1]))),
-        new("quit", -1, static call =>
+    public static readonly Command[] All = [new("ping", -1, static call => new(
+                call.Count > 2 ? throw RedisException.WrongCount("ping")
+                : call.Client.HasSubscriptions && !call.Client.IsResp3
+                    ? Reply.Array([Reply.Of("pong"), call.Count == 2 ? Reply.Of(call[1]) : Reply.Of("")])
+                : call.Count == 2 ? Reply.Of(call[1])
+                : Reply.Text("PONG")
+            )), new("echo", 2, static call => new(Reply.Of(call[1]))), new("quit", -1, static call =>
         {
             call.Client.IsEnding = true;
             return new(Reply.Ok);
-        }),
-        new("auth", -2, static call => call.Count > 3 ? throw RedisException.Syntax : call.Client.AuthenticateAsync(call.Count == 3 ? call.Text(1) : null, call[call.Count - 1])),
-        new("hello", -1, HelloAsync),
-        new("reset", 1, static call =>
+        }), new("auth", -2, static call => call.Count > 3 ? throw RedisException.Syntax : call.Client.AuthenticateAsync(call.Count == 3 ? call.Text(1) : null, call[call.Count - 1])), new("hello", -1, HelloAsync), new("reset", 1, static call =>
         {
             call.Client.Reset();
             return new(Reply.Text("RESET"));
-        }),
-        new("select", 2, static call => new(call.Number(1) == 0 ? Reply.Ok : throw new RedisException("ERR DB index is out of range"))),
-        new("client", -2, ClientAsync),
-        new("config", -2, ConfigAsync),
-        new("info", -1, static call => new(Reply.Of(InfoOf(call)))),
-        new("time", 1, static call =>
+        }), new("select", 2, static call => new(call.Number(1) == 0 ? Reply.Ok : throw new RedisException("ERR DB index is out of range"))), new("client", -2, ClientAsync), new("config", -2, ConfigAsync), new("info", -1, static call => new(Reply.Of(InfoOf(call)))), new("time", 1, static call =>
         {
             var (seconds, rest) = Math.DivRem(call.Store.Now, 1_000);
             return new(Reply.Array([Reply.Of($"{seconds}"), Reply.Of($"{rest * 1_000}")]));
-        }),
-        new("command", -1, CommandAsync),
-    ];
+        }), new("command", -1, CommandAsync)];
 
     private static async ValueTask<Reply> HelloAsync(CommandCall call)
     {
@@ -67,14 +58,27 @@ internal static class ConnectionCommands
 
         if (!client.IsAuthenticated)
         {
-            throw new RedisException("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time");
+            throw new RedisException(
+                "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
+            );
         }
 
         client.IsResp3 = version == 3;
-        return Reply.Map(
-        [
-            Reply.Of("server"), Reply.Of("redis"), Reply.Of("version"), Reply.Of(Version), Reply.Of("proto"), Reply.Of(version), Reply.Of("id"), Reply.Of(client.Id),
-            Reply.Of("mode"), Reply.Of("cluster"), Reply.Of("role"), Reply.Of("master"), Reply.Of("modules"), Reply.Empty,
+        return Reply.Map([
+            Reply.Of("server"),
+            Reply.Of("redis"),
+            Reply.Of("version"),
+            Reply.Of(Version),
+            Reply.Of("proto"),
+            Reply.Of(version),
+            Reply.Of("id"),
+            Reply.Of(client.Id),
+            Reply.Of("mode"),
+            Reply.Of("cluster"),
+            Reply.Of("role"),
+            Reply.Of("master"),
+            Reply.Of("modules"),
+            Reply.Empty,
         ]);
     }
 
@@ -85,10 +89,14 @@ internal static class ConnectionCommands
             call.Client.Name = call.Text(2);
         }
 
-        return new(call.Is(1, "ID") ? Reply.Of(call.Client.Id)
-            : call.Is(1, "GETNAME") ? call.Client.Name is { Length: > 0 } name ? Reply.Of(name) : Reply.Null
+        return new(
+            call.Is(1, "ID") ? Reply.Of(call.Client.Id)
+            : call.Is(1, "GETNAME")
+                ? call.Client.Name is { Length: > 0 } name ? Reply.Of(name)
+                    : Reply.Null
             : call.Is(1, "SETNAME") || call.Is(1, "SETINFO") || call.Is(1, "NO-EVICT") || call.Is(1, "NO-TOUCH") ? Reply.Ok
-            : throw new RedisException($"ERR unknown subcommand '{call.Text(1)}'. Try CLIENT HELP."));
+            : throw new RedisException($"ERR unknown subcommand '{call.Text(1)}'. Try CLIENT HELP.")
+        );
     }
 
     /// <summary>Clients ask for a few settings to learn what the server can do.</summary>
@@ -109,41 +117,52 @@ internal static class ConnectionCommands
             ["replica-read-only"] = "yes",
             ["maxmemory"] = call.Node.Options.Memory.SizeLimit.ToString(CultureInfo.InvariantCulture),
         };
-        return new(Reply.Map([.. call.From(2).ToArray().Select(static name => Encoding.UTF8.GetString(name.Span)).Where(known.ContainsKey)
-            .SelectMany(name => new[] { Reply.Of(name), Reply.Of(known[name]) })]));
+        return new(
+            Reply.Map([
+                .. call.From(2)
+                    .ToArray()
+                    .Select(static name => Encoding.UTF8.GetString(name.Span))
+                    .Where(known.ContainsKey)
+                    .SelectMany(name => new[] { Reply.Of(name), Reply.Of(known[name]) }),
+            ])
+        );
     }
 
     private static string InfoOf(CommandCall call)
     {
         var node = call.Node.Read();
-        return string.Create(CultureInfo.InvariantCulture, $"""
-            # Server
-            redis_version:{Version}
-            redis_mode:cluster
-            server_name:distcache
-            run_id:{call.Client.Port.Map.IdOf(call.Node.Engine.Routing.Current.View.Self)}
+        return string.Create(
+                CultureInfo.InvariantCulture,
+                $"""
+                # Server
+                redis_version:{Version}
+                redis_mode:cluster
+                server_name:distcache
+                run_id:{call.Client.Port.Map.IdOf(call.Node.Engine.Routing.Current.View.Self)}
 
-            # Clients
-            connected_clients:{call.Client.Port.Connections}
+                # Clients
+                connected_clients:{call.Client.Port.Connections}
 
-            # Memory
-            used_memory:{node.UsedBytes}
-            maxmemory:{node.LimitBytes}
+                # Memory
+                used_memory:{node.UsedBytes}
+                maxmemory:{node.LimitBytes}
 
-            # Persistence
-            loading:0
+                # Persistence
+                loading:0
 
-            # Replication
-            role:master
-            connected_slaves:0
+                # Replication
+                role:master
+                connected_slaves:0
 
-            # Cluster
-            cluster_enabled:1
+                # Cluster
+                cluster_enabled:1
 
-            # Keyspace
-            db0:keys={node.Entries - node.Tombstones},expires=0,avg_ttl=0
+                # Keyspace
+                db0:keys={node.Entries - node.Tombstones},expires=0,avg_ttl=0
 
-            """).ReplaceLineEndings("\r\n");
+                """
+            )
+            .ReplaceLineEndings("\r\n");
     }
 
     private static ValueTask<Reply> CommandAsync(CommandCall call)
@@ -165,7 +184,9 @@ internal static class ConnectionCommands
 
         if (call.Is(1, "INFO"))
         {
-            return new(Reply.Array([.. call.From(2).ToArray().Select(static name => CommandTable.Find(name.Span)?.Describe() ?? Reply.NullArray)]));
+            return new(
+                Reply.Array([.. call.From(2).ToArray().Select(static name => CommandTable.Find(name.Span)?.Describe() ?? Reply.NullArray)])
+            );
         }
 
         if (call.Is(1, "GETKEYS") && call.Count > 2)

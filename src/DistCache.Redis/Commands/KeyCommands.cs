@@ -18,7 +18,15 @@ internal static class KeyCommands
         new("delex", -2, DeleteIfAsync, 1, 1, 1, IsWrite: true),
         new("exists", -2, static call => CountAsync(call, isUse: false), 1, -1, 1),
         new("touch", -2, static call => CountAsync(call, isUse: true), 1, -1, 1),
-        new("type", 2, static async call => Reply.Text((await call.Store.ReadAsync(call[1], isUse: false).ConfigureAwait(false)).Value?.TypeName ?? "none"), 1, 1, 1),
+        new(
+            "type",
+            2,
+            static async call =>
+                Reply.Text((await call.Store.ReadAsync(call[1], isUse: false).ConfigureAwait(false)).Value?.TypeName ?? "none"),
+            1,
+            1,
+            1
+        ),
         new("expire", -3, static call => ExpireAsync(call, Second, isMoment: false), 1, 1, 1, IsWrite: true),
         new("pexpire", -3, static call => ExpireAsync(call, 1, isMoment: false), 1, 1, 1, IsWrite: true),
         new("expireat", -3, static call => ExpireAsync(call, Second, isMoment: true), 1, 1, 1, IsWrite: true),
@@ -51,7 +59,9 @@ internal static class KeyCommands
 
     private static async Task<bool> DeleteAsync(RedisStore store, ReadOnlyMemory<byte> key)
     {
-        var reply = await store.UpdateAsync(key, static held => held.Exists ? (new RedisUpdate(null), Reply.One) : (null, Reply.Zero), withValue: false).ConfigureAwait(false);
+        var reply = await store
+            .UpdateAsync(key, static held => held.Exists ? (new RedisUpdate(null), Reply.One) : (null, Reply.Zero), withValue: false)
+            .ConfigureAwait(false);
         if (reply.Number == 0)
         {
             await store.RemoveCopiesAsync(key).ConfigureAwait(false);
@@ -70,10 +80,11 @@ internal static class KeyCommands
 
         var isEqual = call.Is(2, "IFEQ");
         return call.Count != 4 || (!isEqual && !call.Is(2, "IFNE")) ? throw RedisException.Syntax : call.Store.UpdateAsync(call[1], held =>
-        {
-            var isRemoved = held.Exists && CommandCall.Expect<StringValue>(held.Value)!.Bytes.Span.SequenceEqual(call[3].Span) == isEqual;
-            return (isRemoved ? new RedisUpdate(null) : null, Reply.Of(isRemoved));
-        });
+            {
+                var isRemoved =
+                    held.Exists && CommandCall.Expect<StringValue>(held.Value)!.Bytes.Span.SequenceEqual(call[3].Span) == isEqual;
+                return (isRemoved ? new RedisUpdate(null) : null, Reply.Of(isRemoved));
+            });
     }
 
     private static async ValueTask<Reply> CountAsync(CommandCall call, bool isUse)
@@ -117,24 +128,43 @@ internal static class KeyCommands
         return call.Store.UpdateAsync(call[1], held =>
         {
             var present = Lifetimes.Of(held.Remaining);
-            if (!held.Exists || (isNew && present is not null) || (exists && present is null) || (isLater && (present is null || left <= present)) || (isEarlier && left >= present))
+            if (
+                !held.Exists
+                || (isNew && present is not null)
+                || (exists && present is null)
+                || (isLater && (present is null || left <= present))
+                || (isEarlier && left >= present)
+            )
             {
                 return (null, Reply.Zero);
             }
 
             // Microsoft's cache renews a sliding expiration this way, and may round it down to seconds. The read has done it.
-            return held.Remaining.Window > 0 && left > 0 && left / Second >= held.Remaining.Window / Second && left < held.Remaining.Window + Second ? (null, Reply.One)
+            return
+                held.Remaining.Window > 0
+                && left > 0
+                && left / Second >= held.Remaining.Window / Second
+                && left < held.Remaining.Window + Second
+                ? (null, Reply.One)
                 : (left <= 0 ? new RedisUpdate(null) : new RedisUpdate(held.Value, new RemainingTime(left, 0, 0)), Reply.One);
         });
     }
 
-    private static ValueTask<Reply> PersistAsync(CommandCall call) => call.Store.UpdateAsync(
-        call[1], static held => held.Exists && Lifetimes.Of(held.Remaining) is not null ? (new RedisUpdate(held.Value, RemainingTime.Unlimited), Reply.One) : (null, Reply.Zero));
+    private static ValueTask<Reply> PersistAsync(CommandCall call) =>
+        call.Store.UpdateAsync(call[1], static held =>
+            held.Exists && Lifetimes.Of(held.Remaining) is not null
+                ? (new RedisUpdate(held.Value, RemainingTime.Unlimited), Reply.One)
+                : (null, Reply.Zero)
+        );
 
     private static async ValueTask<Reply> TimeLeftAsync(CommandCall call, Func<long, long, long> convert)
     {
         var entry = await call.Store.ReadAsync(call[1], isUse: false, withValue: false).ConfigureAwait(false);
-        return Reply.Of(!entry.Exists ? -2 : Lifetimes.Of(entry.Remaining) is { } left ? convert(left, call.Store.Now) : -1);
+        return Reply.Of(
+            !entry.Exists ? -2
+            : Lifetimes.Of(entry.Remaining) is { } left ? convert(left, call.Store.Now)
+            : -1
+        );
     }
 
     private static async ValueTask<Reply> ScanAsync(CommandCall call)
@@ -170,7 +200,9 @@ internal static class KeyCommands
             }
         }
 
-        var (next, keys) = await KeyScan.RunAsync(call.Node, cursor, count, pattern, type, call.Client.KnowsCluster ? call.Client.Port.Map : null).ConfigureAwait(false);
+        var (next, keys) = await KeyScan
+            .RunAsync(call.Node, cursor, count, pattern, type, call.Client.KnowsCluster ? call.Client.Port.Map : null)
+            .ConfigureAwait(false);
         return Reply.Array([Reply.Of(next.ToString(System.Globalization.CultureInfo.InvariantCulture)), Reply.Array(keys)]);
     }
 

@@ -8,7 +8,8 @@ internal static class Lifetimes
 {
     private const int Second = 1_000;
 
-    public static bool IsOption(CommandCall call, int index) => call.Is(index, "EX") || call.Is(index, "PX") || call.Is(index, "EXAT") || call.Is(index, "PXAT");
+    public static bool IsOption(CommandCall call, int index) =>
+        call.Is(index, "EX") || call.Is(index, "PX") || call.Is(index, "EXAT") || call.Is(index, "PXAT");
 
     /// <summary>Reads <c>EX</c>, <c>PX</c>, <c>EXAT</c> or <c>PXAT</c> with its number, and moves to the last of these arguments.</summary>
     public static bool TryRead(CommandCall call, ref int index, out RemainingTime? lifetime)

@@ -29,9 +29,11 @@ internal static class ListCommands
         new("lmove", 5, static call => MoveAsync(call, IsLeft(call, 3), IsLeft(call, 4)), 1, 2, 1, IsWrite: true),
     ];
 
-    private static bool IsLeft(CommandCall call, int index) => call.Is(index, "LEFT") || (call.Is(index, "RIGHT") ? false : throw RedisException.Syntax);
+    private static bool IsLeft(CommandCall call, int index) =>
+        call.Is(index, "LEFT") || (call.Is(index, "RIGHT") ? false : throw RedisException.Syntax);
 
-    private static void Push(ListValue list, ReadOnlyMemory<byte> item, bool isLeft) => list.Items.Insert(isLeft ? 0 : list.Items.Count, item);
+    private static void Push(ListValue list, ReadOnlyMemory<byte> item, bool isLeft) =>
+        list.Items.Insert(isLeft ? 0 : list.Items.Count, item);
 
     private static ReadOnlyMemory<byte> Pop(ListValue list, bool isLeft)
     {
@@ -41,22 +43,23 @@ internal static class ListCommands
         return item;
     }
 
-    private static ValueTask<Reply> PushAsync(CommandCall call, bool isLeft, bool mustExist) => call.ChangeAsync<ListValue>(list =>
-    {
-        if (mustExist && list.IsEmpty)
+    private static ValueTask<Reply> PushAsync(CommandCall call, bool isLeft, bool mustExist) =>
+        call.ChangeAsync<ListValue>(list =>
         {
-            return (false, Reply.Zero);
-        }
+            if (mustExist && list.IsEmpty)
+            {
+                return (false, Reply.Zero);
+            }
 
-        var items = call.From(2).ToArray();
-        if (isLeft)
-        {
-            Array.Reverse(items);
-        }
+            var items = call.From(2).ToArray();
+            if (isLeft)
+            {
+                Array.Reverse(items);
+            }
 
-        list.Items.InsertRange(isLeft ? 0 : list.Items.Count, items);
-        return (true, Reply.Of(list.Items.Count));
-    });
+            list.Items.InsertRange(isLeft ? 0 : list.Items.Count, items);
+            return (true, Reply.Of(list.Items.Count));
+        });
 
     private static ValueTask<Reply> PopAsync(CommandCall call, bool isLeft)
     {
@@ -98,23 +101,24 @@ internal static class ListCommands
         return index >= 0 && index < items.Count ? Reply.Of(items[index]) : Reply.Null;
     }
 
-    private static ValueTask<Reply> SetAtAsync(CommandCall call) => call.ChangeAsync<ListValue>(list =>
-    {
-        if (list.IsEmpty)
+    private static ValueTask<Reply> SetAtAsync(CommandCall call) =>
+        call.ChangeAsync<ListValue>(list =>
         {
-            throw new RedisException("ERR no such key");
-        }
+            if (list.IsEmpty)
+            {
+                throw new RedisException("ERR no such key");
+            }
 
-        var index = call.Index(2);
-        index = index < 0 ? list.Items.Count + index : index;
-        if (index < 0 || index >= list.Items.Count)
-        {
-            throw new RedisException("ERR index out of range");
-        }
+            var index = call.Index(2);
+            index = index < 0 ? list.Items.Count + index : index;
+            if (index < 0 || index >= list.Items.Count)
+            {
+                throw new RedisException("ERR index out of range");
+            }
 
-        list.Items[index] = call[3];
-        return (true, Reply.Ok);
-    });
+            list.Items[index] = call[3];
+            return (true, Reply.Ok);
+        });
 
     private static ValueTask<Reply> RemoveAsync(CommandCall call)
     {
@@ -123,7 +127,7 @@ internal static class ListCommands
         {
             var left = count == 0 ? int.MaxValue : Math.Abs(Math.Max(count, -int.MaxValue));
             var before = list.Items.Count;
-            for (var i = count < 0 ? before - 1 : 0; left > 0 && i >= 0 && i < list.Items.Count;)
+            for (var i = count < 0 ? before - 1 : 0; left > 0 && i >= 0 && i < list.Items.Count; )
             {
                 if (BytesComparer.Instance.Equals(list.Items[i], call[3]))
                 {
@@ -160,16 +164,17 @@ internal static class ListCommands
         if (BytesComparer.Instance.Equals(call[1], call[2]))
         {
             return await call.ChangeAsync<ListValue>(list =>
-            {
-                if (list.IsEmpty)
                 {
-                    return (false, Reply.Null);
-                }
+                    if (list.IsEmpty)
+                    {
+                        return (false, Reply.Null);
+                    }
 
-                var item = Pop(list, fromLeft);
-                Push(list, item, toLeft);
-                return (true, Reply.Of(item));
-            }).ConfigureAwait(false);
+                    var item = Pop(list, fromLeft);
+                    Push(list, item, toLeft);
+                    return (true, Reply.Of(item));
+                })
+                .ConfigureAwait(false);
         }
 
         if (Slot.Of(call[1].Span) != Slot.Of(call[2].Span))
@@ -184,7 +189,10 @@ internal static class ListCommands
         }
 
         // Two workers would push the same item, and a reader of the target could take both before one of them takes it back.
-        var turn = await call.Node.Items.NoticesWithPrefix("redis-move:").TryLockAsync($"{Slot.Of(call[1].Span)}", MoveLease, MoveWait).ConfigureAwait(false)
+        var turn = await call
+            .Node.Items.NoticesWithPrefix("redis-move:")
+            .TryLockAsync($"{Slot.Of(call[1].Span)}", MoveLease, MoveWait)
+            .ConfigureAwait(false)
             ?? throw new RedisException("ERR nothing was changed: too many clients move items of this slot at once");
         await using (turn.ConfigureAwait(false))
         {
@@ -201,11 +209,15 @@ internal static class ListCommands
         }
 
         var moved = source.Items[fromLeft ? 0 : ^1];
-        await call.ChangeAsync<ListValue>(list =>
-        {
-            Push(list, moved, toLeft);
-            return (true, Reply.Ok);
-        }, key: 2).ConfigureAwait(false);
+        await call.ChangeAsync<ListValue>(
+                list =>
+                {
+                    Push(list, moved, toLeft);
+                    return (true, Reply.Ok);
+                },
+                key: 2
+            )
+            .ConfigureAwait(false);
         bool isMoved;
         try
         {

@@ -25,10 +25,14 @@ internal static class MessageCommands
     {
         var subscriptions = call.Client.Subscriptions;
         var channels = call.Count > 1 ? [.. Enumerable.Range(1, call.Count - 1).Select(call.Text)] : subscriptions.Channels;
-        return channels.Length == 0 ? Reply.Push(Reply.Of(call.Command.Name), Reply.Null, Reply.Zero) : Reply.Sequence([.. channels.Select(channel =>
-        {
-            act(channel);
-            return Reply.Push(Reply.Of(call.Command.Name), Reply.Of(channel), Reply.Of(subscriptions.Channels.Length));
-        })]);
+        return channels.Length == 0
+            ? Reply.Push(Reply.Of(call.Command.Name), Reply.Null, Reply.Zero)
+            : Reply.Sequence([
+                .. channels.Select(channel =>
+                {
+                    act(channel);
+                    return Reply.Push(Reply.Of(call.Command.Name), Reply.Of(channel), Reply.Of(subscriptions.Channels.Length));
+                }),
+            ]);
     }
 }

@@ -6,7 +6,10 @@ namespace DistCache.Redis.Commands;
 /// <summary><c>HSCAN</c>, <c>SSCAN</c> and <c>ZSCAN</c>. A collection is one entry, so the first call returns all of it.</summary>
 internal static class Scans
 {
-    public static async ValueTask<Reply> RunAsync<T>(CommandCall call, Func<T, IEnumerable<(ReadOnlyMemory<byte> Member, ReadOnlyMemory<byte>? Value)>> membersOf)
+    public static async ValueTask<Reply> RunAsync<T>(
+        CommandCall call,
+        Func<T, IEnumerable<(ReadOnlyMemory<byte> Member, ReadOnlyMemory<byte>? Value)>> membersOf
+    )
         where T : RedisValue
     {
         // Errors come in the order of Redis: cursor, type, options.
@@ -31,7 +34,8 @@ internal static class Scans
             pattern = call.Is(i, "MATCH") ? new GlobPattern(call[i + 1]) : pattern;
         }
 
-        var found = membersOf(collection).Where(member => pattern?.Matches(member.Member.Span) != false)
+        var found = membersOf(collection)
+            .Where(member => pattern?.Matches(member.Member.Span) != false)
             .SelectMany(static member => member.Value is { } value ? new[] { member.Member, value } : [member.Member]);
         return Reply.Array([Reply.Of("0"), Reply.Array(found)]);
     }

@@ -16,7 +16,11 @@ internal static class ScriptCommands
     private const string Problem = "ERR DistCache runs no Lua scripts, except for that of Microsoft's Redis cache";
 
     /// <summary>What that script has in all its versions, apart from blanks.</summary>
-    private static readonly string[] Marks = ["KEYS[1],'absexp',ARGV[1],'sldexp',ARGV[2],'data',ARGV[4])", "redis.call('EXPIRE',KEYS[1],ARGV[3])"];
+    private static readonly string[] Marks =
+    [
+        "KEYS[1],'absexp',ARGV[1],'sldexp',ARGV[2],'data',ARGV[4])",
+        "redis.call('EXPIRE',KEYS[1],ARGV[3])",
+    ];
 
     /// <summary>The hashes of the scripts that were loaded. All are that one, so there are few.</summary>
     private static readonly ConcurrentDictionary<string, bool> Loaded = new(StringComparer.OrdinalIgnoreCase);
@@ -24,7 +28,15 @@ internal static class ScriptCommands
     public static readonly Command[] All =
     [
         new("eval", -3, static call => IsKnown(call.Text(1)) ? RunAsync(call) : throw new RedisException(Problem), IsWrite: true),
-        new("evalsha", -3, static call => Loaded.ContainsKey(call.Text(1)) ? RunAsync(call) : throw new RedisException("NOSCRIPT No matching script. Please use EVAL."), IsWrite: true),
+        new(
+            "evalsha",
+            -3,
+            static call =>
+                Loaded.ContainsKey(call.Text(1))
+                    ? RunAsync(call)
+                    : throw new RedisException("NOSCRIPT No matching script. Please use EVAL."),
+            IsWrite: true
+        ),
         new("script", -2, LoadAsync),
     ];
 
@@ -48,7 +60,12 @@ internal static class ScriptCommands
             return new(Reply.Of(hash));
         }
 
-        return call.Is(1, "EXISTS") ? new(Reply.Array([.. call.From(2).ToArray().Select(static hash => Reply.Of(Loaded.ContainsKey(Encoding.UTF8.GetString(hash.Span))))]))
+        return call.Is(1, "EXISTS")
+                ? new(
+                    Reply.Array([
+                        .. call.From(2).ToArray().Select(static hash => Reply.Of(Loaded.ContainsKey(Encoding.UTF8.GetString(hash.Span)))),
+                    ])
+                )
             : call.Is(1, "FLUSH") ? new(Reply.Ok)
             : throw new RedisException(Problem);
     }
@@ -62,9 +79,16 @@ internal static class ScriptCommands
             throw new RedisException(Problem);
         }
 
-        (ReadOnlyMemory<byte>, ReadOnlyMemory<byte>)[] fields = [("absexp"u8.ToArray(), call[4]), ("sldexp"u8.ToArray(), call[5]), ("data"u8.ToArray(), call[7])];
+        (ReadOnlyMemory<byte>, ReadOnlyMemory<byte>)[] fields =
+        [
+            ("absexp"u8.ToArray(), call[4]),
+            ("sldexp"u8.ToArray(), call[5]),
+            ("data"u8.ToArray(), call[7]),
+        ];
         var session = SharedSession.TryRead(fields, call.Store.Now, call.Number(6)) ?? throw RedisException.NoInteger;
-        await call.Store.TryWriteAsync(call[3], ChangeCondition.Always, default, new StringValue(session.Data), session.Remaining).ConfigureAwait(false);
+        await call
+            .Store.TryWriteAsync(call[3], ChangeCondition.Always, default, new StringValue(session.Data), session.Remaining)
+            .ConfigureAwait(false);
         return Reply.One;
     }
 }

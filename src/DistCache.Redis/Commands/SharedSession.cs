@@ -32,7 +32,11 @@ internal readonly record struct SharedSession(ReadOnlyMemory<byte> Data, Remaini
     /// <param name="set">The fields.</param>
     /// <param name="now">The present time.</param>
     /// <param name="seconds">How long the entry lives, if that is known.</param>
-    public static SharedSession? TryRead(ReadOnlySpan<(ReadOnlyMemory<byte> Field, ReadOnlyMemory<byte> Value)> set, long now, long? seconds = null)
+    public static SharedSession? TryRead(
+        ReadOnlySpan<(ReadOnlyMemory<byte> Field, ReadOnlyMemory<byte> Value)> set,
+        long now,
+        long? seconds = null
+    )
     {
         if (set.Length != Fields)
         {
@@ -64,22 +68,35 @@ internal readonly record struct SharedSession(ReadOnlyMemory<byte> Data, Remaini
         }
 
         var untilEnd = ((end - DateTimeOffset.UnixEpoch.Ticks) / TimeSpan.TicksPerMillisecond) - now;
-        var left = end == NotPresent ? Expiration.Never
+        var left =
+            end == NotPresent ? Expiration.Never
             : window == NotPresent && seconds is > 0 and var known ? known * 1_000
             : window != NotPresent && untilEnd > 0 ? untilEnd
             : Math.Max(ShortestMilliseconds, untilEnd);
-        return new SharedSession(bytes, new RemainingTime(left, window == NotPresent ? 0 : Math.Max(1, window / TimeSpan.TicksPerMillisecond), 0));
+        return new SharedSession(
+            bytes,
+            new RemainingTime(left, window == NotPresent ? 0 : Math.Max(1, window / TimeSpan.TicksPerMillisecond), 0)
+        );
     }
 
     /// <summary>The fields of an entry; null if others are asked for.</summary>
-    public static Reply[]? TryAnswer(ReadOnlySpan<ReadOnlyMemory<byte>> fields, ReadOnlyMemory<byte> data, in RemainingTime remaining, long now)
+    public static Reply[]? TryAnswer(
+        ReadOnlySpan<ReadOnlyMemory<byte>> fields,
+        ReadOnlyMemory<byte> data,
+        in RemainingTime remaining,
+        long now
+    )
     {
         var replies = new Reply[fields.Length];
         for (var i = 0; i < fields.Length; i++)
         {
             Reply? reply = Encoding.UTF8.GetString(fields[i].Span) switch
             {
-                Absolute => OfTicks(remaining.Absolute == Expiration.Never ? NotPresent : DateTimeOffset.UnixEpoch.Ticks + ((now + remaining.Absolute) * TimeSpan.TicksPerMillisecond)),
+                Absolute => OfTicks(
+                    remaining.Absolute == Expiration.Never
+                        ? NotPresent
+                        : DateTimeOffset.UnixEpoch.Ticks + ((now + remaining.Absolute) * TimeSpan.TicksPerMillisecond)
+                ),
                 Sliding => OfTicks(remaining.Window == 0 ? NotPresent : remaining.Window * TimeSpan.TicksPerMillisecond),
                 Value => Reply.Of(data),
                 _ => null,

@@ -13,10 +13,25 @@ internal static class SortedSetCommands
     [
         new("zadd", -4, AddAsync, 1, 1, 1, IsWrite: true),
         new("zincrby", 4, IncrementAsync, 1, 1, 1, IsWrite: true),
-        new("zrem", -3, static call => call.ChangeAsync<SortedSetValue>(set => Count(call.From(2).ToArray().Count(set.Scores.Remove))), 1, 1, 1, IsWrite: true),
+        new(
+            "zrem",
+            -3,
+            static call => call.ChangeAsync<SortedSetValue>(set => Count(call.From(2).ToArray().Count(set.Scores.Remove))),
+            1,
+            1,
+            1,
+            IsWrite: true
+        ),
         new("zcard", 2, static call => ReadAsync(call, static set => Reply.Of(set.Scores.Count)), 1, 1, 1),
         new("zscore", 3, static call => ReadAsync(call, set => ScoreOf(set, call[2])), 1, 1, 1),
-        new("zmscore", -3, static call => ReadAsync(call, set => Reply.Array([.. call.From(2).ToArray().Select(member => ScoreOf(set, member))])), 1, 1, 1),
+        new(
+            "zmscore",
+            -3,
+            static call => ReadAsync(call, set => Reply.Array([.. call.From(2).ToArray().Select(member => ScoreOf(set, member))])),
+            1,
+            1,
+            1
+        ),
         new("zrank", 3, static call => RankAsync(call, isReverse: false), 1, 1, 1),
         new("zrevrank", 3, static call => RankAsync(call, isReverse: true), 1, 1, 1),
         new("zcount", 4, CountAsync, 1, 1, 1),
@@ -28,7 +43,17 @@ internal static class SortedSetCommands
         new("zremrangebyrank", 4, RemoveByRankAsync, 1, 1, 1, IsWrite: true),
         new("zpopmin", -2, static call => PopAsync(call, isLowest: true), 1, 1, 1, IsWrite: true),
         new("zpopmax", -2, static call => PopAsync(call, isLowest: false), 1, 1, 1, IsWrite: true),
-        new("zscan", -3, static call => Scans.RunAsync<SortedSetValue>(call, static set => set.InOrder().Select(static pair => (pair.Key, (ReadOnlyMemory<byte>?)Reply.Of(RespWriter.ToText(pair.Value)).Bytes))), 1, 1, 1),
+        new(
+            "zscan",
+            -3,
+            static call =>
+                Scans.RunAsync<SortedSetValue>(call, static set =>
+                    set.InOrder().Select(static pair => (pair.Key, (ReadOnlyMemory<byte>?)Reply.Of(RespWriter.ToText(pair.Value)).Bytes))
+                ),
+            1,
+            1,
+            1
+        ),
     ];
 
     private static (bool HasChanged, Reply Reply) Count(int count) => (count > 0, Reply.Of(count));
@@ -36,7 +61,8 @@ internal static class SortedSetCommands
     private static async ValueTask<Reply> ReadAsync(CommandCall call, Func<SortedSetValue, Reply> read) =>
         read(await call.ReadAsync<SortedSetValue>().ConfigureAwait(false) ?? new SortedSetValue());
 
-    private static Reply ScoreOf(SortedSetValue set, ReadOnlyMemory<byte> member) => set.Scores.TryGetValue(member, out var score) ? Reply.Of(score) : Reply.Null;
+    private static Reply ScoreOf(SortedSetValue set, ReadOnlyMemory<byte> member) =>
+        set.Scores.TryGetValue(member, out var score) ? Reply.Of(score) : Reply.Null;
 
     private static ValueTask<Reply> AddAsync(CommandCall call)
     {
@@ -94,7 +120,10 @@ internal static class SortedSetCommands
             throw new RedisException("ERR INCR option supports a single increment-element pair");
         }
 
-        var added = Enumerable.Range(0, pairs / 2).Select(i => (Score: call.Score(first + (2 * i)), Member: call[first + (2 * i) + 1])).ToArray();
+        var added = Enumerable
+            .Range(0, pairs / 2)
+            .Select(i => (Score: call.Score(first + (2 * i)), Member: call[first + (2 * i) + 1]))
+            .ToArray();
         return call.ChangeAsync<SortedSetValue>(set =>
         {
             var (news, changes, last) = (0, 0, (double?)null);
@@ -117,7 +146,14 @@ internal static class SortedSetCommands
                 last = set.Scores[member] = next;
             }
 
-            return (changes > 0, isIncrement ? last is { } sum ? Reply.Of(sum) : Reply.Null : Reply.Of(countsChanged ? changes : news));
+            return (
+                changes > 0,
+                isIncrement
+                    ? last is { } sum
+                        ? Reply.Of(sum)
+                        : Reply.Null
+                    : Reply.Of(countsChanged ? changes : news)
+            );
         });
     }
 
@@ -133,11 +169,11 @@ internal static class SortedSetCommands
     }
 
     private static ValueTask<Reply> RankAsync(CommandCall call, bool isReverse) => ReadAsync(call, set =>
-    {
-        var order = set.InOrder();
-        var rank = order.FindIndex(pair => BytesComparer.Instance.Equals(pair.Key, call[2]));
-        return rank < 0 ? Reply.Null : Reply.Of(isReverse ? order.Count - 1 - rank : rank);
-    });
+        {
+            var order = set.InOrder();
+            var rank = order.FindIndex(pair => BytesComparer.Instance.Equals(pair.Key, call[2]));
+            return rank < 0 ? Reply.Null : Reply.Of(isReverse ? order.Count - 1 - rank : rank);
+        });
 
     private static ValueTask<Reply> CountAsync(CommandCall call)
     {
@@ -165,17 +201,19 @@ internal static class SortedSetCommands
     {
         var (from, to) = (call.Index(2), call.Index(3));
         var (hasScores, limit) = ReadOptions(call);
-        return limit is not null ? throw new RedisException("ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX") : ReadAsync(call, set =>
-        {
-            var order = set.InOrder();
-            if (isReverse)
+        return limit is not null
+            ? throw new RedisException("ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
+            : ReadAsync(call, set =>
             {
-                order.Reverse();
-            }
+                var order = set.InOrder();
+                if (isReverse)
+                {
+                    order.Reverse();
+                }
 
-            var (start, length) = Ranges.Cut(order.Count, from, to);
-            return List(call, order.GetRange(start, length), hasScores);
-        });
+                var (start, length) = Ranges.Cut(order.Count, from, to);
+                return List(call, order.GetRange(start, length), hasScores);
+            });
     }
 
     private static ValueTask<Reply> RangeByScoreAsync(CommandCall call, bool isReverse)
@@ -223,7 +261,9 @@ internal static class SortedSetCommands
     private static ValueTask<Reply> RemoveByScoreAsync(CommandCall call)
     {
         var range = ScoreRange.Read(call, 2, 3);
-        return call.ChangeAsync<SortedSetValue>(set => Count(set.Scores.Where(pair => range.Contains(pair.Value)).Select(static pair => pair.Key).ToArray().Count(set.Scores.Remove)));
+        return call.ChangeAsync<SortedSetValue>(set =>
+            Count(set.Scores.Where(pair => range.Contains(pair.Value)).Select(static pair => pair.Key).ToArray().Count(set.Scores.Remove))
+        );
     }
 
     private static ValueTask<Reply> RemoveByRankAsync(CommandCall call)
@@ -239,7 +279,10 @@ internal static class SortedSetCommands
 
     private static ValueTask<Reply> PopAsync(CommandCall call, bool isLowest)
     {
-        var count = call.Count == 2 ? 1 : call.Count > 3 ? throw RedisException.Syntax : call.PositiveIndex(2);
+        var count =
+            call.Count == 2 ? 1
+            : call.Count > 3 ? throw RedisException.Syntax
+            : call.PositiveIndex(2);
         return call.ChangeAsync<SortedSetValue>(set =>
         {
             var order = set.InOrder();
@@ -254,10 +297,12 @@ internal static class SortedSetCommands
         });
     }
 
-    private static Reply Flat(List<Scored> pairs) => Reply.Array([.. pairs.SelectMany(static pair => new[] { Reply.Of(pair.Key), Reply.Of(pair.Value) })]);
+    private static Reply Flat(List<Scored> pairs) =>
+        Reply.Array([.. pairs.SelectMany(static pair => new[] { Reply.Of(pair.Key), Reply.Of(pair.Value) })]);
 
     /// <summary>RESP3 has an array for each member with its score; RESP2 has them in turn.</summary>
-    private static Reply List(CommandCall call, List<Scored> pairs, bool hasScores) => !hasScores ? Reply.Array(pairs.Select(static pair => pair.Key))
+    private static Reply List(CommandCall call, List<Scored> pairs, bool hasScores) =>
+        !hasScores ? Reply.Array(pairs.Select(static pair => pair.Key))
         : call.IsResp3 ? Reply.Array([.. pairs.Select(static pair => Reply.Array([Reply.Of(pair.Key), Reply.Of(pair.Value)]))])
         : Flat(pairs);
 
@@ -276,7 +321,9 @@ internal static class SortedSetCommands
         private static (double Limit, bool IsOut) ReadLimit(ReadOnlySpan<byte> text)
         {
             var isOut = text.StartsWith("("u8);
-            return CommandCall.TryParseDouble(isOut ? text[1..] : text, out var limit) ? (limit, isOut) : throw new RedisException(RangeProblem);
+            return CommandCall.TryParseDouble(isOut ? text[1..] : text, out var limit)
+                ? (limit, isOut)
+                : throw new RedisException(RangeProblem);
         }
     }
 }

@@ -13,7 +13,20 @@ internal static class StringCommands
     [
         new("get", 2, static async call => Reply.Of((await call.ReadAsync<StringValue>().ConfigureAwait(false))?.Bytes), 1, 1, 1),
         new("set", -3, SetAsync, 1, 1, 1, IsWrite: true),
-        new("setnx", 3, static async call => Reply.Of(await call.Store.TryWriteAsync(call[1], ChangeCondition.Nothing, default, new StringValue(call[2]), RemainingTime.Unlimited).ConfigureAwait(false)), 1, 1, 1, IsWrite: true),
+        new(
+            "setnx",
+            3,
+            static async call =>
+                Reply.Of(
+                    await call
+                        .Store.TryWriteAsync(call[1], ChangeCondition.Nothing, default, new StringValue(call[2]), RemainingTime.Unlimited)
+                        .ConfigureAwait(false)
+                ),
+            1,
+            1,
+            1,
+            IsWrite: true
+        ),
         new("setex", 4, static call => SetForAsync(call, 1_000), 1, 1, 1, IsWrite: true),
         new("psetex", 4, static call => SetForAsync(call, 1), 1, 1, 1, IsWrite: true),
         new("getset", 3, static call => ReplaceAsync(call, new StringValue(call[2]), RemainingTime.Unlimited), 1, 1, 1, IsWrite: true),
@@ -22,12 +35,31 @@ internal static class StringCommands
         new("mget", -2, GetManyAsync, 1, -1, 1),
         new("mset", -3, SetManyAsync, 1, -1, 2, IsWrite: true),
         new("append", 3, AppendAsync, 1, 1, 1, IsWrite: true),
-        new("strlen", 2, static async call => Reply.Of((await call.ReadAsync<StringValue>().ConfigureAwait(false))?.Bytes.Length ?? 0), 1, 1, 1),
+        new(
+            "strlen",
+            2,
+            static async call => Reply.Of((await call.ReadAsync<StringValue>().ConfigureAwait(false))?.Bytes.Length ?? 0),
+            1,
+            1,
+            1
+        ),
         new("getrange", 4, GetRangeAsync, 1, 1, 1),
         new("incr", 2, static call => IncrementAsync(call, 1), 1, 1, 1, IsWrite: true),
         new("decr", 2, static call => IncrementAsync(call, -1), 1, 1, 1, IsWrite: true),
         new("incrby", 3, static call => IncrementAsync(call, call.Number(2)), 1, 1, 1, IsWrite: true),
-        new("decrby", 3, static call => IncrementAsync(call, call.Number(2) is var by and not long.MinValue ? -by : throw new RedisException("ERR decrement would overflow")), 1, 1, 1, IsWrite: true),
+        new(
+            "decrby",
+            3,
+            static call =>
+                IncrementAsync(
+                    call,
+                    call.Number(2) is var by and not long.MinValue ? -by : throw new RedisException("ERR decrement would overflow")
+                ),
+            1,
+            1,
+            1,
+            IsWrite: true
+        ),
         new("incrbyfloat", 3, IncrementByFloatAsync, 1, 1, 1, IsWrite: true),
     ];
 
@@ -72,15 +104,31 @@ internal static class StringCommands
         if (!returnsOld && equal is null && !exists)
         {
             var condition = isNew ? ChangeCondition.Nothing : ChangeCondition.Always;
-            return await call.Store.TryWriteAsync(call[1], condition, default, value, remaining).ConfigureAwait(false) ? Reply.Ok : Reply.Null;
+            return await call.Store.TryWriteAsync(call[1], condition, default, value, remaining).ConfigureAwait(false)
+                ? Reply.Ok
+                : Reply.Null;
         }
 
-        return await call.Store.UpdateAsync(call[1], held =>
-        {
-            var old = returnsOld || equal is not null ? CommandCall.Expect<StringValue>(held.Value)?.Bytes : null;
-            var isSet = (!isNew || !held.Exists) && (!exists || held.Exists) && (equal is not { } wanted || (old is { } present && present.Span.SequenceEqual(wanted.Span) == mustEqual) || (old is null && !mustEqual));
-            return (isSet ? new RedisUpdate(value, remaining) : null, returnsOld ? Reply.Of(old) : isSet ? Reply.Ok : Reply.Null);
-        }).ConfigureAwait(false);
+        return await call
+            .Store.UpdateAsync(call[1], held =>
+            {
+                var old = returnsOld || equal is not null ? CommandCall.Expect<StringValue>(held.Value)?.Bytes : null;
+                var isSet =
+                    (!isNew || !held.Exists)
+                    && (!exists || held.Exists)
+                    && (
+                        equal is not { } wanted
+                        || (old is { } present && present.Span.SequenceEqual(wanted.Span) == mustEqual)
+                        || (old is null && !mustEqual)
+                    );
+                return (
+                    isSet ? new RedisUpdate(value, remaining) : null,
+                    returnsOld ? Reply.Of(old)
+                    : isSet ? Reply.Ok
+                    : Reply.Null
+                );
+            })
+            .ConfigureAwait(false);
     }
 
     private static async ValueTask<Reply> SetForAsync(CommandCall call, int unit)
@@ -90,11 +138,12 @@ internal static class StringCommands
         return Reply.Ok;
     }
 
-    private static ValueTask<Reply> ReplaceAsync(CommandCall call, StringValue? next, RemainingTime? remaining) => call.Store.UpdateAsync(call[1], held =>
-    {
-        var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes;
-        return (held.Exists || next is not null ? new RedisUpdate(next, remaining) : null, Reply.Of(old));
-    });
+    private static ValueTask<Reply> ReplaceAsync(CommandCall call, StringValue? next, RemainingTime? remaining) =>
+        call.Store.UpdateAsync(call[1], held =>
+        {
+            var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes;
+            return (held.Exists || next is not null ? new RedisUpdate(next, remaining) : null, Reply.Of(old));
+        });
 
     private static ValueTask<Reply> GetAndExpireAsync(CommandCall call)
     {
@@ -107,14 +156,21 @@ internal static class StringCommands
         {
             // Redis looks at the number only if there is a string.
             var (text, i) = (CommandCall.Expect<StringValue>(held.Value), 2);
-            return (text is not null && call.Count > 2 ? new RedisUpdate(text, Lifetimes.TryRead(call, ref i, out var lifetime) ? lifetime : RemainingTime.Unlimited) : null, Reply.Of(text?.Bytes));
+            return (
+                text is not null && call.Count > 2
+                    ? new RedisUpdate(text, Lifetimes.TryRead(call, ref i, out var lifetime) ? lifetime : RemainingTime.Unlimited)
+                    : null,
+                Reply.Of(text?.Bytes)
+            );
         });
     }
 
     private static async ValueTask<Reply> GetManyAsync(CommandCall call)
     {
         var reads = Enumerable.Range(1, call.Count - 1).Select(key => call.Store.ReadAsync(call[key]).AsTask()).ToArray();
-        return Reply.Array([.. (await Task.WhenAll(reads).ConfigureAwait(false)).Select(static entry => Reply.Of((entry.Value as StringValue)?.Bytes))]);
+        return Reply.Array([
+            .. (await Task.WhenAll(reads).ConfigureAwait(false)).Select(static entry => Reply.Of((entry.Value as StringValue)?.Bytes)),
+        ]);
     }
 
     private static async ValueTask<Reply> SetManyAsync(CommandCall call)
@@ -133,7 +189,19 @@ internal static class StringCommands
 
         try
         {
-            await Task.WhenAll(last.Select(pair => call.Store.TryWriteAsync(pair.Key, ChangeCondition.Always, default, new StringValue(pair.Value), RemainingTime.Unlimited).AsTask())).ConfigureAwait(false);
+            await Task.WhenAll(
+                    last.Select(pair =>
+                        call.Store.TryWriteAsync(
+                                pair.Key,
+                                ChangeCondition.Always,
+                                default,
+                                new StringValue(pair.Value),
+                                RemainingTime.Unlimited
+                            )
+                            .AsTask()
+                    )
+                )
+                .ConfigureAwait(false);
             return Reply.Ok;
         }
         catch (Exception exception) when (last.Count > 1 && exception is RedisException or DistCacheUnavailableException)
@@ -143,10 +211,16 @@ internal static class StringCommands
     }
 
     private static ValueTask<Reply> AppendAsync(CommandCall call) => call.Store.UpdateAsync(call[1], held =>
-    {
-        var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes ?? default;
-        return (new RedisUpdate(new StringValue(new ReadOnlyMemory<byte>([.. old.Span, .. call[2].Span])), held.Exists ? null : RemainingTime.Unlimited), Reply.Of(old.Length + call[2].Length));
-    });
+        {
+            var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes ?? default;
+            return (
+                new RedisUpdate(
+                    new StringValue(new ReadOnlyMemory<byte>([.. old.Span, .. call[2].Span])),
+                    held.Exists ? null : RemainingTime.Unlimited
+                ),
+                Reply.Of(old.Length + call[2].Length)
+            );
+        });
 
     private static async ValueTask<Reply> GetRangeAsync(CommandCall call)
     {
@@ -155,7 +229,11 @@ internal static class StringCommands
 
         // Unlike a list's, a string's range that ends before its beginning has the first byte.
         to = to < -text.Length && (from >= 0 || from <= to) ? 0 : to;
-        return Reply.Of(Ranges.Cut(text.Length, from, to) is var (start, length) && length > 0 ? text.Slice(start, length) : default(ReadOnlyMemory<byte>));
+        return Reply.Of(
+            Ranges.Cut(text.Length, from, to) is var (start, length) && length > 0
+                ? text.Slice(start, length)
+                : default(ReadOnlyMemory<byte>)
+        );
     }
 
     private static async ValueTask<Reply> IncrementAsync(CommandCall call, long by)
@@ -170,11 +248,11 @@ internal static class StringCommands
     }
 
     private static ValueTask<Reply> IncrementByFloatAsync(CommandCall call) => call.Store.UpdateAsync(call[1], held =>
-    {
-        var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes;
-        var text = Add(old, call.Score(2), "ERR value is not a valid float");
-        return (new RedisUpdate(new StringValue(text), held.Exists ? null : RemainingTime.Unlimited), Reply.Of(text));
-    });
+        {
+            var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes;
+            var text = Add(old, call.Score(2), "ERR value is not a valid float");
+            return (new RedisUpdate(new StringValue(text), held.Exists ? null : RemainingTime.Unlimited), Reply.Of(text));
+        });
 
     /// <summary>The sum as text; with as many digits as Redis keeps.</summary>
     public static ReadOnlyMemory<byte> Add(ReadOnlyMemory<byte>? text, double by, string problem)
@@ -189,7 +267,11 @@ internal static class StringCommands
         var isSmall = Math.Abs(number) < 1e15 && Math.Abs(by) < 1e15;
         var sum = isSmall ? (double)((decimal)number + (decimal)by) : number + by;
         return double.IsFinite(sum)
-            ? System.Text.Encoding.ASCII.GetBytes(isSmall ? ((decimal)number + (decimal)by).ToString("0.#################", CultureInfo.InvariantCulture) : RespWriter.ToText(sum))
+            ? System.Text.Encoding.ASCII.GetBytes(
+                isSmall
+                    ? ((decimal)number + (decimal)by).ToString("0.#################", CultureInfo.InvariantCulture)
+                    : RespWriter.ToText(sum)
+            )
             : throw new RedisException("ERR increment would produce NaN or Infinity");
     }
 }

@@ -24,7 +24,8 @@ internal sealed class Transaction
     public List<(Command Command, ReadOnlyMemory<byte>[] Arguments)> Commands { get; } = [];
 
     /// <summary>The versions that the keys had when the client began to watch them. Commands of a pipeline, and the keys of one command, use it at the same time.</summary>
-    public ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> Watched { get; } = new(concurrencyLevel: 1, capacity: 0, BytesComparer.Instance);
+    public ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> Watched { get; } =
+        new(concurrencyLevel: 1, capacity: 0, BytesComparer.Instance);
 
     public Reply Queue(Command command, ReadOnlyMemory<byte>[] arguments)
     {
@@ -47,22 +48,15 @@ internal sealed class Transaction
 /// </summary>
 internal static class TransactionCommands
 {
-    public static readonly Command[] All =
-    [
-        new("watch", -2, WatchAsync, 1, -1, 1),
-        new("unwatch", 1, static call =>
+    public static readonly Command[] All = [new("watch", -2, WatchAsync, 1, -1, 1), new("unwatch", 1, static call =>
         {
             call.Client.Transaction.Watched.Clear();
             return new(Reply.Ok);
-        }),
-        new("multi", 1, static call => call.Client.Transaction.IsOpen ? throw new RedisException("ERR MULTI calls can not be nested") : new(Open(call.Client.Transaction))),
-        new("discard", 1, static call =>
+        }), new("multi", 1, static call => call.Client.Transaction.IsOpen ? throw new RedisException("ERR MULTI calls can not be nested") : new(Open(call.Client.Transaction))), new("discard", 1, static call =>
         {
             End(call.Client, "DISCARD");
             return new(Reply.Ok);
-        }),
-        new("exec", 1, RunAsync),
-    ];
+        }), new("exec", 1, RunAsync)];
 
     private static Reply Open(Transaction transaction)
     {
@@ -70,7 +64,8 @@ internal static class TransactionCommands
         return Reply.Ok;
     }
 
-    private static Transaction End(RedisClient client, string command) => client.Transaction.IsOpen ? client.EndTransaction() : throw new RedisException($"ERR {command} without MULTI");
+    private static Transaction End(RedisClient client, string command) =>
+        client.Transaction.IsOpen ? client.EndTransaction() : throw new RedisException($"ERR {command} without MULTI");
 
     private static async ValueTask<Reply> WatchAsync(CommandCall call)
     {
@@ -117,11 +112,13 @@ internal static class TransactionCommands
         {
             // Nil says that nothing has happened, and clients repeat the transaction then.
             var (failed, arguments) = transaction.Commands[replies.Count];
-            var mayHaveActed = failed.KeysOf(arguments).Length > 1
+            var mayHaveActed =
+                failed.KeysOf(arguments).Length > 1
                 || transaction.Commands.Zip(replies).Any(static earlier => HasActed(earlier.First.Command, earlier.Second));
             return mayHaveActed ? throw RedisException.Partly(exception) : Reply.NullArray;
         }
     }
 
-    private static bool HasActed(Command command, Reply reply) => command.Name is "del" or "unlink" ? reply != Reply.Zero : command.IsWrite || command.Name == "publish";
+    private static bool HasActed(Command command, Reply reply) =>
+        command.Name is "del" or "unlink" ? reply != Reply.Zero : command.IsWrite || command.Name == "publish";
 }

@@ -15,7 +15,8 @@ internal class RedisException(string message) : Exception(message)
     public static RedisException Overflow => new("ERR increment or decrement would overflow");
 
     /// <summary>The failure of a command on several keys, or in several steps.</summary>
-    public static RedisException Partly(Exception failure) => new($"ERR some of the keys may have been changed, because a part of the command failed: {failure.Message}");
+    public static RedisException Partly(Exception failure) =>
+        new($"ERR some of the keys may have been changed, because a part of the command failed: {failure.Message}");
 
     public static RedisException WrongCount(string command) => new($"ERR wrong number of arguments for '{command}' command");
 }

@@ -25,7 +25,13 @@ internal enum ReplyKind : byte
 }
 
 /// <summary>What a command returns. <see cref="RespWriter"/> gives it the form of the client's protocol version.</summary>
-internal readonly record struct Reply(ReplyKind Kind, long Number = 0, double Double = 0, ReadOnlyMemory<byte> Bytes = default, Reply[]? Items = null)
+internal readonly record struct Reply(
+    ReplyKind Kind,
+    long Number = 0,
+    double Double = 0,
+    ReadOnlyMemory<byte> Bytes = default,
+    Reply[]? Items = null
+)
 {
     public static readonly Reply Ok = Text("OK");
     public static readonly Reply Null = new(ReplyKind.Null);
@@ -37,7 +43,8 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, double Do
     public static Reply Text(string text) => new(ReplyKind.Text, Bytes: Encoding.UTF8.GetBytes(text));
 
     /// <summary>An error, whose text stays one line whatever a client has put into it.</summary>
-    public static Reply Error(string text) => new(ReplyKind.Error, Bytes: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
+    public static Reply Error(string text) =>
+        new(ReplyKind.Error, Bytes: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
 
     public static Reply Of(long number) => new(ReplyKind.Number, number);
 
@@ -56,7 +63,8 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, double Do
 
     public static Reply Array(IEnumerable<ReadOnlyMemory<byte>> items) => Array([.. items.Select(static item => Of(item))]);
 
-    public static Reply Set(IEnumerable<ReadOnlyMemory<byte>> items) => new(ReplyKind.Set, Items: [.. items.Select(static item => Of(item))]);
+    public static Reply Set(IEnumerable<ReadOnlyMemory<byte>> items) =>
+        new(ReplyKind.Set, Items: [.. items.Select(static item => Of(item))]);
 
     public static Reply Map(Reply[] keysAndValues) => new(ReplyKind.Map, Items: keysAndValues);
 

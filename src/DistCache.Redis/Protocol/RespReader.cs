@@ -32,7 +32,12 @@ internal static class RespReader
     /// <param name="isAuthenticated">The client may send long commands.</param>
     /// <param name="arguments">The command's name and arguments, in one array of their own.</param>
     /// <exception cref="RespException">The bytes are no command.</exception>
-    public static bool TryRead(ref ReadOnlySequence<byte> buffer, int maximumBulkBytes, bool isAuthenticated, out ReadOnlyMemory<byte>[] arguments)
+    public static bool TryRead(
+        ref ReadOnlySequence<byte> buffer,
+        int maximumBulkBytes,
+        bool isAuthenticated,
+        out ReadOnlyMemory<byte>[] arguments
+    )
     {
         arguments = [];
         var reader = new SequenceReader<byte>(buffer);
@@ -94,7 +99,13 @@ internal static class RespReader
         return true;
     }
 
-    private static ReadOnlyMemory<byte>[] Copy(SequenceReader<byte> reader, int count, long bytes, int maximumBulkBytes, bool isAuthenticated)
+    private static ReadOnlyMemory<byte>[] Copy(
+        SequenceReader<byte> reader,
+        int count,
+        long bytes,
+        int maximumBulkBytes,
+        bool isAuthenticated
+    )
     {
         var (arguments, copy, position) = (new ReadOnlyMemory<byte>[count], GC.AllocateUninitializedArray<byte>((int)bytes), 0);
         for (var i = 0; i < count; i++)
@@ -119,7 +130,9 @@ internal static class RespReader
 
         if (mark != '$')
         {
-            throw new RespException($"expected '$', got '{(char.IsAsciiLetterOrDigit((char)mark) || char.IsPunctuation((char)mark) ? (char)mark : '?')}'");
+            throw new RespException(
+                $"expected '$', got '{(char.IsAsciiLetterOrDigit((char)mark) || char.IsPunctuation((char)mark) ? (char)mark : '?')}'"
+            );
         }
 
         reader.Advance(1);
@@ -168,7 +181,11 @@ internal static class RespReader
         return Utf8Parser.TryParse(digits, out number, out var used) && used == digits.Length ? true : throw new RespException(problem);
     }
 
-    private static bool TryReadWords(ref ReadOnlySequence<byte> buffer, ref SequenceReader<byte> reader, ref ReadOnlyMemory<byte>[] arguments)
+    private static bool TryReadWords(
+        ref ReadOnlySequence<byte> buffer,
+        ref SequenceReader<byte> reader,
+        ref ReadOnlyMemory<byte>[] arguments
+    )
     {
         if (!reader.TryReadTo(out ReadOnlySequence<byte> line, (byte)'\n'))
         {

@@ -52,7 +52,9 @@ internal static class RespWriter
     }
 
     /// <summary>A number as Redis writes it: without a fraction if there is none, and else with as many digits as are needed to read the same number.</summary>
-    public static string ToText(double number) => double.IsPositiveInfinity(number) ? "inf" : double.IsNegativeInfinity(number) ? "-inf"
+    public static string ToText(double number) =>
+        double.IsPositiveInfinity(number) ? "inf"
+        : double.IsNegativeInfinity(number) ? "-inf"
         : Math.Abs(number) < 1e17 && number == Math.Truncate(number) ? ((long)number).ToString(CultureInfo.InvariantCulture)
         : ToShortest(number);
 
@@ -83,7 +85,10 @@ internal static class RespWriter
     {
         // In one piece where it fits: each step of a pipe takes its lock.
         var span = output.GetSpan();
-        if (span.Length >= LongestNumber + bytes.Length && Utf8.TryWrite(span, CultureInfo.InvariantCulture, $"${bytes.Length}\r\n{bytes}\r\n", out var length))
+        if (
+            span.Length >= LongestNumber + bytes.Length
+            && Utf8.TryWrite(span, CultureInfo.InvariantCulture, $"${bytes.Length}\r\n{bytes}\r\n", out var length)
+        )
         {
             output.Advance(length);
             return;

@@ -71,7 +71,12 @@ internal abstract class RedisValue
 
     protected abstract void WriteBody(ref MessagePackWriter writer);
 
-    protected static ReadOnlyMemory<byte> ReadBytes(ref MessagePackReader reader) => reader.ReadBytes() is { } bytes ? bytes.IsSingleSegment ? bytes.First : bytes.ToArray() : default;
+    protected static ReadOnlyMemory<byte> ReadBytes(ref MessagePackReader reader) =>
+        reader.ReadBytes() is { } bytes
+            ? bytes.IsSingleSegment
+                ? bytes.First
+                : bytes.ToArray()
+            : default;
 
     private static bool IsMarked(ReadOnlySpan<byte> stored) => stored.Length > Mark.Length && stored.StartsWith(Mark);
 }
@@ -213,7 +218,10 @@ internal sealed class SortedSetValue : RedisValue
     public List<KeyValuePair<ReadOnlyMemory<byte>, double>> InOrder()
     {
         var all = Scores.ToList();
-        all.Sort(static (left, right) => left.Value.CompareTo(right.Value) is var order and not 0 ? order : BytesComparer.Instance.Compare(left.Key, right.Key));
+        all.Sort(
+            static (left, right) =>
+                left.Value.CompareTo(right.Value) is var order and not 0 ? order : BytesComparer.Instance.Compare(left.Key, right.Key)
+        );
         return all;
     }
 

@@ -59,7 +59,9 @@ public sealed class DistCacheCluster
     public async Task SaveAsync(CancellationToken cancellationToken = default)
     {
         await _joined(cancellationToken).ConfigureAwait(false);
-        var problem = _engine.WarmStart is { } warmStart ? await warmStart.SaveAllAsync(cancellationToken).ConfigureAwait(false) : WarmStart.NoFolder.Problem;
+        var problem = _engine.WarmStart is { } warmStart
+            ? await warmStart.SaveAllAsync(cancellationToken).ConfigureAwait(false)
+            : WarmStart.NoFolder.Problem;
         if (problem is not null)
         {
             throw new DistCacheUnavailableException($"Not all entries were saved: {problem}");

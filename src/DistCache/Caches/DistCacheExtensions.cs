@@ -30,7 +30,11 @@ public static class DistCacheExtensions
     /// <param name="key">The key.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="DistCacheUnavailableException">No owner of the key answered, unless <see cref="OnReadFailure.Miss"/> is set.</exception>
-    public static async ValueTask<CacheItem<T>?> GetAsync<T>(this IDistCache cache, string key, CancellationToken cancellationToken = default)
+    public static async ValueTask<CacheItem<T>?> GetAsync<T>(
+        this IDistCache cache,
+        string key,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(cache);
         var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
@@ -48,7 +52,12 @@ public static class DistCacheExtensions
     /// <exception cref="ArgumentNullException">The value is null and its serializer cannot store null, as with a string or a byte array.</exception>
     /// <exception cref="DistCacheUnavailableException">The entry was not stored, or whether it was is unknown.</exception>
     public static async ValueTask<CacheVersion> SetAsync<T>(
-        this IDistCache cache, string key, T value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+        this IDistCache cache,
+        string key,
+        T value,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(cache);
         var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
@@ -74,12 +83,18 @@ public static class DistCacheExtensions
     /// </exception>
     [OverloadResolutionPriority(1)] // A third argument of null, default or new() fits both overloads, and means the options.
     public static async ValueTask<T?> UpdateAsync<T>(
-        this IDistCache cache, string key, Func<T?, T?> update, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+        this IDistCache cache,
+        string key,
+        Func<T?, T?> update,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(cache);
         ArgumentNullException.ThrowIfNull(update);
         var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
-        return await UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken).ConfigureAwait(false);
+        return await UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>
@@ -106,24 +121,30 @@ public static class DistCacheExtensions
         Func<T?, T?> update,
         JsonTypeInfo<T> type,
         DistributedCacheEntryOptions? options = null,
-        CancellationToken cancellationToken = default)
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(cache);
         ArgumentNullException.ThrowIfNull(update);
         ArgumentNullException.ThrowIfNull(type);
         return await UpdateUntilStoredAsync(
-            cache,
-            key,
-            update,
-            value => JsonSerializer.Deserialize(value.Span, type),
-            updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
-            options,
-            cancellationToken).ConfigureAwait(false);
+                cache,
+                key,
+                update,
+                value => JsonSerializer.Deserialize(value.Span, type),
+                updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
+                options,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
     }
 
     // Reads an entry on which a change depends: null only if there certainly is none. If no owner answers it throws, also with OnReadFailure.Miss.
-    internal static ValueTask<CacheItem?> GetForChangeAsync(this IDistCache cache, string key, CancellationToken cancellationToken = default) =>
-        CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
+    internal static ValueTask<CacheItem?> GetForChangeAsync(
+        this IDistCache cache,
+        string key,
+        CancellationToken cancellationToken = default
+    ) => CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
 
     private static async ValueTask<T?> UpdateUntilStoredAsync<T>(
         IDistCache cache,
@@ -132,7 +153,8 @@ public static class DistCacheExtensions
         Func<ReadOnlyMemory<byte>, T?> read,
         Func<T, ReadOnlyMemory<byte>> write,
         DistributedCacheEntryOptions? options,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken
+    )
     {
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
@@ -145,13 +167,18 @@ public static class DistCacheExtensions
             var updated = update(item is null ? default : read(item.Value));
             var isStored = updated is null
                 ? item is null || await cache.TryRemoveAsync(key, item.Version, cancellationToken).ConfigureAwait(false)
-                : await cache.TrySetAsync(key, write(updated), item?.Version ?? CacheVersion.None, options, cancellationToken).ConfigureAwait(false) is not null;
+                : await cache
+                    .TrySetAsync(key, write(updated), item?.Version ?? CacheVersion.None, options, cancellationToken)
+                    .ConfigureAwait(false)
+                    is not null;
             if (isStored)
             {
                 return updated;
             }
         }
 
-        throw new DistCacheUnavailableException($"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile.");
+        throw new DistCacheUnavailableException(
+            $"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile."
+        );
     }
 }

@@ -20,8 +20,15 @@ namespace DistCache.Caches;
 /// </summary>
 [SkipLocalsInit] // Each call reserves stack space for the longest key, which need not be cleared.
 internal sealed class DistributedCache(
-    RoutingManager routingManager, EntryStore store, ReadCoordinator reads, WriteCoordinator writes, HybridClock clock, TimeProvider time, DistCacheOptions options, ILogger logger)
-    : IBufferDistributedCache, IDisposable
+    RoutingManager routingManager,
+    EntryStore store,
+    ReadCoordinator reads,
+    WriteCoordinator writes,
+    HybridClock clock,
+    TimeProvider time,
+    DistCacheOptions options,
+    ILogger logger
+) : IBufferDistributedCache, IDisposable
 {
     /// <summary>Values up to this length need one lookup: they are read into a buffer of the thread. Longer ones need a second lookup after the length is known.</summary>
     private const int ScratchBytes = 8 << 10;
@@ -36,7 +43,8 @@ internal sealed class DistributedCache(
     {
         var bytes = Encode(key, stackalloc byte[EntryKey.MaximumBytes]);
         WaitForOwnWrite(bytes);
-        return TryGetHere(bytes, out var slot, out var value) ? value
+        return TryGetHere(bytes, out var slot, out var value)
+            ? value
             : ReadCoordinator.ToArray(BlockRead(reads.Begin(bytes, slot, renew: true, withValue: true)));
     }
 
@@ -56,7 +64,8 @@ internal sealed class DistributedCache(
         ArgumentNullException.ThrowIfNull(destination);
         var bytes = Encode(key, stackalloc byte[EntryKey.MaximumBytes]);
         WaitForOwnWrite(bytes);
-        return TryGetHere(bytes, destination, out var slot, out var isHit) ? isHit
+        return TryGetHere(bytes, destination, out var slot, out var isHit)
+            ? isHit
             : TryWrite(BlockRead(reads.Begin(bytes, slot, renew: true, withValue: true)), destination);
     }
 
@@ -69,7 +78,9 @@ internal sealed class DistributedCache(
             return ValueTask.FromCanceled<bool>(token);
         }
 
-        return writes.InFlight.EndOf(bytes) is { } write ? TryGetAfterAsync(write, bytes.ToArray(), destination, token) : TryGetAsync(bytes, destination, token);
+        return writes.InFlight.EndOf(bytes) is { } write
+            ? TryGetAfterAsync(write, bytes.ToArray(), destination, token)
+            : TryGetAsync(bytes, destination, token);
     }
 
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options)
@@ -86,8 +97,11 @@ internal sealed class DistributedCache(
         {
             WaitForTurn(bytes);
             BlockWrite(
-                value.Length > PeerLimits.InlineBytes ? SetCopiedAsync(bytes.ToArray(), value, expiration) : SetRemoteAsync(bytes, value, expiration, default),
-                (int)value.Length);
+                value.Length > PeerLimits.InlineBytes
+                    ? SetCopiedAsync(bytes.ToArray(), value, expiration)
+                    : SetRemoteAsync(bytes, value, expiration, default),
+                (int)value.Length
+            );
         }
     }
 
@@ -97,7 +111,12 @@ internal sealed class DistributedCache(
         return SetAsync(key, new ReadOnlySequence<byte>(value), options, token).AsTask();
     }
 
-    public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default)
+    public ValueTask SetAsync(
+        string key,
+        ReadOnlySequence<byte> value,
+        DistributedCacheEntryOptions options,
+        CancellationToken token = default
+    )
     {
         var bytes = Encode(key, stackalloc byte[EntryKey.MaximumBytes]);
         var expiration = ExpirationOf(options, value.Length);
@@ -126,7 +145,9 @@ internal sealed class DistributedCache(
             return Task.FromCanceled(token);
         }
 
-        return TryRefreshLocal(bytes) ? Task.CompletedTask : ToArrayAsync(reads.ReadAsync(bytes, Slot.Of(bytes), renew: true, withValue: false, token));
+        return TryRefreshLocal(bytes)
+            ? Task.CompletedTask
+            : ToArrayAsync(reads.ReadAsync(bytes, Slot.Of(bytes), renew: true, withValue: false, token));
     }
 
     public void Remove(string key)
@@ -177,8 +198,12 @@ internal sealed class DistributedCache(
         if (valueLength > options.Memory.MaximumValueBytes)
         {
             throw new ArgumentException(
-                string.Create(CultureInfo.InvariantCulture, $"The value has {valueLength} bytes; at most {options.Memory.MaximumValueBytes} are allowed (Memory.MaximumValueBytes)."),
-                "value");
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"The value has {valueLength} bytes; at most {options.Memory.MaximumValueBytes} are allowed (Memory.MaximumValueBytes)."
+                ),
+                "value"
+            );
         }
 
         var now = time.GetUtcNow();
@@ -189,14 +214,17 @@ internal sealed class DistributedCache(
     }
 
     private Task<byte[]?> GetAsync(ReadOnlySpan<byte> key, CancellationToken token) =>
-        TryGetHere(key, out var slot, out var value) ? Task.FromResult(value)
-        : ToArrayAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token));
+        TryGetHere(key, out var slot, out var value)
+            ? Task.FromResult(value)
+            : ToArrayAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token));
 
     private ValueTask<bool> TryGetAsync(ReadOnlySpan<byte> key, IBufferWriter<byte> destination, CancellationToken token) =>
-        TryGetHere(key, destination, out var slot, out var isHit) ? new(isHit)
-        : TryWriteAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token), destination);
+        TryGetHere(key, destination, out var slot, out var isHit)
+            ? new(isHit)
+            : TryWriteAsync(reads.ReadAsync(key, slot, renew: true, withValue: true, token), destination);
 
-    private static async Task<byte[]?> ToArrayAsync(ValueTask<ReadReply?> read) => ReadCoordinator.ToArray(await read.ConfigureAwait(false));
+    private static async Task<byte[]?> ToArrayAsync(ValueTask<ReadReply?> read) =>
+        ReadCoordinator.ToArray(await read.ConfigureAwait(false));
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<bool> TryWriteAsync(ValueTask<ReadReply?> read, IBufferWriter<byte> destination) =>
@@ -246,7 +274,8 @@ internal sealed class DistributedCache(
             outcome = ReadHere(key, slot, isOwn, buffer, out length);
         }
 
-        value = outcome != LookupOutcome.Hit ? null
+        value =
+            outcome != LookupOutcome.Hit ? null
             : buffer != scratch && length == buffer.Length ? buffer
             : buffer.AsSpan(0, length).ToArray();
         return isOwn || value is not null;
@@ -273,7 +302,9 @@ internal sealed class DistributedCache(
     }
 
     private LookupOutcome ReadHere(ReadOnlySpan<byte> key, Slot slot, bool isOwn, Span<byte> destination, out int length) =>
-        isOwn ? reads.ReadLocal(key, destination, renew: true, out _, out length) : reads.ReadNear(key, slot, destination, out _, out length, out _);
+        isOwn
+            ? reads.ReadLocal(key, destination, renew: true, out _, out length)
+            : reads.ReadNear(key, slot, destination, out _, out length, out _);
 
     private bool TryRefreshLocal(ReadOnlySpan<byte> key)
     {
@@ -299,9 +330,7 @@ internal sealed class DistributedCache(
             return false;
         }
 
-        while (store.Read(key, [], renew: false, out var info, out _) != LookupOutcome.Miss && !store.Forget(key, info.Version))
-        {
-        }
+        while (store.Read(key, [], renew: false, out var info, out _) != LookupOutcome.Miss && !store.Forget(key, info.Version)) { }
 
         writes.Near?.Forget(key);
         writes.ReportWritten(key, true);
@@ -333,7 +362,9 @@ internal sealed class DistributedCache(
                 case ApplyOutcome.TooLarge:
                     throw TooLarge(value.Length);
                 case ApplyOutcome.Older when !clock.TryMerge(held.Clock):
-                    throw new DistCacheUnavailableException("The write cannot be ordered: an entry of this key has a version too far in the future.");
+                    throw new DistCacheUnavailableException(
+                        "The write cannot be ordered: an entry of this key has a version too far in the future."
+                    );
             }
         }
     }
@@ -349,10 +380,19 @@ internal sealed class DistributedCache(
             : throw new DistCacheUnavailableException($"The read was not answered: {reason}.");
     }
 
-    private ValueTask SetRemoteAsync(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration, CancellationToken token)
+    private ValueTask SetRemoteAsync(
+        ReadOnlySpan<byte> key,
+        in ReadOnlySequence<byte> value,
+        Expiration expiration,
+        CancellationToken token
+    )
     {
         var now = Now;
-        return AcknowledgedAsync(writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, token), isRemoval: false, value.Length);
+        return AcknowledgedAsync(
+            writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, token),
+            isRemoval: false,
+            value.Length
+        );
     }
 
     /// <summary>
@@ -373,7 +413,11 @@ internal sealed class DistributedCache(
     }
 
     private ValueTask RemoveRemoteAsync(ReadOnlySpan<byte> key, CancellationToken token) =>
-        AcknowledgedAsync(writes.WriteAsync(key, remove: true, TombstoneTime, ReadOnlySequence<byte>.Empty, token), isRemoval: true, valueLength: 0);
+        AcknowledgedAsync(
+            writes.WriteAsync(key, remove: true, TombstoneTime, ReadOnlySequence<byte>.Empty, token),
+            isRemoval: true,
+            valueLength: 0
+        );
 
     /// <summary>Throws the exception for a write that was not acknowledged.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -388,9 +432,12 @@ internal sealed class DistributedCache(
             case WriteOutcome.TooLarge:
                 throw TooLarge(valueLength);
             case WriteOutcome.TooFewMembers:
-                throw new DistCacheUnavailableException(string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"The {operation} was rejected: {reply.Copies} members are reachable, {reply.NeededCopies} are required (Replication.MinimumMembers)."));
+                throw new DistCacheUnavailableException(
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"The {operation} was rejected: {reply.Copies} members are reachable, {reply.NeededCopies} are required (Replication.MinimumMembers)."
+                    )
+                );
             case WriteOutcome.Unavailable when reply.NeededCopies == 0:
                 throw new DistCacheUnavailableException($"The {operation} was rejected: this node has stopped.");
             default:
@@ -398,11 +445,18 @@ internal sealed class DistributedCache(
         }
     }
 
-    public Exception TooLarge(long valueLength) => options.Memory.Eviction == Eviction.None
-        ? new DistCacheUnavailableException("The write was rejected: the memory of a node that owns the key is full, and no entry is evicted for it (Memory.Eviction). Remove entries, raise Memory.SizeLimit or add nodes.")
-        : new ArgumentException(
-            string.Create(CultureInfo.InvariantCulture, $"The value has {valueLength} bytes and does not fit into the memory budget of a node that owns its key. This node's budget is {options.Memory.SizeLimit} bytes (Memory.SizeLimit)."),
-            "value");
+    public Exception TooLarge(long valueLength) =>
+        options.Memory.Eviction == Eviction.None
+            ? new DistCacheUnavailableException(
+                "The write was rejected: the memory of a node that owns the key is full, and no entry is evicted for it (Memory.Eviction). Remove entries, raise Memory.SizeLimit or add nodes."
+            )
+            : new ArgumentException(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"The value has {valueLength} bytes and does not fit into the memory budget of a node that owns its key. This node's budget is {options.Memory.SizeLimit} bytes (Memory.SizeLimit)."
+                ),
+                "value"
+            );
 
     private static bool TryWrite(ReadReply? reply, IBufferWriter<byte> destination)
     {

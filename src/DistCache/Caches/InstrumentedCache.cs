@@ -14,7 +14,9 @@ namespace DistCache.Caches;
 /// <param name="gate">Knows whether the node has joined.</param>
 /// <param name="ignored">Takes the failures of sets and refreshes; null if they throw.</param>
 /// <param name="prefix">What stands before each key of a keyed cache.</param>
-internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, IgnoredWrites? ignored = null, string? prefix = null) : IBufferDistributedCache, IDisposable
+internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, IgnoredWrites? ignored = null, string? prefix = null)
+    : IBufferDistributedCache,
+        IDisposable
 {
     private int _heldLocks;
 
@@ -81,8 +83,15 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
         return SetAsync(key, new ReadOnlySequence<byte>(value), options, token).AsTask();
     }
 
-    public ValueTask SetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
-        IsDirect && ignored is null ? inner.SetAsync(FullKey(key), value, options, token) : ObserveSetAsync(FullKey(key), value, options, token);
+    public ValueTask SetAsync(
+        string key,
+        ReadOnlySequence<byte> value,
+        DistributedCacheEntryOptions options,
+        CancellationToken token = default
+    ) =>
+        IsDirect && ignored is null
+            ? inner.SetAsync(FullKey(key), value, options, token)
+            : ObserveSetAsync(FullKey(key), value, options, token);
 
     public void Refresh(string key)
     {
@@ -143,16 +152,26 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     private async Task<byte[]?> ObserveGetAsync(string key, CancellationToken token)
     {
         using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null);
+        return operation.Found(
+            await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null
+        );
     }
 
     private async ValueTask<bool> ObserveTryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token)
     {
         using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(await gate.WaitToReadAsync(token).ConfigureAwait(false) && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false));
+        return operation.Found(
+            await gate.WaitToReadAsync(token).ConfigureAwait(false)
+                && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false)
+        );
     }
 
-    private async ValueTask ObserveSetAsync(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token)
+    private async ValueTask ObserveSetAsync(
+        string key,
+        ReadOnlySequence<byte> value,
+        DistributedCacheEntryOptions options,
+        CancellationToken token
+    )
     {
         using var operation = Observe(Operation.Set);
         try

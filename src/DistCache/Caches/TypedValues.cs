@@ -23,7 +23,9 @@ internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy
         if (value is null && !KeepsNull(serializer))
         {
             throw new ArgumentNullException(
-                nameof(value), $"The serializer of {typeof(T)} cannot store null. Remove the entry instead, or store an object that has the value as a member.");
+                nameof(value),
+                $"The serializer of {typeof(T)} cannot store null. Remove the entry instead, or store an object that has the value as a member."
+            );
         }
 
         var payload = Serialize(value, serializer);

@@ -22,8 +22,16 @@ namespace DistCache.Caches;
 /// <param name="prefix">What stands before each key.</param>
 /// <param name="mark">Begins the keys of entries that are neither evicted nor seen by the application's caches; null for the application's own.</param>
 internal sealed class VersionedCache(
-    InstrumentedCache plain, DistributedCache inner, EntryReader entries, ChangeCoordinator changes, LockCoordinator locks, PrefixCleaner cleaner,
-    TimeProvider time, string prefix = "", byte[]? mark = null) : IDistCache
+    InstrumentedCache plain,
+    DistributedCache inner,
+    EntryReader entries,
+    ChangeCoordinator changes,
+    LockCoordinator locks,
+    PrefixCleaner cleaner,
+    TimeProvider time,
+    string prefix = "",
+    byte[]? mark = null
+) : IDistCache
 {
     /// <summary>
     /// So many keys of one call are under way at the same time. More would not be faster, and would only wait in memory.
@@ -40,13 +48,16 @@ internal sealed class VersionedCache(
     public TypedValues Values { get; private init; } = TypedValues.Default;
 
     /// <summary>The same cache for keys that begin with a prefix, with the serializers of an application.</summary>
-    public VersionedCache WithPrefix(string added, TypedValues values) => new(plain, inner, entries, changes, locks, cleaner, time, added) { Values = values };
+    public VersionedCache WithPrefix(string added, TypedValues values) =>
+        new(plain, inner, entries, changes, locks, cleaner, time, added) { Values = values };
 
     /// <summary>The records of unfinished writes whose keys begin with a prefix.</summary>
-    public VersionedCache RecordsWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
+    public VersionedCache RecordsWithPrefix(string added) =>
+        new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
 
     /// <summary>What nodes tell each other about themselves.</summary>
-    public VersionedCache NoticesWithPrefix(string added) => new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.NoticeMark.ToArray());
+    public VersionedCache NoticesWithPrefix(string added) =>
+        new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.NoticeMark.ToArray());
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
@@ -57,14 +68,23 @@ internal sealed class VersionedCache(
         }
 
         using var operation = InstrumentedCache.Observe(Operation.Get);
-        var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false) ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false)) : null;
-        if (item is null && CertainRead.IsRunning && changes.HasSilentOwners(bytes) && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+        var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false)
+            ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false))
+            : null;
+        if (
+            item is null
+            && CertainRead.IsRunning
+            && changes.HasSilentOwners(bytes)
+            && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false)
+        )
         {
             // Another caller may just have made the entry.
             item = ItemOf(await entries.ReadAsync(bytes, cancellationToken).ConfigureAwait(false));
             if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
             {
-                throw new DistCacheUnavailableException("The read was not answered: the key exists, but its owners have not imported it yet.");
+                throw new DistCacheUnavailableException(
+                    "The read was not answered: the key exists, but its owners have not imported it yet."
+                );
             }
         }
 
@@ -73,35 +93,74 @@ internal sealed class VersionedCache(
     }
 
     public async ValueTask<CacheVersion> SetAsync(
-        string key, ReadOnlyMemory<byte> value, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+        string key,
+        ReadOnlyMemory<byte> value,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         var request = new CompareAndSetRequest(
-            Encode(key), ChangeCondition.Always, default, Remove: false, KeepsExpiration: false, RemainingOf(options, value.Length), value.ToArray(), 0);
+            Encode(key),
+            ChangeCondition.Always,
+            default,
+            Remove: false,
+            KeepsExpiration: false,
+            RemainingOf(options, value.Length),
+            value.ToArray(),
+            0
+        );
         return new CacheVersion((await ChangeAsync(Operation.Set, request, value.Length, cancellationToken).ConfigureAwait(false)).Version);
     }
 
     public async ValueTask<CacheVersion?> TrySetAsync(
-        string key, ReadOnlyMemory<byte> value, CacheVersion expected, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+        string key,
+        ReadOnlyMemory<byte> value,
+        CacheVersion expected,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         var condition = expected == CacheVersion.None ? ChangeCondition.Nothing : ChangeCondition.Version;
         var request = new CompareAndSetRequest(
-            Encode(key), condition, expected.Value, Remove: false, options is null, RemainingOf(options, value.Length), value.ToArray(), 0);
+            Encode(key),
+            condition,
+            expected.Value,
+            Remove: false,
+            options is null,
+            RemainingOf(options, value.Length),
+            value.ToArray(),
+            0
+        );
         var reply = await ChangeAsync(Operation.TrySet, request, value.Length, cancellationToken).ConfigureAwait(false);
         return reply.Outcome == ChangeOutcome.Changed ? new CacheVersion(reply.Version) : null;
     }
 
     public async ValueTask<bool> TryRemoveAsync(string key, CacheVersion expected, CancellationToken cancellationToken = default)
     {
-        var request = new CompareAndSetRequest(Encode(key), ChangeCondition.Version, expected.Value, Remove: true, KeepsExpiration: false, default, default, 0);
+        var request = new CompareAndSetRequest(
+            Encode(key),
+            ChangeCondition.Version,
+            expected.Value,
+            Remove: true,
+            KeepsExpiration: false,
+            default,
+            default,
+            0
+        );
         return expected != CacheVersion.None
-            && (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
+            && (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome
+                == ChangeOutcome.Changed;
     }
 
     /// <summary>Whether there is no entry. Unlike a read it does not take "no answer" for "none".</summary>
     public ValueTask<bool> IsAbsentAsync(string key) => IsAbsentAsync(key, CancellationToken.None);
 
     public async ValueTask<long> IncrementAsync(
-        string key, long by = 1, DistributedCacheEntryOptions? whenCreated = null, CancellationToken cancellationToken = default)
+        string key,
+        long by = 1,
+        DistributedCacheEntryOptions? whenCreated = null,
+        CancellationToken cancellationToken = default
+    )
     {
         var request = new IncrementRequest(Encode(key), by, RemainingOf(whenCreated, ChangeState.LongestNumber), 0);
         return by == 0 && whenCreated is null
@@ -110,7 +169,11 @@ internal sealed class VersionedCache(
     }
 
     public async ValueTask<CacheLock?> TryLockAsync(
-        string name, TimeSpan lease, TimeSpan waitAtMost = default, CancellationToken cancellationToken = default)
+        string name,
+        TimeSpan lease,
+        TimeSpan waitAtMost = default,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(lease, ShortestLease);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LongestLease);
@@ -118,7 +181,10 @@ internal sealed class VersionedCache(
         if (waitAtMost < TimeSpan.Zero)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(waitAtMost), waitAtMost, "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free.");
+                nameof(waitAtMost),
+                waitAtMost,
+                "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free."
+            );
         }
 
         var request = locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
@@ -126,13 +192,27 @@ internal sealed class VersionedCache(
         for (var poll = FirstLockPoll; ; poll = 2 * poll < LongestLockPoll ? 2 * poll : LongestLockPoll)
         {
             var (startedAt, startedOn) = (time.GetTimestamp(), time.GetUtcNow());
-            var reply = await ChangeAsync(Operation.Lock, () => locks.AcquireAsync(request, cancellationToken), valueLength: 0, cancellationToken).ConfigureAwait(false);
+            var reply = await ChangeAsync(
+                    Operation.Lock,
+                    () => locks.AcquireAsync(request, cancellationToken),
+                    valueLength: 0,
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
             if (reply.Outcome == ChangeOutcome.Changed)
             {
                 // Those around the writes to databases are not the application's.
                 var counted = mark is null ? 1 : 0;
                 plain.CountLocks(counted);
-                return new CacheLock((long)reply.Version.Clock, lease, startedAt, startedOn, time, () => ReleaseAsync(request, reply.Version), () => plain.CountLocks(-counted));
+                return new CacheLock(
+                    (long)reply.Version.Clock,
+                    lease,
+                    startedAt,
+                    startedOn,
+                    time,
+                    () => ReleaseAsync(request, reply.Version),
+                    () => plain.CountLocks(-counted)
+                );
             }
 
             var left = waitAtMost - time.GetElapsedTime(began);
@@ -147,26 +227,36 @@ internal sealed class VersionedCache(
         }
     }
 
-    public async ValueTask<IReadOnlyDictionary<string, CacheItem>> GetManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
+    public async ValueTask<IReadOnlyDictionary<string, CacheItem>> GetManyAsync(
+        IEnumerable<string> keys,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         var found = new ConcurrentDictionary<string, CacheItem>();
         await ForEachAsync(keys, async key =>
-        {
-            if (await GetAsync(key, cancellationToken).ConfigureAwait(false) is { } item)
             {
-                found[key] = item;
-            }
-        }).ConfigureAwait(false);
+                if (await GetAsync(key, cancellationToken).ConfigureAwait(false) is { } item)
+                {
+                    found[key] = item;
+                }
+            })
+            .ConfigureAwait(false);
         return found;
     }
 
     public ValueTask SetManyAsync(
-        IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries, DistributedCacheEntryOptions? options = null, CancellationToken cancellationToken = default)
+        IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> entries,
+        DistributedCacheEntryOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(entries);
         return WriteManyAsync(
-            entries, static entry => entry.Key, entry => plain.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken));
+            entries,
+            static entry => entry.Key,
+            entry => plain.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken)
+        );
     }
 
     public ValueTask RemoveManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
@@ -189,7 +279,8 @@ internal sealed class VersionedCache(
         if (silent.Count > 0)
         {
             throw new DistCacheUnavailableException(
-                $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, which may show removed entries until it hears of it.");
+                $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, which may show removed entries until it hears of it."
+            );
         }
 
         operation?.Succeeded();
@@ -201,14 +292,24 @@ internal sealed class VersionedCache(
         var text = inner.Encode(FullKey(key));
 
         // A key with a mark needs room for a lock's mark too, because a record is saved under the lock of the same name.
-        var maximum = EntryKey.MaximumBytes - (mark is not null ? mark.Length + 1 : isLock ? 1 : 0);
+        var maximum =
+            EntryKey.MaximumBytes
+            - (
+                mark is not null ? mark.Length + 1
+                : isLock ? 1
+                : 0
+            );
         if (text.Length > maximum)
         {
             var what = mark is null ? "name of the lock" : "key";
             var with = prefix.Length > 0 ? $" with the prefix \"{prefix}\"" : "";
             throw new ArgumentException(
-                string.Create(CultureInfo.InvariantCulture, $"The {what} has {text.Length} bytes of UTF-8{with}; at most {maximum} are allowed. Use a shorter one, or its hash."),
-                mark is null ? "name" : nameof(key));
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"The {what} has {text.Length} bytes of UTF-8{with}; at most {maximum} are allowed. Use a shorter one, or its hash."
+                ),
+                mark is null ? "name" : nameof(key)
+            );
         }
 
         return mark is null ? text : [.. mark, .. text];
@@ -231,7 +332,11 @@ internal sealed class VersionedCache(
 
         // The read was a use, which begins a sliding expiration again.
         var milliseconds = remaining.Window > 0 ? Math.Min(remaining.Absolute, remaining.Window) : remaining.Absolute;
-        return new CacheItem(value, new CacheVersion(version), milliseconds == Expiration.Never ? null : TimeSpan.FromMilliseconds(milliseconds));
+        return new CacheItem(
+            value,
+            new CacheVersion(version),
+            milliseconds == Expiration.Never ? null : TimeSpan.FromMilliseconds(milliseconds)
+        );
     }
 
     /// <summary>A read instead of a change, because a leader of any release creates the counter that it is asked to increment.</summary>
@@ -245,20 +350,24 @@ internal sealed class VersionedCache(
         // The leader's function decides what a number is.
         var held = new ChangeState(item.Version.Value, Exists: true, Expiration.None, item.Value);
         var (_, outcome, number) = ChangeFunction.Apply(addZero, held, held.Version, now: 0);
-        return outcome == ChangeOutcome.Changed ? number : throw FailureOf(Operation.Increment, new ChangeReply(outcome, 0), valueLength: 0);
+        return outcome == ChangeOutcome.Changed
+            ? number
+            : throw FailureOf(Operation.Increment, new ChangeReply(outcome, 0), valueLength: 0);
     }
 
     private async ValueTask<bool> IsAbsentAsync(string key, CancellationToken cancellationToken)
     {
         var request = CompareAndSetRequest.IsAbsent(Encode(key));
-        return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
+        return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome
+            == ChangeOutcome.Changed;
     }
 
     private async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
     {
         try
         {
-            await ChangeAsync(Operation.Unlock, () => locks.ReleaseAsync(acquire, version), valueLength: 0, CancellationToken.None).ConfigureAwait(false);
+            await ChangeAsync(Operation.Unlock, () => locks.ReleaseAsync(acquire, version), valueLength: 0, CancellationToken.None)
+                .ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
         {
@@ -270,7 +379,12 @@ internal sealed class VersionedCache(
         ChangeAsync(name, () => changes.ChangeAsync(request, cancellationToken), valueLength, cancellationToken);
 
     /// <summary>Makes a change. Returns a reply that it was made, or that the entry was not the expected one.</summary>
-    private async ValueTask<ChangeReply> ChangeAsync(string name, Func<Task<ChangeReply>> begin, long valueLength, CancellationToken cancellationToken)
+    private async ValueTask<ChangeReply> ChangeAsync(
+        string name,
+        Func<Task<ChangeReply>> begin,
+        long valueLength,
+        CancellationToken cancellationToken
+    )
     {
         using var operation = InstrumentedCache.Observe(name);
         await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
@@ -292,23 +406,35 @@ internal sealed class VersionedCache(
         return reply;
     }
 
-    private Exception FailureOf(string operation, ChangeReply reply, long valueLength) => reply.Outcome switch
-    {
-        ChangeOutcome.NoNumber => new InvalidOperationException("The value is no number, so it cannot be incremented."),
-        ChangeOutcome.Overflow => new OverflowException("The sum exceeds 64 bits. The number stays as it was."),
-        ChangeOutcome.TooLarge when mark is not null => new DistCacheUnavailableException(
-            "The write was rejected: what waits for databases may take 5 % of a node's memory budget, or the node is full and evicts nothing (Memory.Eviction). Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."),
-        ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
-        ChangeOutcome.TooFewMembers => new DistCacheUnavailableException($"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires."),
-        ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(string.Create(
-            CultureInfo.InvariantCulture,
-            $"The {operation} was rejected: {changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade.")),
-        ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
-            $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, so its value is unknown (Replication.MinimumMembers). "
-            + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, when the key counts as absent."),
-        ChangeOutcome.Unknown => new DistCacheUnavailableException($"Whether the {operation} took effect is unknown: a node did not answer in time."),
-        _ => new DistCacheUnavailableException($"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, or this node has stopped."),
-    };
+    private Exception FailureOf(string operation, ChangeReply reply, long valueLength) =>
+        reply.Outcome switch
+        {
+            ChangeOutcome.NoNumber => new InvalidOperationException("The value is no number, so it cannot be incremented."),
+            ChangeOutcome.Overflow => new OverflowException("The sum exceeds 64 bits. The number stays as it was."),
+            ChangeOutcome.TooLarge when mark is not null => new DistCacheUnavailableException(
+                "The write was rejected: what waits for databases may take 5 % of a node's memory budget, or the node is full and evicts nothing (Memory.Eviction). Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."
+            ),
+            ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
+            ChangeOutcome.TooFewMembers => new DistCacheUnavailableException(
+                $"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires."
+            ),
+            ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"The {operation} was rejected: {changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade."
+                )
+            ),
+            ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
+                $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, so its value is unknown (Replication.MinimumMembers). "
+                    + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, when the key counts as absent."
+            ),
+            ChangeOutcome.Unknown => new DistCacheUnavailableException(
+                $"Whether the {operation} took effect is unknown: a node did not answer in time."
+            ),
+            _ => new DistCacheUnavailableException(
+                $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, or this node has stopped."
+            ),
+        };
 
     private static async ValueTask WriteManyAsync<T>(IEnumerable<T> entries, Func<T, string> keyOf, Func<T, ValueTask> write)
     {
@@ -316,14 +442,21 @@ internal sealed class VersionedCache(
         try
         {
             await ForEachAsync(entries, async entry =>
-            {
-                await write(entry).ConfigureAwait(false);
-                written.Add(keyOf(entry));
-            }).ConfigureAwait(false);
+                {
+                    await write(entry).ConfigureAwait(false);
+                    written.Add(keyOf(entry));
+                })
+                .ConfigureAwait(false);
         }
         catch (DistCacheUnavailableException exception)
         {
-            throw new DistCacheUnavailableException($"Not all keys were written: {written.Count} were. The first failure: {exception.Message}", exception) { WrittenKeys = written };
+            throw new DistCacheUnavailableException(
+                $"Not all keys were written: {written.Count} were. The first failure: {exception.Message}",
+                exception
+            )
+            {
+                WrittenKeys = written,
+            };
         }
     }
 

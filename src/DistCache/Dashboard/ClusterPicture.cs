@@ -11,7 +11,15 @@ namespace DistCache.Dashboard;
 internal sealed record ClusterPicture(string Cluster, string Node, int Copies, MemberPicture[] Members, IReadOnlyList<ClusterEvent> Events);
 
 /// <summary>A member. Without a status it is gone, does not answer, or is of the first release.</summary>
-internal sealed record MemberPicture(string Name, string Address, string Zone, string State, long Started, double Share, NodeStatus? Status);
+internal sealed record MemberPicture(
+    string Name,
+    string Address,
+    string Zone,
+    string State,
+    long Started,
+    double Share,
+    NodeStatus? Status
+);
 
 /// <summary>A line of a member's log.</summary>
 internal sealed record ClusterEvent(string Node, DateTimeOffset At, bool IsWarning, string Text);

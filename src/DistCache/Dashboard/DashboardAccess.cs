@@ -18,7 +18,10 @@ internal sealed class DashboardAccess
     public async ValueTask<object?> CheckAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
         var http = context.HttpContext;
-        if (http.RequestServices.GetService<IHostEnvironment>()?.IsDevelopment() == true || await IsProtectedAsync(http).ConfigureAwait(false))
+        if (
+            http.RequestServices.GetService<IHostEnvironment>()?.IsDevelopment() == true
+            || await IsProtectedAsync(http).ConfigureAwait(false)
+        )
         {
             return await next(context).ConfigureAwait(false);
         }
@@ -35,8 +38,14 @@ internal sealed class DashboardAccess
     {
         var metadata = http.GetEndpoint()!.Metadata;
         return metadata.GetMetadata<IAllowAnonymous>() is null
-            && (metadata.GetMetadata<IAuthorizeData>() is not null
+            && (
+                metadata.GetMetadata<IAuthorizeData>() is not null
                 || metadata.GetMetadata<AuthorizationPolicy>() is not null
-                || (http.Items.ContainsKey(HasRun) && http.RequestServices.GetService<IAuthorizationPolicyProvider>() is { } policies && await policies.GetFallbackPolicyAsync().ConfigureAwait(false) is not null));
+                || (
+                    http.Items.ContainsKey(HasRun)
+                    && http.RequestServices.GetService<IAuthorizationPolicyProvider>() is { } policies
+                    && await policies.GetFallbackPolicyAsync().ConfigureAwait(false) is not null
+                )
+            );
     }
 }

@@ -19,7 +19,8 @@ internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, Dashboar
     private static readonly byte[] Page = ReadPage();
 
     /// <summary>Only the page's own script and style run, whatever text comes into it.</summary>
-    private static readonly string Policy = $"default-src 'none'; script-src '{HashOf("script")}'; style-src '{HashOf("style")}'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+    private static readonly string Policy =
+        $"default-src 'none'; script-src '{HashOf("script")}'; style-src '{HashOf("style")}'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
     public static async Task ShowPageAsync(HttpContext context)
     {
@@ -88,8 +89,13 @@ internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, Dashboar
             found is { } held ? new CacheVersion(held.Version).ToString() : null,
             found is { } timed ? MillisecondsLeft(timed.Remaining) : null,
             found?.Value.Length,
-            options.ShowValues && found is { } shown ? Encoding.UTF8.GetString(shown.Value.AsSpan(0, Math.Min(shown.Value.Length, LongestValueShown))) : null);
-        await context.Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted).ConfigureAwait(false);
+            options.ShowValues && found is { } shown
+                ? Encoding.UTF8.GetString(shown.Value.AsSpan(0, Math.Min(shown.Value.Length, LongestValueShown)))
+                : null
+        );
+        await context
+            .Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted)
+            .ConfigureAwait(false);
     }
 
     private static long? MillisecondsLeft(in RemainingTime remaining)

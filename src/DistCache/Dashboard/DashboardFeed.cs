@@ -104,16 +104,27 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
         var statuses = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
         foreach (var (member, status) in members.Zip(statuses))
         {
-            _events.AddRange((status?.Events ?? []).Select(line => new ClusterEvent(member.Name.ToString(), line.At, line.IsWarning, line.Text)));
+            _events.AddRange(
+                (status?.Events ?? []).Select(line => new ClusterEvent(member.Name.ToString(), line.At, line.IsWarning, line.Text))
+            );
         }
 
         _events.Sort(static (left, right) => right.At.CompareTo(left.At));
         _events.RemoveRange(Math.Min(_events.Count, EventsShown), Math.Max(0, _events.Count - EventsShown));
-        _eventCounts = members.Zip(statuses).ToDictionary(
-            static pair => pair.First.Record.Identity, pair => pair.Second?.EventCount ?? _eventCounts.GetValueOrDefault(pair.First.Record.Identity));
+        _eventCounts = members
+            .Zip(statuses)
+            .ToDictionary(
+                static pair => pair.First.Record.Identity,
+                pair => pair.Second?.EventCount ?? _eventCounts.GetValueOrDefault(pair.First.Record.Identity)
+            );
 
         var picture = new ClusterPicture(
-            node.Options.Cluster.Name, routing.View.Self.Name.ToString(), routing.SlotMap.OwnerCount, [.. members.Zip(statuses, Draw)], _events);
+            node.Options.Cluster.Name,
+            routing.View.Self.Name.ToString(),
+            routing.SlotMap.OwnerCount,
+            [.. members.Zip(statuses, Draw)],
+            _events
+        );
         return JsonSerializer.SerializeToUtf8Bytes(picture, DashboardJson.Default.ClusterPicture);
 
         async Task<NodeStatus?> AskAsync(Member member)
@@ -128,7 +139,14 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
         {
             var share = routing.SlotMap.IndexOf(member.Name) is >= 0 and var index ? Math.Round(routing.SlotMap.ShareOf(index), 4) : 0;
             return new MemberPicture(
-                member.Name.ToString(), member.Address.ToString(), member.Record.Zone, member.State.ToString(), member.Record.Identity.Incarnation, share, status is null ? null : status with { Events = null });
+                member.Name.ToString(),
+                member.Address.ToString(),
+                member.Record.Zone,
+                member.State.ToString(),
+                member.Record.Identity.Incarnation,
+                share,
+                status is null ? null : status with { Events = null }
+            );
         }
     }
 }

@@ -19,7 +19,11 @@ public static class DistCacheDashboardExtensions
     /// <param name="path">Where the page is, such as <c>/distcache</c>.</param>
     /// <param name="configure">Sets what it shows.</param>
     /// <returns>The page's endpoints, for <c>RequireAuthorization</c> and other conventions.</returns>
-    public static IEndpointConventionBuilder MapDistCacheDashboard(this IEndpointRouteBuilder endpoints, [StringSyntax("Route")] string path = "/distcache", Action<DashboardOptions>? configure = null)
+    public static IEndpointConventionBuilder MapDistCacheDashboard(
+        this IEndpointRouteBuilder endpoints,
+        [StringSyntax("Route")] string path = "/distcache",
+        Action<DashboardOptions>? configure = null
+    )
     {
         ArgumentNullException.ThrowIfNull(endpoints);
         ArgumentException.ThrowIfNullOrEmpty(path);

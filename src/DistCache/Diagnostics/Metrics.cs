@@ -7,7 +7,11 @@ namespace DistCache.Diagnostics;
 /// Every instrument of the library, on the meter "DistCache". No tag contains a key or a value. Exceptions of a listener are ignored, as in
 /// <see cref="SafeLogger"/>: the listener runs on the thread that counts, which may be reading a peer's connection or handling a failure.
 /// </summary>
-[SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "A listener of the application failed, and nothing above can handle that.")]
+[SuppressMessage(
+    "Design",
+    "CA1031:Do not catch general exception types",
+    Justification = "A listener of the application failed, and nothing above can handle that."
+)]
 internal static class Metrics
 {
     public const string MeterName = "DistCache";
@@ -16,11 +20,17 @@ internal static class Metrics
 
     // Membership
 
-    private static readonly Counter<long> MemberChanges =
-        Meter.CreateCounter<long>("distcache.membership.changes", "{change}", "State changes of members, by new state.");
+    private static readonly Counter<long> MemberChanges = Meter.CreateCounter<long>(
+        "distcache.membership.changes",
+        "{change}",
+        "State changes of members, by new state."
+    );
 
     private static readonly Counter<long> RefusedRecords = Meter.CreateCounter<long>(
-        "distcache.membership.refused", "{record}", "Rejected records and messages about members, by reason.");
+        "distcache.membership.refused",
+        "{record}",
+        "Rejected records and messages about members, by reason."
+    );
 
     public static void MemberChanged(MemberState to) => Count(MemberChanges, 1, Tag("state", to.ToString()));
 
@@ -29,16 +39,28 @@ internal static class Metrics
     // Replication
 
     private static readonly Counter<long> RefusedReplicas = Meter.CreateCounter<long>(
-        "distcache.replication.refused", "{entry}", "Copies that this node refused to store, by reason.");
+        "distcache.replication.refused",
+        "{entry}",
+        "Copies that this node refused to store, by reason."
+    );
 
     private static readonly Counter<long> TransferredEntries = Meter.CreateCounter<long>(
-        "distcache.replication.transferred", "{entry}", "Entries imported from other nodes after a change of the slot map.");
+        "distcache.replication.transferred",
+        "{entry}",
+        "Entries imported from other nodes after a change of the slot map."
+    );
 
     private static readonly Counter<long> ComparedEntries = Meter.CreateCounter<long>(
-        "distcache.replication.compared", "{entry}", "Entries whose versions anti-entropy sent to another owner.");
+        "distcache.replication.compared",
+        "{entry}",
+        "Entries whose versions anti-entropy sent to another owner."
+    );
 
     private static readonly Counter<long> BackgroundFailures = Meter.CreateCounter<long>(
-        "distcache.replication.failures", "{failure}", "Unexpected exceptions in background tasks, by part. Each part retries in its next round.");
+        "distcache.replication.failures",
+        "{failure}",
+        "Unexpected exceptions in background tasks, by part. Each part retries in its next round."
+    );
 
     public static void ReplicaRefused(string reason) => Count(RefusedReplicas, 1, Reason(reason));
 
@@ -50,16 +72,28 @@ internal static class Metrics
 
     // Connections between nodes
     private static readonly Counter<long> RefusedConnections = Meter.CreateCounter<long>(
-        "distcache.wire.connections.refused", "{connection}", "Rejected connections and requests to the peer port, by reason.");
+        "distcache.wire.connections.refused",
+        "{connection}",
+        "Rejected connections and requests to the peer port, by reason."
+    );
 
     private static readonly Counter<long> RefusedChannels = Meter.CreateCounter<long>(
-        "distcache.wire.lanes.refused", "{lane}", "Connections of peers that were closed because the peer violated the protocol or was not authenticated, by reason.");
+        "distcache.wire.lanes.refused",
+        "{lane}",
+        "Connections of peers that were closed because the peer violated the protocol or was not authenticated, by reason."
+    );
 
     private static readonly Counter<long> UnsupportedMessages = Meter.CreateCounter<long>(
-        "distcache.wire.messages.unsupported", "{message}", "Messages of a kind that this version does not support.");
+        "distcache.wire.messages.unsupported",
+        "{message}",
+        "Messages of a kind that this version does not support."
+    );
 
     private static readonly UpDownCounter<long> OpenServedChannels = Meter.CreateUpDownCounter<long>(
-        "distcache.wire.lanes.served", "{lane}", "Open connections from peers to this node.");
+        "distcache.wire.lanes.served",
+        "{lane}",
+        "Open connections from peers to this node."
+    );
 
     public static void ConnectionRefused(string reason) => Count(RefusedConnections, 1, Reason(reason));
 
@@ -71,7 +105,10 @@ internal static class Metrics
 
     // Storage
     private static readonly Counter<long> RemovedEntries = Meter.CreateCounter<long>(
-        "distcache.memory.removed", "{entry}", "Entries that the store removed by itself, by reason. Updated by each expiration scan.");
+        "distcache.memory.removed",
+        "{entry}",
+        "Entries that the store removed by itself, by reason. Updated by each expiration scan."
+    );
 
     public static void EntriesRemoved(long count, string reason)
     {
@@ -84,22 +121,57 @@ internal static class Metrics
     // Operations of the application
 
     private static readonly Counter<long> Operations = Meter.CreateCounter<long>(
-        "distcache.operations", "{operation}", "Operations of the application, by operation and result. The result of a get is hit, miss or failed.");
+        "distcache.operations",
+        "{operation}",
+        "Operations of the application, by operation and result. The result of a get is hit, miss or failed."
+    );
 
     /// <summary>From a local get to the timeout of a large value. OpenTelemetry's default buckets are meant for milliseconds; in seconds the first one would end at 5 s.</summary>
     private static readonly InstrumentAdvice<double> OperationBuckets = new()
     {
-        HistogramBucketBoundaries = [1e-6, 1e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
+        HistogramBucketBoundaries =
+        [
+            1e-6,
+            1e-5,
+            5e-5,
+            1e-4,
+            2.5e-4,
+            5e-4,
+            1e-3,
+            2.5e-3,
+            5e-3,
+            0.01,
+            0.025,
+            0.05,
+            0.1,
+            0.25,
+            0.5,
+            1,
+            2.5,
+            5,
+            10,
+        ],
     };
 
     private static readonly Histogram<double> OperationDurations = Meter.CreateHistogram(
-        "distcache.operation.duration", "s", "Duration of the application's operations, by operation.", advice: OperationBuckets);
+        "distcache.operation.duration",
+        "s",
+        "Duration of the application's operations, by operation.",
+        advice: OperationBuckets
+    );
 
     private static readonly Histogram<double> PeerDurations = Meter.CreateHistogram(
-        "distcache.peer.duration", "s", "Time until another member has answered a read or a write of this node, by member.", advice: OperationBuckets);
+        "distcache.peer.duration",
+        "s",
+        "Time until another member has answered a read or a write of this node, by member.",
+        advice: OperationBuckets
+    );
 
     private static readonly Counter<long> UnansweredReads = Meter.CreateCounter<long>(
-        "distcache.reads.unanswered", "{read}", "Reads that no owner answered in time. The application got a miss or an exception.");
+        "distcache.reads.unanswered",
+        "{read}",
+        "Reads that no owner answered in time. The application got a miss or an exception."
+    );
 
     public static bool AreOperationsObserved => Operations.Enabled || OperationDurations.Enabled;
 
@@ -119,10 +191,16 @@ internal static class Metrics
     // Near copies
 
     private static readonly Counter<long> NearDrops = Meter.CreateCounter<long>(
-        "distcache.near.drops", "{message}", "Messages that tell other members to drop copies, because an entry changes.");
+        "distcache.near.drops",
+        "{message}",
+        "Messages that tell other members to drop copies, because an entry changes."
+    );
 
     private static readonly Counter<long> NearWaits = Meter.CreateCounter<long>(
-        "distcache.near.waits", "{message}", "Such messages that were not answered: the write waited until the member's lease had ended.");
+        "distcache.near.waits",
+        "{message}",
+        "Such messages that were not answered: the write waited until the member's lease had ended."
+    );
 
     public static void NearDropped(int count) => Count(NearDrops, count);
 
@@ -131,7 +209,10 @@ internal static class Metrics
     // Databases
 
     private static readonly UpDownCounter<long> PendingWrites = Meter.CreateUpDownCounter<long>(
-        "distcache.sources.pending", "{key}", "Keys whose last value waits for the database on this node, by source.");
+        "distcache.sources.pending",
+        "{key}",
+        "Keys whose last value waits for the database on this node, by source."
+    );
 
     public static void PendingWritesChanged(string source, int change) => Count(PendingWrites, change, Tag("source", source));
 
@@ -143,15 +224,32 @@ internal static class Metrics
     private static readonly IReadOnlyList<Instrument> NodeInstruments =
     [
         Gauge("distcache.memory.entries", "{entry}", "Entries held.", static reading => reading.Entries),
-        Gauge("distcache.memory.tombstones", "{entry}", "Tombstones: removed entries that the node remembers.", static reading => reading.Tombstones),
-        Gauge("distcache.memory.tombstones.used", "By", "Memory used by tombstones, at most a tenth of the budget.", static reading => reading.TombstoneBytes),
+        Gauge("distcache.memory.tombstones", "{entry}", "Tombstones: removed entries that the node remembers.", static reading =>
+            reading.Tombstones
+        ),
+        Gauge("distcache.memory.tombstones.used", "By", "Memory used by tombstones, at most a tenth of the budget.", static reading =>
+            reading.TombstoneBytes
+        ),
         Gauge("distcache.memory.used", "By", "Memory used in total, out of the budget.", static reading => reading.UsedBytes),
         Gauge("distcache.memory.limit", "By", "The memory budget.", static reading => reading.LimitBytes),
-        Gauge("distcache.takeover.slots", "{slot}", "Slots that the node owns and is still importing. 0 when the cluster is stable.", static reading => reading.ImportingSlots),
+        Gauge(
+            "distcache.takeover.slots",
+            "{slot}",
+            "Slots that the node owns and is still importing. 0 when the cluster is stable.",
+            static reading => reading.ImportingSlots
+        ),
         Meter.CreateObservableCounter(
-            "distcache.near.hits", static () => Nodes.Measure(static reading => reading.NearHits), "{read}", "Reads that this node has answered from copies of other nodes' entries."),
+            "distcache.near.hits",
+            static () => Nodes.Measure(static reading => reading.NearHits),
+            "{read}",
+            "Reads that this node has answered from copies of other nodes' entries."
+        ),
         Meter.CreateObservableUpDownCounter(
-            "distcache.members", static () => Nodes.MeasureMembers(), "{member}", "Members of the cluster as the node sees them, by state."),
+            "distcache.members",
+            static () => Nodes.MeasureMembers(),
+            "{member}",
+            "Members of the cluster as the node sees them, by state."
+        ),
     ];
 
     private static ObservableUpDownCounter<long> Gauge(string name, string unit, string description, Func<NodeStatistics, long> value) =>
@@ -167,9 +265,7 @@ internal static class Metrics
         {
             counter.Add(count, tags);
         }
-        catch (Exception)
-        {
-        }
+        catch (Exception) { }
     }
 
     private static void Count(UpDownCounter<long> counter, long change, params ReadOnlySpan<KeyValuePair<string, object?>> tags)
@@ -178,9 +274,7 @@ internal static class Metrics
         {
             counter.Add(change, tags);
         }
-        catch (Exception)
-        {
-        }
+        catch (Exception) { }
     }
 
     private static void Record(Histogram<double> histogram, double value, KeyValuePair<string, object?> tag)
@@ -189,20 +283,19 @@ internal static class Metrics
         {
             histogram.Record(value, tag);
         }
-        catch (Exception)
-        {
-        }
+        catch (Exception) { }
     }
 
     /// <summary>Dashboards filter by the values that were released; the types behind them have other names now.</summary>
-    private static string ReleasedPart(string part) => part switch
-    {
-        "HintedHandoff" => "Debts",
-        "PauseDetector" => "Pulse",
-        "SlidingExpirationCatchUp" => "MissedUses",
-        "SlotHandoff" => "Release",
-        "SlotRebalancer" => "Takeover",
-        "SplitBrainResolver" => "Reunion",
-        _ => part,
-    };
+    private static string ReleasedPart(string part) =>
+        part switch
+        {
+            "HintedHandoff" => "Debts",
+            "PauseDetector" => "Pulse",
+            "SlidingExpirationCatchUp" => "MissedUses",
+            "SlotHandoff" => "Release",
+            "SlotRebalancer" => "Takeover",
+            "SplitBrainResolver" => "Reunion",
+            _ => part,
+        };
 }

@@ -14,7 +14,16 @@ namespace DistCache.Diagnostics;
 /// <param name="ImportingSlots">Slots that the node owns and is still importing.</param>
 /// <param name="NearHits">Reads that near copies have answered.</param>
 internal sealed record NodeStatistics(
-    string Node, long Entries, long Tombstones, long TombstoneBytes, long UsedBytes, long LimitBytes, IReadOnlyCollection<MemberState> Members, int ImportingSlots, long NearHits);
+    string Node,
+    long Entries,
+    long Tombstones,
+    long TombstoneBytes,
+    long UsedBytes,
+    long LimitBytes,
+    IReadOnlyCollection<MemberState> Members,
+    int ImportingSlots,
+    long NearHits
+);
 
 /// <summary>
 /// The nodes of this process that the gauges read. The references are weak, so that a service provider that is never disposed can be collected with its node.
@@ -30,9 +39,17 @@ internal sealed class NodeGauges
     public IEnumerable<Measurement<long>> Measure(Func<NodeStatistics, long> value) =>
         _nodes.Select(node => node.Value()).Select(reading => new Measurement<long>(value(reading), NodeTag(reading)));
 
-    public IEnumerable<Measurement<long>> MeasureMembers() => _nodes.Select(node => node.Value()).SelectMany(reading => Enum.GetValues<MemberState>()
-        .Select(state => new Measurement<long>(
-            reading.Members.Count(member => member == state), NodeTag(reading), new KeyValuePair<string, object?>("state", state.ToString()))));
+    public IEnumerable<Measurement<long>> MeasureMembers() =>
+        _nodes
+            .Select(node => node.Value())
+            .SelectMany(reading =>
+                Enum.GetValues<MemberState>()
+                    .Select(state => new Measurement<long>(
+                        reading.Members.Count(member => member == state),
+                        NodeTag(reading),
+                        new KeyValuePair<string, object?>("state", state.ToString())
+                    ))
+            );
 
     private static KeyValuePair<string, object?> NodeTag(NodeStatistics reading) => new("node", reading.Node);
 }

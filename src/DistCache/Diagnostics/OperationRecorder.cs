@@ -42,7 +42,13 @@ internal sealed class OperationRecorder : IDisposable
             }
         }
 
-        return new OperationCounts(Interlocked.Read(ref _operations), Interlocked.Read(ref _hits), Interlocked.Read(ref _misses), Interlocked.Read(ref _failures), [.. _times]);
+        return new OperationCounts(
+            Interlocked.Read(ref _operations),
+            Interlocked.Read(ref _hits),
+            Interlocked.Read(ref _misses),
+            Interlocked.Read(ref _failures),
+            [.. _times]
+        );
     }
 
     /// <summary>For good: a dashboard may still ask a node that has stopped.</summary>
@@ -63,7 +69,8 @@ internal sealed class OperationRecorder : IDisposable
         }
     }
 
-    private static int BucketOf(double seconds) => Math.Min(Buckets - 1, BitOperations.Log2((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue)));
+    private static int BucketOf(double seconds) =>
+        Math.Min(Buckets - 1, BitOperations.Log2((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue)));
 
     private void Count(long count, ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {

@@ -24,7 +24,12 @@ internal sealed class RecentEvents
         }
 
         var text = formatter(state, null);
-        var line = new LoggedEvent(DateTimeOffset.UtcNow, id.Id, level >= LogLevel.Warning, text.Length <= LongestText ? text : $"{text.AsSpan(0, LongestText)}…");
+        var line = new LoggedEvent(
+            DateTimeOffset.UtcNow,
+            id.Id,
+            level >= LogLevel.Warning,
+            text.Length <= LongestText ? text : $"{text.AsSpan(0, LongestText)}…"
+        );
         lock (_events)
         {
             _count++;

@@ -9,7 +9,11 @@ namespace DistCache.Diagnostics;
 /// </summary>
 /// <param name="inner">The application's logger.</param>
 /// <param name="events">Keeps the last lines; null if they are not kept.</param>
-[SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "The log itself failed, so the failure cannot be logged.")]
+[SuppressMessage(
+    "Design",
+    "CA1031:Do not catch general exception types",
+    Justification = "The log itself failed, so the failure cannot be logged."
+)]
 internal sealed class SafeLogger(ILogger inner, RecentEvents? events = null) : ILogger
 {
     public IDisposable? BeginScope<TState>(TState state)
@@ -27,7 +31,13 @@ internal sealed class SafeLogger(ILogger inner, RecentEvents? events = null) : I
         }
     }
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+    public void Log<TState>(
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    )
     {
         try
         {
@@ -37,8 +47,6 @@ internal sealed class SafeLogger(ILogger inner, RecentEvents? events = null) : I
                 inner.Log(logLevel, eventId, state, exception, formatter);
             }
         }
-        catch (Exception)
-        {
-        }
+        catch (Exception) { }
     }
 }

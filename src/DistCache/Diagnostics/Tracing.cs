@@ -12,11 +12,14 @@ internal static class Tracing
     public static bool IsListenedTo => Source.HasListeners();
 
     /// <summary>The caller's activity as W3C trace context, for the nodes that are asked; null if it is not recorded.</summary>
-    public static string? Current => IsListenedTo && Activity.Current is { Recorded: true, IdFormat: ActivityIdFormat.W3C } current ? current.Id : null;
+    public static string? Current =>
+        IsListenedTo && Activity.Current is { Recorded: true, IdFormat: ActivityIdFormat.W3C } current ? current.Id : null;
 
     /// <summary>Starts this node's part in the trace of another node; null if no listener samples it.</summary>
     public static Activity? BeginAnswer(string? trace) =>
-        trace is not null && ActivityContext.TryParse(trace, null, isRemote: true, out var caller) ? Source.StartActivity("distcache answer", ActivityKind.Server, caller) : null;
+        trace is not null && ActivityContext.TryParse(trace, null, isRemote: true, out var caller)
+            ? Source.StartActivity("distcache answer", ActivityKind.Server, caller)
+            : null;
 
     /// <summary>Starts an activity; null if no listener samples it.</summary>
     public static Activity? Begin(string operation) => Source.StartActivity($"distcache {operation}", ActivityKind.Client);

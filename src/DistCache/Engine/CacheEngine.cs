@@ -17,7 +17,10 @@ internal sealed class CacheEngine
 
     private static readonly PeerFault StillStarting = new(FaultKind.Failed, "This node is still reading the entries that it saved.");
 
-    private static readonly PeerFault PartitionedForTooLong = new(FaultKind.Failed, "Partitioned for at least 7/8 of TombstoneLifetime: one side must reset and rejoin.");
+    private static readonly PeerFault PartitionedForTooLong = new(
+        FaultKind.Failed,
+        "Partitioned for at least 7/8 of TombstoneLifetime: one side must reset and rejoin."
+    );
 
     private readonly TimeSpan _greetTimeout;
     private readonly BackgroundTasks _tasks;
@@ -50,7 +53,8 @@ internal sealed class CacheEngine
         Func<bool> isRejectedBySeed,
         Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers,
         Func<string, ReadReply?> unanswered,
-        bool hasNearCopies = false)
+        bool hasNearCopies = false
+    )
     {
         _tasks = new BackgroundTasks(time, logger);
         _departed = new DepartedMembers(time, options.TombstoneLifetime);
@@ -68,9 +72,36 @@ internal sealed class CacheEngine
         Writes = new WriteCoordinator(Routing, ReplicaWrites, PeerClient, _hints, NearDirectory, RunningWrites, clock, time, options);
         var stable = new StableTimestamp(clock, time, options);
         var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, options);
-        Reads = new ReadCoordinator(Routing, store, PeerClient, repair, _accesses, _pauseDetector, NearDirectory, time, options, unanswered);
+        Reads = new ReadCoordinator(
+            Routing,
+            store,
+            PeerClient,
+            repair,
+            _accesses,
+            _pauseDetector,
+            NearDirectory,
+            time,
+            options,
+            unanswered
+        );
         Entries = new EntryReader(Routing, Reads, _accesses, _pauseDetector, Writes.InFlight, time);
-        _leader = new ChangeLeader(batch => new ChangeRound(batch, Routing, store, ReplicaWrites, PeerClient, _pauseDetector, NearDirectory, RunningWrites, clock, time, options), Routing, RunningWrites);
+        _leader = new ChangeLeader(
+            batch => new ChangeRound(
+                batch,
+                Routing,
+                store,
+                ReplicaWrites,
+                PeerClient,
+                _pauseDetector,
+                NearDirectory,
+                RunningWrites,
+                clock,
+                time,
+                options
+            ),
+            Routing,
+            RunningWrites
+        );
         Changes = new ChangeCoordinator(Routing, _leader, Writes, RunningWrites, PeerClient, clock, time, options);
         Locks = new LockCoordinator(Routing, Changes, RunningWrites, _tasks, clock);
         _silentOwnerProbe = new SilentOwnerProbe(Routing, _sync, PeerClient, _tasks, options, logger);
@@ -180,21 +211,43 @@ internal sealed class CacheEngine
         _pauseDetector.CheckForPause();
         return request switch
         {
-            ReadRequest or WriteRequest or ReplicateRequest or ChangeRequest or ChangeCopyRequest or TouchRequest or TransferRequest or CompareRequest or DigestRequest or ClearRequest or ClearedRequest
-                when _departed.IsStale(from) => new(PartitionedForTooLong),
-            StartStateRequest => new(WarmStart?.ReportState() ?? new StartStateReply(_isOpen ? StartPhase.Finished : StartPhase.Empty, Routing.Current.View.Self.Name, 0, [])),
+            ReadRequest
+            or WriteRequest
+            or ReplicateRequest
+            or ChangeRequest
+            or ChangeCopyRequest
+            or TouchRequest
+            or TransferRequest
+            or CompareRequest
+            or DigestRequest
+            or ClearRequest
+            or ClearedRequest when _departed.IsStale(from) => new(PartitionedForTooLong),
+            StartStateRequest => new(
+                WarmStart?.ReportState()
+                    ?? new StartStateReply(_isOpen ? StartPhase.Finished : StartPhase.Empty, Routing.Current.View.Self.Name, 0, [])
+            ),
             SaveRequest save => new(WarmStart?.Handle(save) ?? WarmStart.NoFolder),
             ReadRequest { AsHolder: true } when WarmStart is { HasRead: false } => new(StillStarting),
-            SlotInventoryRequest or TransferRequest or CompareRequest or DigestRequest when WarmStart is { IsFinished: false } => new(StillStarting),
+            SlotInventoryRequest or TransferRequest or CompareRequest or DigestRequest when WarmStart is { IsFinished: false } => new(
+                StillStarting
+            ),
             ReadRequest { AsHolder: false } when !_isOpen => new(ReadCoordinator.NotMine(Routing.Current)),
 
             // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed. A map of this
             // node alone proves nothing: each node begins with one.
-            WriteRequest write when !_isOpen && (write.SlotMapHash != Routing.Current.SlotMap.Hash || Routing.Current.Owners.Length == 1 || WarmStart is { HasRead: false }) =>
-                new(new WriteReply(WriteOutcome.NotMine, Routing.Current.SlotMap.Hash, 0, 0)),
+            WriteRequest write
+                when !_isOpen
+                    && (
+                        write.SlotMapHash != Routing.Current.SlotMap.Hash
+                        || Routing.Current.Owners.Length == 1
+                        || WarmStart is { HasRead: false }
+                    ) => new(new WriteReply(WriteOutcome.NotMine, Routing.Current.SlotMap.Hash, 0, 0)),
             ReadRequest read => new(Reads.Handle(read)),
             WriteRequest write => ReplicaWrites.HandleAsync(write),
-            ReplicateRequest replicate => ReplicaWrites.AfterDropsAsync(replicate.Entry.Key.Span, ReplicaWrites.Handle(replicate, from.Origin)),
+            ReplicateRequest replicate => ReplicaWrites.AfterDropsAsync(
+                replicate.Entry.Key.Span,
+                ReplicaWrites.Handle(replicate, from.Origin)
+            ),
             ChangeRequest change => _leader.HandleAsync(change, _isOpen),
             ChangeCopyRequest copy => ReplicaWrites.AfterDropsAsync(copy.Entry.Key.Span, ReplicaWrites.Handle(copy)),
             TouchRequest touch => new(_accesses.Handle(touch)),

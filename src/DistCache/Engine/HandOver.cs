@@ -1,6 +1,6 @@
-using DistCache.Replication;
 using DistCache.Diagnostics;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Storage;
 using Microsoft.Extensions.Logging;
 

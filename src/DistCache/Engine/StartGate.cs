@@ -52,7 +52,9 @@ internal sealed class StartGate(DistCacheOptions options)
         var joined = _join?.Invoke() ?? Task.CompletedTask;
         var failure = BlockingWait.Wait(joined, options.Cluster.JoinTimeout + Grace)
             ? joined.Exception?.InnerException
-            : new TimeoutException("the cluster still reads its saved entries, or no thread-pool thread was free to complete the start. Call the asynchronous methods, or raise ThreadPool.SetMinThreads.");
+            : new TimeoutException(
+                "the cluster still reads its saved entries, or no thread-pool thread was free to complete the start. Call the asynchronous methods, or raise ThreadPool.SetMinThreads."
+            );
         return failure is null || Fail(isRead, failure);
     }
 
@@ -77,6 +79,9 @@ internal sealed class StartGate(DistCacheOptions options)
 
         return isRead && options.Replication.OnReadFailure == OnReadFailure.Miss && !CertainRead.IsRunning
             ? false
-            : throw new DistCacheUnavailableException($"The {(isRead ? "read was not answered" : "write was rejected")}, because the node cannot start: {failure.Message}", failure);
+            : throw new DistCacheUnavailableException(
+                $"The {(isRead ? "read was not answered" : "write was rejected")}, because the node cannot start: {failure.Message}",
+                failure
+            );
     }
 }

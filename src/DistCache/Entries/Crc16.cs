@@ -19,10 +19,12 @@ internal static class Crc16
         ushort crc = 0;
         while (bytes.Length >= Slices)
         {
-            crc = (ushort)(Table[(3 * 256) + ((crc >> 8) ^ bytes[0])]
+            crc = (ushort)(
+                Table[(3 * 256) + ((crc >> 8) ^ bytes[0])]
                 ^ Table[(2 * 256) + ((crc & 0xFF) ^ bytes[1])]
                 ^ Table[256 + bytes[2]]
-                ^ Table[bytes[3]]);
+                ^ Table[bytes[3]]
+            );
             bytes = bytes[Slices..];
         }
 

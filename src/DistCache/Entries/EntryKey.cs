@@ -105,13 +105,18 @@ internal static class EntryKey
             OperationStatus.Done => target[..written],
             OperationStatus.DestinationTooSmall => throw TooLong(key, target.Length),
             _ => throw new ArgumentException(
-                "The key is not well-formed UTF-16: it contains a surrogate without its partner.", nameof(key)),
+                "The key is not well-formed UTF-16: it contains a surrogate without its partner.",
+                nameof(key)
+            ),
         };
     }
 
-    private static ArgumentException TooLong(string key, int maximumBytes) => new(
-        string.Create(
-            CultureInfo.InvariantCulture,
-            $"The key is longer than the limit: {System.Text.Encoding.UTF8.GetByteCount(key)} bytes of UTF-8, at most {maximumBytes} are allowed."),
-        nameof(key));
+    private static ArgumentException TooLong(string key, int maximumBytes) =>
+        new(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"The key is longer than the limit: {System.Text.Encoding.UTF8.GetByteCount(key)} bytes of UTF-8, at most {maximumBytes} are allowed."
+            ),
+            nameof(key)
+        );
 }

@@ -29,26 +29,27 @@ internal readonly record struct Expiration(long AbsoluteAt, long Window)
             throw new ArgumentOutOfRangeException(
                 nameof(DistributedCacheEntryOptions.AbsoluteExpiration),
                 options.AbsoluteExpiration.Value,
-                "The absolute expiration value must be in the future.");
+                "The absolute expiration value must be in the future."
+            );
         }
 
         var absoluteAt = options switch
         {
-            { AbsoluteExpirationRelativeToNow: { } relative } =>
-                CeilingMilliseconds(AddSaturated((now - DateTimeOffset.UnixEpoch).Ticks, relative.Ticks)),
+            { AbsoluteExpirationRelativeToNow: { } relative } => CeilingMilliseconds(
+                AddSaturated((now - DateTimeOffset.UnixEpoch).Ticks, relative.Ticks)
+            ),
             { AbsoluteExpiration: { } absolute } => CeilingMilliseconds((absolute - DateTimeOffset.UnixEpoch).Ticks),
             _ => Never,
         };
         return new Expiration(
             absoluteAt >= EndOfCalendar ? Never : absoluteAt,
-            options.SlidingExpiration is { } window ? CeilingMilliseconds(window.Ticks) : 0);
+            options.SlidingExpiration is { } window ? CeilingMilliseconds(window.Ticks) : 0
+        );
     }
 
     /// <summary>Converts the expiration to durations for a message, because the clocks of two nodes may differ.</summary>
-    public RemainingTime ToRemaining(long lastAccess, long now) => new(
-        AbsoluteAt == Never ? Never : Math.Max(0, AbsoluteAt - now),
-        Window,
-        Window == 0 ? 0 : Math.Max(0, now - lastAccess));
+    public RemainingTime ToRemaining(long lastAccess, long now) =>
+        new(AbsoluteAt == Never ? Never : Math.Max(0, AbsoluteAt - now), Window, Window == 0 ? 0 : Math.Max(0, now - lastAccess));
 
     internal static long AddSaturated(long moment, long duration) => moment > Never - duration ? Never : moment + duration;
 

@@ -33,10 +33,15 @@ internal sealed class CacheScope(HybridStore store, string prefix, HybridSetting
     public ReadOnlyMemory<byte> Encode(IEnumerable<string>? tags)
     {
         string[] all = tags is null ? [] : [.. tags.Distinct()];
-        if (all.Length > HybridEntry.MaximumTags || Array.Exists(all, static tag => string.IsNullOrWhiteSpace(tag) || tag == HybridStore.Everything))
+        if (
+            all.Length > HybridEntry.MaximumTags
+            || Array.Exists(all, static tag => string.IsNullOrWhiteSpace(tag) || tag == HybridStore.Everything)
+        )
         {
             throw new ArgumentException(
-                $"A tag is empty or \"{HybridStore.Everything}\", which stands for all objects, or there are more than {HybridEntry.MaximumTags}.", nameof(tags));
+                $"A tag is empty or \"{HybridStore.Everything}\", which stands for all objects, or there are more than {HybridEntry.MaximumTags}.",
+                nameof(tags)
+            );
         }
 
         return HybridStore.EncodeTags(Prefix, all);

@@ -27,7 +27,13 @@ internal sealed class ClusterHybridCache : HybridCache
     /// <param name="prefix">What stands before each key.</param>
     /// <param name="losses">What is done about objects that do not survive their serializer.</param>
     /// <param name="settings">The defaults and limits; null for those of the node.</param>
-    public ClusterHybridCache(HybridStore store, SerializerTable serializers, string prefix, ILossPolicy losses, HybridSettings? settings = null)
+    public ClusterHybridCache(
+        HybridStore store,
+        SerializerTable serializers,
+        string prefix,
+        ILossPolicy losses,
+        HybridSettings? settings = null
+    )
     {
         _scope = new CacheScope(store, prefix, settings ?? new HybridSettings(store.Options.Expiration), losses);
         (_store, _serializers, _objects, _defaultFlags) = (store, serializers, _scope.Objects, _scope.Settings.Flags);
@@ -39,7 +45,8 @@ internal sealed class ClusterHybridCache : HybridCache
         Func<TState, CancellationToken, ValueTask<T>> factory,
         HybridCacheEntryOptions? options = null,
         IEnumerable<string>? tags = null,
-        CancellationToken cancellationToken = default) =>
+        CancellationToken cancellationToken = default
+    ) =>
         key is not null && TryHit<T>(_objects.Peek(key), options, cancellationToken, out var value)
             ? new ValueTask<T>(value)
             : FindOrCreateAsync(key, state, factory, options, tags, cancellationToken);
@@ -51,13 +58,19 @@ internal sealed class ClusterHybridCache : HybridCache
         Func<TState, CancellationToken, ValueTask<T>> factory,
         HybridCacheEntryOptions? options = null,
         IEnumerable<string>? tags = null,
-        CancellationToken cancellationToken = default) =>
+        CancellationToken cancellationToken = default
+    ) =>
         TryHit<T>(_objects.Peek(key), options, cancellationToken, out var value)
             ? new ValueTask<T>(value)
             : FindOrCreateAsync(key.ToString(), state, factory, options, tags, cancellationToken);
 
     public override async ValueTask SetAsync<T>(
-        string key, T value, HybridCacheEntryOptions? options = null, IEnumerable<string>? tags = null, CancellationToken cancellationToken = default)
+        string key,
+        T value,
+        HybridCacheEntryOptions? options = null,
+        IEnumerable<string>? tags = null,
+        CancellationToken cancellationToken = default
+    )
     {
         var (settings, hashes) = (_scope.Settings.For(options), _scope.Encode(tags));
         if (!settings.RunsFactory && !Interlocked.Exchange(ref _hasWarnedOfSet, true))
@@ -72,7 +85,10 @@ internal sealed class ClusterHybridCache : HybridCache
         }
 
         var request = new FactoryRequest<T>(_scope, key, entryKey, _serializers.Get<T>(), hashes, settings);
-        if ((settings.WritesCluster ? request.Pack(value, _store.NextMoment()) : request.TryPack(value, _store.NextMoment())) is not { } packed)
+        if (
+            (settings.WritesCluster ? request.Pack(value, _store.NextMoment()) : request.TryPack(value, _store.NextMoment()))
+            is not { } packed
+        )
         {
             _scope.Overwrite(key);
             return;
@@ -83,9 +99,11 @@ internal sealed class ClusterHybridCache : HybridCache
             if (settings.WritesCluster)
             {
                 // An object that expires at once takes the place of the present one, too.
-                await (settings.Lifetime > 0
-                    ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, cancellationToken)
-                    : new ValueTask(_store.RemoveAsync(request.Name, cancellationToken))).ConfigureAwait(false);
+                await (
+                    settings.Lifetime > 0
+                        ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, cancellationToken)
+                        : new ValueTask(_store.RemoveAsync(request.Name, cancellationToken))
+                ).ConfigureAwait(false);
             }
         }
         finally
@@ -121,11 +139,18 @@ internal sealed class ClusterHybridCache : HybridCache
         }
     }
 
-    public override ValueTask RemoveByTagAsync(string tag, CancellationToken cancellationToken = default) => RemoveByTagAsync([tag], cancellationToken);
+    public override ValueTask RemoveByTagAsync(string tag, CancellationToken cancellationToken = default) =>
+        RemoveByTagAsync([tag], cancellationToken);
 
     public override async ValueTask RemoveByTagAsync(IEnumerable<string> tags, CancellationToken cancellationToken = default)
     {
-        ulong[] hashes = [.. (tags ?? []).Where(static tag => !string.IsNullOrWhiteSpace(tag)).Select(tag => HybridStore.TagOf(_scope.Prefix, tag)).Distinct()];
+        ulong[] hashes =
+        [
+            .. (tags ?? [])
+                .Where(static tag => !string.IsNullOrWhiteSpace(tag))
+                .Select(tag => HybridStore.TagOf(_scope.Prefix, tag))
+                .Distinct(),
+        ];
         if (hashes.Length > 0)
         {
             await _store.RemoveTagsAsync(hashes, cancellationToken).ConfigureAwait(false);
@@ -136,7 +161,12 @@ internal sealed class ClusterHybridCache : HybridCache
     public bool IsMaking(string key) => _scope.Flights.Of(key).Length > 0;
 
     /// <summary>Answers from the local cache if that needs no look at the entry.</summary>
-    private bool TryHit<T>(KeptObject? kept, HybridCacheEntryOptions? options, CancellationToken cancellationToken, [MaybeNullWhen(false)] out T value)
+    private bool TryHit<T>(
+        KeptObject? kept,
+        HybridCacheEntryOptions? options,
+        CancellationToken cancellationToken,
+        [MaybeNullWhen(false)] out T value
+    )
     {
         value = default;
         var flags = options?.Flags ?? _defaultFlags;
@@ -146,10 +176,12 @@ internal sealed class ClusterHybridCache : HybridCache
             flags |= _defaultFlags & HybridCacheEntryFlags.DisableLocalCacheRead;
         }
 
-        if (kept is not KeptObject<T> typed
+        if (
+            kept is not KeptObject<T> typed
             || cancellationToken.IsCancellationRequested
             || (flags & HybridCacheEntryFlags.DisableLocalCacheRead) != 0
-            || !_objects.TryUse(kept, readsCluster: (flags & HybridCacheEntryFlags.DisableDistributedCacheRead) == 0))
+            || !_objects.TryUse(kept, readsCluster: (flags & HybridCacheEntryFlags.DisableDistributedCacheRead) == 0)
+        )
         {
             return false;
         }
@@ -175,7 +207,8 @@ internal sealed class ClusterHybridCache : HybridCache
         Func<TState, CancellationToken, ValueTask<T>> factory,
         HybridCacheEntryOptions? options,
         IEnumerable<string>? tags,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken
+    )
     {
         if (cancellationToken.IsCancellationRequested)
         {
@@ -217,7 +250,8 @@ internal sealed class ClusterHybridCache : HybridCache
     /// <summary>The key of the entry; null if there can be none.</summary>
     private byte[]? TryEncode(string? key)
     {
-        var bytes = string.IsNullOrWhiteSpace(key) || key.Length > _scope.Settings.MaximumKeyLength ? null : _store.TryEncode(_scope.Prefix + key);
+        var bytes =
+            string.IsNullOrWhiteSpace(key) || key.Length > _scope.Settings.MaximumKeyLength ? null : _store.TryEncode(_scope.Prefix + key);
         if (bytes is null && _store.BadKeys.TryPass())
         {
             Log.KeyNotStored(_store.Logger, key?.Length ?? 0);

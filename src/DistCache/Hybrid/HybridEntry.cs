@@ -62,7 +62,11 @@ internal readonly record struct HybridEntry
     /// The <see cref="StartedAt"/> of the first object since the key was last set, removed or missing. A factory that replaces a fresh
     /// object, or runs beside another node's, passes it on.
     /// </summary>
-    public ulong Origin { get => field == 0 ? StartedAt : field; init; }
+    public ulong Origin
+    {
+        get => field == 0 ? StartedAt : field;
+        init;
+    }
 
     public long Lifetime { get; init; }
 
@@ -121,8 +125,13 @@ internal readonly record struct HybridEntry
         var head = writer.GetSpan(HeadBytes + listBytes);
         head[0] = Mark;
         head[1] = Format;
-        head[2] = (byte)((HasObject ? ObjectFlag : 0) | (IsNull ? NullFlag : 0) | (IsPlaceholder ? PlaceholderFlag : 0)
-            | (IsChecked ? CheckedFlag : 0) | (hasOrigin ? OriginFlag : 0));
+        head[2] = (byte)(
+            (HasObject ? ObjectFlag : 0)
+            | (IsNull ? NullFlag : 0)
+            | (IsPlaceholder ? PlaceholderFlag : 0)
+            | (IsChecked ? CheckedFlag : 0)
+            | (hasOrigin ? OriginFlag : 0)
+        );
         BinaryPrimitives.WriteUInt64LittleEndian(head[3..], StartedAt);
         BinaryPrimitives.WriteInt64LittleEndian(head[11..], Lifetime);
         BinaryPrimitives.WriteInt64LittleEndian(head[19..], Staleness);

@@ -24,7 +24,11 @@ internal sealed record HybridSettings(TimeSpan Expiration)
     {
         var lifetime = ToMilliseconds(options?.Expiration ?? Expiration);
         var local = options?.LocalCacheExpiration ?? options?.Expiration ?? LocalExpiration;
-        return new EntrySettings(options?.Flags ?? Flags, lifetime, local is { } limit ? Math.Min(ToMilliseconds(limit), lifetime) : lifetime);
+        return new EntrySettings(
+            options?.Flags ?? Flags,
+            lifetime,
+            local is { } limit ? Math.Min(ToMilliseconds(limit), lifetime) : lifetime
+        );
     }
 
     private static long ToMilliseconds(TimeSpan time) =>

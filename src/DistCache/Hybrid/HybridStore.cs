@@ -38,7 +38,8 @@ internal sealed class HybridStore(
     int maximumKeyBytes,
     int maximumValueBytes,
     HybridOptions options,
-    ILogger logger)
+    ILogger logger
+)
 {
     /// <summary>The tag that each object has without being told.</summary>
     public const string Everything = "*";
@@ -69,7 +70,8 @@ internal sealed class HybridStore(
     public uint Self => engine.Routing.Current.Origin;
 
     /// <summary>One for each type, so that a type that keeps failing does not hide the others.</summary>
-    public LogThrottle SerializerFailuresOf(Type type) => _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
+    public LogThrottle SerializerFailuresOf(Type type) =>
+        _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
 
     /// <summary>A moment that is above each one that this node has heard of.</summary>
     public ulong NextMoment() => clock.Next();
@@ -104,7 +106,10 @@ internal sealed class HybridStore(
             }
 
             HybridEntry? entry = await engine.Entries.ReadAfterOwnWritesAsync(key, cancellationToken).ConfigureAwait(false) is { } read
-                ? HybridEntry.Read(read.Value, read.Version, read.Remaining.Absolute) with { Ticket = read.Ticket }
+                ? HybridEntry.Read(read.Value, read.Version, read.Remaining.Absolute) with
+                {
+                    Ticket = read.Ticket,
+                }
                 : null;
             operation?.Found(entry is { HasObject: true });
             return (true, entry);
@@ -131,7 +136,8 @@ internal sealed class HybridStore(
     }
 
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
-    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => engine.Entries.IsCurrent(ticket, now, ref reportedRound);
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) =>
+        engine.Entries.IsCurrent(ticket, now, ref reportedRound);
 
     /// <summary>Another number after each removal of a tag.</summary>
     public int TagRemovals => removed.RemovalCount;
@@ -160,7 +166,9 @@ internal sealed class HybridStore(
     {
         var claimant = entry.Claimant;
         return entry.Claim != 0
-            && (clock.Current >> HybridClock.CounterBits) - Math.Min(clock.Current >> HybridClock.CounterBits, entry.Version.Clock >> HybridClock.CounterBits) < lease.TotalMilliseconds
+            && (clock.Current >> HybridClock.CounterBits)
+                - Math.Min(clock.Current >> HybridClock.CounterBits, entry.Version.Clock >> HybridClock.CounterBits)
+                < lease.TotalMilliseconds
             && engine.Routing.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
     }
 
@@ -182,7 +190,16 @@ internal sealed class HybridStore(
         }
 
         var condition = expected == default ? ChangeCondition.Nothing : ChangeCondition.Version;
-        var request = new CompareAndSetRequest(key, condition, expected, value is null, KeepsExpiration: false, new RemainingTime(milliseconds, 0, 0), value ?? default, 0)
+        var request = new CompareAndSetRequest(
+            key,
+            condition,
+            expected,
+            value is null,
+            KeepsExpiration: false,
+            new RemainingTime(milliseconds, 0, 0),
+            value ?? default,
+            0
+        )
         {
             IsExpendable = true,
         };
@@ -205,7 +222,12 @@ internal sealed class HybridStore(
     {
         // Beyond the calendar it never expires.
         var lifetime = milliseconds < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(milliseconds) : TimeSpan.MaxValue;
-        return plain.SetAsync(key, new ReadOnlySequence<byte>(value), new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = lifetime }, cancellationToken);
+        return plain.SetAsync(
+            key,
+            new ReadOnlySequence<byte>(value),
+            new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = lifetime },
+            cancellationToken
+        );
     }
 
     /// <summary>The same for an object that its caller has in any case.</summary>
@@ -227,7 +249,9 @@ internal sealed class HybridStore(
     public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
     {
         await isReady(cancellationToken).ConfigureAwait(false);
-        await engine.Cleaner.ClearAsync(tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag))), cancellationToken).ConfigureAwait(false);
+        await engine
+            .Cleaner.ClearAsync(tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag))), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>The number of a tag, which differs between the caches of a node.</summary>

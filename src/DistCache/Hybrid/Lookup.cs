@@ -15,7 +15,14 @@ namespace DistCache.Hybrid;
 /// <param name="tags">The tags for a new object.</param>
 /// <param name="factory">Makes a new object.</param>
 internal sealed class Lookup<T>(
-    CacheScope scope, string key, byte[] entryKey, IHybridCacheSerializer<T> serializer, EntrySettings settings, IEnumerable<string>? tags, Factory<T> factory)
+    CacheScope scope,
+    string key,
+    byte[] entryKey,
+    IHybridCacheSerializer<T> serializer,
+    EntrySettings settings,
+    IEnumerable<string>? tags,
+    Factory<T> factory
+)
 {
     /// <summary>The part of its lifetime that an object must have left, or it is refreshed.</summary>
     private const double LastPart = 0.2;
@@ -34,11 +41,17 @@ internal sealed class Lookup<T>(
             var claim = running?.ClaimNumber ?? 0;
             var before = scope.Objects.Peek(key);
             var kept = settings.ReadsLocally ? before as KeptObject<T> : null;
-            var (isKnown, held) = settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false }
-                ? await _store.TryReadAsync(entryKey, cancellationToken).ConfigureAwait(false)
-                : default;
-            if (kept is { IsLocalOnly: true } && settings.ReadsCluster && isKnown && held is null
-                && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false))
+            var (isKnown, held) =
+                settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false }
+                    ? await _store.TryReadAsync(entryKey, cancellationToken).ConfigureAwait(false)
+                    : default;
+            if (
+                kept is { IsLocalOnly: true }
+                && settings.ReadsCluster
+                && isKnown
+                && held is null
+                && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false)
+            )
             {
                 _store.Objects.Remove(kept);
                 (kept, before) = (null, null);
@@ -83,7 +96,12 @@ internal sealed class Lookup<T>(
             }
         }
 
-        if (trust < 0 && settings.StoresResult && fresh is { HasObject: true } ending && !_store.IsClaimed(ending, Claim.LeaseOf(_store.Options)))
+        if (
+            trust < 0
+            && settings.StoresResult
+            && fresh is { HasObject: true } ending
+            && !_store.IsClaimed(ending, Claim.LeaseOf(_store.Options))
+        )
         {
             Refresh(ending);
         }
@@ -114,11 +132,18 @@ internal sealed class Lookup<T>(
     }
 
     /// <summary>Starts a flight or joins one. False if the caller must look for the object again.</summary>
-    private async ValueTask<(bool IsDone, T Value)> TryCreateAsync(KeptObject? before, HybridEntry? held, bool isKnown, CancellationToken cancellationToken)
+    private async ValueTask<(bool IsDone, T Value)> TryCreateAsync(
+        KeptObject? before,
+        HybridEntry? held,
+        bool isKnown,
+        CancellationToken cancellationToken
+    )
     {
         if (FactoryRun.IsInsideOf(scope, key, settings.Flags))
         {
-            throw new InvalidOperationException("The factory of a key asks for the same key with the same flags, so it would wait for itself.");
+            throw new InvalidOperationException(
+                "The factory of a key asks for the same key with the same flags, so it would wait for itself."
+            );
         }
 
         while (true)
@@ -141,7 +166,11 @@ internal sealed class Lookup<T>(
                 continue;
             }
 
-            if (settings.ReadsLocally && scope.Objects.Peek(key) is KeptObject<T> { IsLocalOnly: true } made && !ReferenceEquals(made, before))
+            if (
+                settings.ReadsLocally
+                && scope.Objects.Peek(key) is KeptObject<T> { IsLocalOnly: true } made
+                && !ReferenceEquals(made, before)
+            )
             {
                 // Another flight has ended since this caller looked. A local-only object has no entry that would prevent a second run.
                 first.Withdraw();
@@ -166,7 +195,9 @@ internal sealed class Lookup<T>(
         try
         {
             // Two factories may wait for each other.
-            made = await flight.WaitAsync(FactoryRun.IsInside ? _store.Options.MaximumWait : Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
+            made = await flight
+                .WaitAsync(FactoryRun.IsInside ? _store.Options.MaximumWait : Timeout.InfiniteTimeSpan, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (Exception exception) when (flight.IsVoid || (exception is TimeoutException && FactoryRun.IsInside && !flight.IsCompleted))
         {

@@ -82,7 +82,6 @@ public sealed class ClusterOptions
             _wasLeaveTimeoutRead = true;
             return ExplicitLeaveTimeout ?? DefaultLeaveTimeout;
         }
-
         set
         {
             // The configuration binder reads each property that has no key, and writes the same value back. That does not set the option.

@@ -4,7 +4,13 @@ namespace DistCache.Membership;
 
 /// <summary>What a node tells others about itself, and its timing.</summary>
 internal sealed record MembershipSettings(
-    NodeName Name, PeerAddress Address, string Zone, int ReplicaCount, ClusterProfile Profile, TimeSpan JoinTimeout)
+    NodeName Name,
+    PeerAddress Address,
+    string Zone,
+    int ReplicaCount,
+    ClusterProfile Profile,
+    TimeSpan JoinTimeout
+)
 {
     /// <summary>The options set no node name, so the node is named after its address.</summary>
     public bool IsNamedByAddress { get; init; }

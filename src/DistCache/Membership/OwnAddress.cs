@@ -28,7 +28,12 @@ internal sealed class OwnAddress(PeerAddress bound, bool isGuess)
     public PeerAddress? Decide(IPAddress local, bool isDialled)
     {
         local = local.IsIPv4MappedToIPv6 ? local.MapToIPv4() : local;
-        if (_isDecided || !(isDialled || _isGuess) || !IsForOthers(local) || (_isIPv4Only && local.AddressFamily != AddressFamily.InterNetwork))
+        if (
+            _isDecided
+            || !(isDialled || _isGuess)
+            || !IsForOthers(local)
+            || (_isIPv4Only && local.AddressFamily != AddressFamily.InterNetwork)
+        )
         {
             return null;
         }
@@ -37,6 +42,7 @@ internal sealed class OwnAddress(PeerAddress bound, bool isGuess)
         _isDecided = _rounds > 0;
         return new PeerAddress(local.ToString(), bound.Port);
     }
+
     /// <summary>
     /// False for addresses that other machines cannot dial. A link-local one contains the number of a network interface, which differs between machines. Names of the
     /// local network (mDNS) often resolve to one first.

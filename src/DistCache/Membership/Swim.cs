@@ -67,7 +67,10 @@ internal sealed class Swim
     /// <summary>
     /// False for a newcomer that is asked about another node, which had its address before. A reply would make it a member before it knows whether its name is free.
     /// </summary>
-    public bool MayAnswer(PeerRequest request) => _isNamedByAddress || _memberTable.HasMet || request is ExchangeRequest
+    public bool MayAnswer(PeerRequest request) =>
+        _isNamedByAddress
+        || _memberTable.HasMet
+        || request is ExchangeRequest
         || (request is ProbeRequest probe && probe.Target.Name == Self.Identity.Name);
 
     /// <summary>When <see cref="Tick"/> must be called next, in elapsed milliseconds.</summary>
@@ -82,8 +85,8 @@ internal sealed class Swim
     public MembershipView BuildView(SwimTime now)
     {
         var settled = _memberTable.Settling.SettledNames(now.Elapsed);
-        var members = _memberTable.Entries
-            .Select(entry => new Member(entry.Record, settled.Contains(entry.Name), entry.IsHeldBack))
+        var members = _memberTable
+            .Entries.Select(entry => new Member(entry.Record, settled.Contains(entry.Name), entry.IsHeldBack))
             .OrderBy(member => member.Name)
             .ToImmutableArray();
         return new MembershipView(members.First(member => member.Name == Self.Identity.Name), members);
@@ -190,7 +193,10 @@ internal sealed class Swim
         {
             // The reply would make this node a member. Introduce it there instead, which checks the name first.
             _actions.Sends.Add(ExchangeWith(request.Members[0].Address, now));
-            return new PeerFault(FaultKind.Failed, $"This node has to check first whether {namesake.Address} still has its name {namesake.Identity.Name}.");
+            return new PeerFault(
+                FaultKind.Failed,
+                $"This node has to check first whether {namesake.Address} still has its name {namesake.Identity.Name}."
+            );
         }
 
         var fault = request.Members.Count == 0 ? null : _merger.MergeExchange(request.Members, from, now);
@@ -264,9 +270,10 @@ internal sealed class Swim
     /// cluster do not take this node for a restart of it. Null if the name is free.
     /// </summary>
     /// <param name="members">The reply to an empty exchange.</param>
-    public SwimRequest? CheckName(PeerReply members) => members is ExchangeReply reply && _nameConflicts.FindNamesake(reply.Members) is { } namesake
-        ? new SwimRequest(SendKind.NameCheck, namesake.Address, new ProbeRequest(namesake.Identity, []), 2 * _timing.ProbeTimeout)
-        : null;
+    public SwimRequest? CheckName(PeerReply members) =>
+        members is ExchangeReply reply && _nameConflicts.FindNamesake(reply.Members) is { } namesake
+            ? new SwimRequest(SendKind.NameCheck, namesake.Address, new ProbeRequest(namesake.Identity, []), 2 * _timing.ProbeTimeout)
+            : null;
 
     /// <summary>Full exchanges (push/pull) with the seeds that <see cref="SeedSelector"/> chooses.</summary>
     public IReadOnlyList<SwimRequest> Dial(IEnumerable<PeerAddress> seeds, SwimTime now) =>
@@ -311,7 +318,11 @@ internal sealed class Swim
         }
         else if (IsTakingPart)
         {
-            _memberTable.RefuteWithHigherIncarnation(_memberTable.Self.Record.Identity.Incarnation, now.Elapsed, "it cleared its data and rejoins");
+            _memberTable.RefuteWithHigherIncarnation(
+                _memberTable.Self.Record.Identity.Incarnation,
+                now.Elapsed,
+                "it cleared its data and rejoins"
+            );
         }
     }
 
@@ -332,7 +343,11 @@ internal sealed class Swim
 
     private void EndSuspicions(long now)
     {
-        foreach (var entry in _memberTable.Entries.Where(entry => entry.Suspicion is not null && _memberTable.SuspicionDeadline(entry, now) <= now).ToArray())
+        foreach (
+            var entry in _memberTable
+                .Entries.Where(entry => entry.Suspicion is not null && _memberTable.SuspicionDeadline(entry, now) <= now)
+                .ToArray()
+        )
         {
             _memberTable.Mark(entry, MemberState.Dead, "it did not respond until the suspicion expired", now);
         }

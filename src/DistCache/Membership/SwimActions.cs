@@ -16,7 +16,14 @@ internal enum SendKind
 
 /// <summary>A request for <see cref="GossipLoop"/> to send. The reply goes to <see cref="Swim.Replied"/>.</summary>
 internal sealed record SwimRequest(
-    SendKind Kind, PeerAddress To, PeerRequest Request, long TimeoutMilliseconds, IReadOnlyList<Broadcast>? Told = null, Probe? Probe = null, NodeName Helper = default);
+    SendKind Kind,
+    PeerAddress To,
+    PeerRequest Request,
+    long TimeoutMilliseconds,
+    IReadOnlyList<Broadcast>? Told = null,
+    Probe? Probe = null,
+    NodeName Helper = default
+);
 
 /// <summary>A state change of a member, for the log.</summary>
 internal readonly record struct MemberChange(NodeIdentity Member, MemberState? From, MemberState To, string Why);

@@ -94,12 +94,13 @@ internal sealed record SwimTiming
     /// <summary>Shorter than the probe timeout, so that a helper can report that the target did not respond before the prober stops waiting for the helper.</summary>
     public long HelperTimeout => ProbeTimeout * 4 / 5;
 
-    public static SwimTiming Of(ClusterProfile profile) => profile switch
-    {
-        ClusterProfile.Lan => Lan,
-        ClusterProfile.Fast => Fast,
-        _ => throw new ArgumentOutOfRangeException(nameof(profile), profile, "Expected Lan or Fast."),
-    };
+    public static SwimTiming Of(ClusterProfile profile) =>
+        profile switch
+        {
+            ClusterProfile.Lan => Lan,
+            ClusterProfile.Fast => Fast,
+            _ => throw new ArgumentOutOfRangeException(nameof(profile), profile, "Expected Lan or Fast."),
+        };
 
     /// <summary>4 × max(1, log10 n) × the probe interval, because a refutation needs longer to spread in a large cluster.</summary>
     public long SuspicionMinimum(int members) =>
@@ -108,5 +109,6 @@ internal sealed record SwimTiming
     public long SuspicionMaximum(int members) => SuspicionMaximumFactor * SuspicionMinimum(members);
 
     /// <summary>4 × ⌈log10(n + 1)⌉, at least 8: then practically every member gets an update. With 4, one of seven to nine members occasionally missed one.</summary>
-    public static int RetransmitLimit(int members) => Math.Max(MinimumTellings, RetransmitMultiplier * (int)Math.Ceiling(Math.Log10(members + 1)));
+    public static int RetransmitLimit(int members) =>
+        Math.Max(MinimumTellings, RetransmitMultiplier * (int)Math.Ceiling(Math.Log10(members + 1)));
 }

@@ -66,8 +66,12 @@ internal sealed class CutOffMembers
         {
             var members = _routingManager.Members.Members.Select(static member => member.Record).ToArray();
             var before = _dead;
-            _dead = members.Where(static member => member.State == MemberState.Dead).ToDictionary(
-                static member => member.Identity, member => _dead.GetValueOrDefault(member.Identity) ?? BeginAbsenceLocked(member));
+            _dead = members
+                .Where(static member => member.State == MemberState.Dead)
+                .ToDictionary(
+                    static member => member.Identity,
+                    member => _dead.GetValueOrDefault(member.Identity) ?? BeginAbsenceLocked(member)
+                );
             if (before.Any(absence => IsCutOff(absence.Value) && !_dead.ContainsKey(absence.Key)))
             {
                 _endedAt = _time.GetTimestamp();
@@ -97,10 +101,13 @@ internal sealed class CutOffMembers
     private async Task AskAsync(Absence absence)
     {
         var member = absence.Member;
-        var reply = await _peerClient.SendAsync(member.Address, new ExchangeRequest([]), AnswerTimeout, CancellationToken.None)
+        var reply = await _peerClient
+            .SendAsync(member.Address, new ExchangeRequest([]), AnswerTimeout, CancellationToken.None)
             .ConfigureAwait(false);
-        if (Prober.IsRefusal(member.Identity, reply)
-            || (reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity != member.Identity))
+        if (
+            Prober.IsRefusal(member.Identity, reply)
+            || (reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity != member.Identity)
+        )
         {
             lock (_lock)
             {

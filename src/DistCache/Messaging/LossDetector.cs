@@ -26,7 +26,14 @@ namespace DistCache.Messaging;
 /// <param name="time">The clock.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class LossDetector(
-    RoutingManager routingManager, PeerClient peerClient, Func<bool> isWatching, Action messagesLost, Action changesLost, TimeProvider time, ILogger logger)
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    Func<bool> isWatching,
+    Action messagesLost,
+    Action changesLost,
+    TimeProvider time,
+    ILogger logger
+)
 {
     // The sum is less than the two seconds that are promised.
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -146,7 +153,8 @@ internal sealed class LossDetector(
     {
         var routing = routingManager.Current;
         List<(Member Member, Sender Sender)> asked = [];
-        bool isOneGone, isImporting;
+        bool isOneGone,
+            isImporting;
         lock (_lock)
         {
             if (_tasks is null)
@@ -223,7 +231,9 @@ internal sealed class LossDetector(
     private async Task AskAsync(Member member, Sender sender, NodeIdentity self)
     {
         var watches = isWatching();
-        var reply = await peerClient.SendAsync(member.Address, new LastNumbersRequest(self, watches), AnswerTimeout, CancellationToken.None).ConfigureAwait(false);
+        var reply = await peerClient
+            .SendAsync(member.Address, new LastNumbersRequest(self, watches), AnswerTimeout, CancellationToken.None)
+            .ConfigureAwait(false);
         var (areMessagesLost, areChangesLost) = (true, true);
         if (reply is LastNumbersReply last && last.Sender == member.Record.Identity)
         {

@@ -38,7 +38,15 @@ internal sealed class MessageBus
         (_routingManager, _peerClient, _time, _timeout, _logger) = (engine.Routing, engine.PeerClient, time, timeout, logger);
         _callbacks = new CallbackQueue(time);
         _feed = new WrittenKeyFeed(_routingManager, _peerClient, time);
-        _losses = new LossDetector(_routingManager, _peerClient, () => !_watches.IsEmpty, () => ReportLoss(_channels), () => ReportLoss(_watches), time, logger);
+        _losses = new LossDetector(
+            _routingManager,
+            _peerClient,
+            () => !_watches.IsEmpty,
+            () => ReportLoss(_channels),
+            () => ReportLoss(_watches),
+            time,
+            logger
+        );
         engine.Writes.Written += ReportWrite;
         engine.Cleaner.Cleared += ReportClear;
     }
@@ -50,7 +58,10 @@ internal sealed class MessageBus
         Encode(channel, nameof(channel));
         if (message.Length > MaximumMessageBytes)
         {
-            throw new ArgumentException($"The message has {message.Length} bytes; at most {MaximumMessageBytes} are allowed.", nameof(message));
+            throw new ArgumentException(
+                $"The message has {message.Length} bytes; at most {MaximumMessageBytes} are allowed.",
+                nameof(message)
+            );
         }
     }
 
@@ -66,7 +77,12 @@ internal sealed class MessageBus
         // The caller may use its buffer again while subscribers here or a slow member still read it.
         ReadOnlyMemory<byte> copy = message.ToArray();
         var routing = _routingManager.Current;
-        var request = new PublishRequest(routing.View.Self.Record.Identity, Interlocked.Increment(ref _published), Encode(channel, nameof(channel)), copy);
+        var request = new PublishRequest(
+            routing.View.Self.Record.Identity,
+            Interlocked.Increment(ref _published),
+            Encode(channel, nameof(channel)),
+            copy
+        );
         Deliver(channel, copy);
         List<Task> awaited = [];
         foreach (var member in routing.LiveMembers)
@@ -128,7 +144,11 @@ internal sealed class MessageBus
 
                 return Ack.Instance;
             case LastNumbersRequest last:
-                return new LastNumbersReply(_routingManager.Current.View.Self.Record.Identity, Volatile.Read(ref _published), _feed.LastNumberFor(last.Sender, last.Watches));
+                return new LastNumbersReply(
+                    _routingManager.Current.View.Self.Record.Identity,
+                    Volatile.Read(ref _published),
+                    _feed.LastNumberFor(last.Sender, last.Watches)
+                );
             default:
                 return null;
         }
@@ -166,7 +186,8 @@ internal sealed class MessageBus
         }
     }
 
-    private static void ReportLoss<T>(SubscriptionTable<T> table) => Array.ForEach(table.FindOverlapping(""), static subscription => subscription.AddLoss());
+    private static void ReportLoss<T>(SubscriptionTable<T> table) =>
+        Array.ForEach(table.FindOverlapping(""), static subscription => subscription.AddLoss());
 
     private Ended Add<T>(SubscriptionTable<T> table, string name, Subscription<T> subscription, bool isFirstWatch)
     {
@@ -202,7 +223,8 @@ internal sealed class MessageBus
     }
 
     /// <summary>No node has a list of the keys that were cleared, so whoever may keep one of them forgets all.</summary>
-    private void DeliverClear(ReadOnlySpan<byte> prefix) => Array.ForEach(_watches.FindOverlapping(Encoding.UTF8.GetString(prefix)), static subscription => subscription.AddLoss());
+    private void DeliverClear(ReadOnlySpan<byte> prefix) =>
+        Array.ForEach(_watches.FindOverlapping(Encoding.UTF8.GetString(prefix)), static subscription => subscription.AddLoss());
 
     /// <summary>Reports a key that a caller on this node has written; again a while later, if the write may still take effect.</summary>
     private void ReportWrite(ReadOnlySpan<byte> key, bool hasEnded)

@@ -84,7 +84,10 @@ internal sealed class SubscriptionTable<T>
         {
             return
             [
-                .. _byName.Where(named => named.Key.StartsWith(prefix, StringComparison.Ordinal) || prefix.StartsWith(named.Key, StringComparison.Ordinal))
+                .. _byName
+                    .Where(named =>
+                        named.Key.StartsWith(prefix, StringComparison.Ordinal) || prefix.StartsWith(named.Key, StringComparison.Ordinal)
+                    )
                     .SelectMany(static named => named.Value),
             ];
         }

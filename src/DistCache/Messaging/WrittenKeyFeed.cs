@@ -149,7 +149,10 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
                 _waitingBytes -= next.Key.Length + KeyBytes;
             }
 
-            return (new KeysChangedRequest(routingManager.Current.View.Self.Record.Identity, ++_number, keys, prefixes), [.. _watchers.Keys]);
+            return (
+                new KeysChangedRequest(routingManager.Current.View.Self.Record.Identity, ++_number, keys, prefixes),
+                [.. _watchers.Keys]
+            );
         }
     }
 

@@ -12,7 +12,14 @@ namespace DistCache.Near;
 internal interface INearCopies
 {
     /// <summary>Reads a copy. A miss if there is none, or if it may be out of date.</summary>
-    LookupOutcome Read(ReadOnlySpan<byte> key, Slot slot, Span<byte> destination, out EntryInfo info, out int valueLength, out EntryTicket ticket);
+    LookupOutcome Read(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        Span<byte> destination,
+        out EntryInfo info,
+        out int valueLength,
+        out EntryTicket ticket
+    );
 
     /// <summary>Called before a read is sent to the primary. What changes from here on ends the ticket.</summary>
     NearTicket Begin(ReadOnlySpan<byte> key, Slot slot, RoutingSnapshot routing);

@@ -25,7 +25,13 @@ namespace DistCache.Near;
 /// <param name="time">The clock.</param>
 /// <param name="longestLife">How long a copy is used at most.</param>
 internal sealed class NearCopies(
-    RoutingManager routingManager, NearCopyDirectory nearDirectory, PeerClient peerClient, EntryStore? store, TimeProvider time, TimeSpan longestLife) : INearCopies
+    RoutingManager routingManager,
+    NearCopyDirectory nearDirectory,
+    PeerClient peerClient,
+    EntryStore? store,
+    TimeProvider time,
+    TimeSpan longestLife
+) : INearCopies
 {
     private const int NumberBytes = 2 * sizeof(uint);
 
@@ -41,7 +47,14 @@ internal sealed class NearCopies(
     private uint _clears;
 
     /// <inheritdoc/>
-    public LookupOutcome Read(ReadOnlySpan<byte> key, Slot slot, Span<byte> destination, out EntryInfo info, out int valueLength, out EntryTicket ticket)
+    public LookupOutcome Read(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        Span<byte> destination,
+        out EntryInfo info,
+        out int valueLength,
+        out EntryTicket ticket
+    )
     {
         (info, valueLength, ticket) = (default, 0, default);
         if (store is null || _isClosed || key.Length > EntryKey.MaximumBytes - NumberBytes)
@@ -95,14 +108,23 @@ internal sealed class NearCopies(
     /// <inheritdoc/>
     public void Keep(in NearTicket ticket, ReadOnlySpan<byte> key, ReadReply reply, TimeSpan age)
     {
-        if (store is null || ticket.BucketStamp != Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]) || key.Length > EntryKey.MaximumBytes - NumberBytes)
+        if (
+            store is null
+            || ticket.BucketStamp != Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)])
+            || key.Length > EntryKey.MaximumBytes - NumberBytes
+        )
         {
             return;
         }
 
         // Its times count from the question, so that the copy does not outlive the entry.
         var askedAt = time.GetUtcNow().ToUnixTimeMilliseconds() - (long)age.TotalMilliseconds;
-        var info = new EntryInfo(reply.Version, reply.Remaining.ToExpiration(askedAt), reply.Remaining.ToLastAccess(askedAt), EntryFlags.None);
+        var info = new EntryInfo(
+            reply.Version,
+            reply.Remaining.ToExpiration(askedAt),
+            reply.Remaining.ToLastAccess(askedAt),
+            EntryFlags.None
+        );
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
         Number(key, ticket.Generation, ticket.BucketStamp, numbered);
         store.Apply(numbered, info, new ReadOnlySequence<byte>(reply.Value), out _);
@@ -114,13 +136,19 @@ internal sealed class NearCopies(
         // In this order: a change of the slots after the role was seen ends the generation.
         var routing = routingManager.Current;
         var generation = LeasesOf(routing).Generation;
-        return !_isClosed && (routing.IsAlone || routing.RoleOf(Slot.Of(key)) == SlotRole.Primary) ? TicketOf(key, EntryTicket.Here, generation) : default;
+        return !_isClosed && (routing.IsAlone || routing.RoleOf(Slot.Of(key)) == SlotRole.Primary)
+            ? TicketOf(key, EntryTicket.Here, generation)
+            : default;
     }
 
     /// <inheritdoc/>
     public bool IsCurrent(in EntryTicket ticket, long now)
     {
-        if (_isClosed || Volatile.Read(ref _bucketStamps[ticket.Bucket]) != ticket.BucketStamp || Volatile.Read(ref _clears) != ticket.Clears)
+        if (
+            _isClosed
+            || Volatile.Read(ref _bucketStamps[ticket.Bucket]) != ticket.BucketStamp
+            || Volatile.Read(ref _clears) != ticket.Clears
+        )
         {
             return false;
         }
@@ -168,7 +196,9 @@ internal sealed class NearCopies(
         var routing = routingManager.Current;
         if (recall.Skipped != from)
         {
-            LeasesOf(routing).Find(recall.Skipped)?.Block(time.GetTimestamp() + (long)(nearDirectory.Recall.SkipTime.TotalSeconds * time.TimestampFrequency));
+            LeasesOf(routing)
+                .Find(recall.Skipped)
+                ?.Block(time.GetTimestamp() + (long)(nearDirectory.Recall.SkipTime.TotalSeconds * time.TimestampFrequency));
         }
         else if (recall.SlotMapHash == routing.SlotMap.Hash)
         {
@@ -211,7 +241,11 @@ internal sealed class NearCopies(
             return leases;
         }
 
-        return _leases = new Leases(routing.Import, NextGeneration(), [.. routing.Owners.Select(owner => new PeerLease(owner.Record.Identity, NextGeneration, _longestLife))]);
+        return _leases = new Leases(
+            routing.Import,
+            NextGeneration(),
+            [.. routing.Owners.Select(owner => new PeerLease(owner.Record.Identity, NextGeneration, _longestLife))]
+        );
     }
 
     private uint NextGeneration() => Interlocked.Increment(ref _lastGeneration);
@@ -235,10 +269,20 @@ internal sealed class NearCopies(
         var sentAt = time.GetTimestamp();
         try
         {
-            if (nearDirectory.AllowsCopies(routing)
-                && await peerClient.SendAsync(primary.Address, new LeaseRequest(routing.SlotMap.Hash), nearDirectory.Lease, CancellationToken.None).ConfigureAwait(false) is LeaseReply reply)
+            if (
+                nearDirectory.AllowsCopies(routing)
+                && await peerClient
+                    .SendAsync(primary.Address, new LeaseRequest(routing.SlotMap.Hash), nearDirectory.Lease, CancellationToken.None)
+                    .ConfigureAwait(false)
+                    is LeaseReply reply
+            )
             {
-                lease.Take(reply, sentAt + (_lease / 2), sentAt + (long)(reply.Milliseconds / 1_000.0 * time.TimestampFrequency), time.GetTimestamp());
+                lease.Take(
+                    reply,
+                    sentAt + (_lease / 2),
+                    sentAt + (long)(reply.Milliseconds / 1_000.0 * time.TimestampFrequency),
+                    time.GetTimestamp()
+                );
             }
         }
         finally

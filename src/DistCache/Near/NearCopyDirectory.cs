@@ -20,7 +20,13 @@ namespace DistCache.Near;
 /// <param name="time">The monotonic clock.</param>
 /// <param name="timeout">The timeout of a write.</param>
 /// <param name="isOn">Whether this cluster keeps such copies at all. If not, nothing here costs anything.</param>
-internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, TimeSpan timeout, bool isOn)
+internal sealed class NearCopyDirectory(
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    TimeProvider time,
+    TimeSpan timeout,
+    bool isOn
+)
 {
     /// <summary>One bit of a mark for each.</summary>
     private const int MaximumHolders = 64;
@@ -55,9 +61,16 @@ internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClien
     public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
     {
         var routing = routingManager.Current;
-        if (!isOn || routing.SelfIndex < 0 || routing.IsDataPossiblyStale || !routing.Import.IsComplete || request.SlotMapHash != routing.SlotMap.Hash
+        if (
+            !isOn
+            || routing.SelfIndex < 0
+            || routing.IsDataPossiblyStale
+            || !routing.Import.IsComplete
+            || request.SlotMapHash != routing.SlotMap.Hash
             || routing.LiveMembers.FirstOrDefault(member => member.Record.Identity == to) is not { } member
-            || !Recall.AnnounceAsync().IsCompleted || !AllowsCopies(routing))
+            || !Recall.AnnounceAsync().IsCompleted
+            || !AllowsCopies(routing)
+        )
         {
             return LeaseReply.None;
         }
@@ -85,7 +98,8 @@ internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClien
     }
 
     /// <summary>All members understand leases, no node of an earlier release is among them, and none has named another slot map.</summary>
-    public bool AllowsCopies(RoutingSnapshot routing) => isOn && Recall.IsAgreed(routing) && peerClient.AllUnderstand(PeerFeatures.NearCopies, routing);
+    public bool AllowsCopies(RoutingSnapshot routing) =>
+        isOn && Recall.IsAgreed(routing) && peerClient.AllUnderstand(PeerFeatures.NearCopies, routing);
 
     /// <summary>Called before the entry is read for a member that may keep it: a write that comes later finds the mark.</summary>
     public void Mark(ReadOnlySpan<byte> key, uint holder)
@@ -118,7 +132,8 @@ internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClien
 
         var dropped = DropAsync(key);
         var position = routing.SlotMap.Owners(slot).IndexOf((ushort)routing.SelfIndex);
-        var recalled = position == 0 ? Recall.AnnounceAsync()
+        var recalled =
+            position == 0 ? Recall.AnnounceAsync()
             : isLeading ? Recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
             : Task.CompletedTask;
         return dropped.IsCompleted && recalled.IsCompleted ? Task.CompletedTask : Task.WhenAll(dropped, recalled);
@@ -133,7 +148,9 @@ internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClien
 
         // The store's lock has made the new version visible to all threads: a reader that marks later finds that. Whoever clears a mark counts itself before.
         var bucket = KeyBucket.Of(key);
-        return Volatile.Read(ref marks[bucket]) == 0 && Volatile.Read(ref _dropping) == 0 ? Task.CompletedTask : DropMarkedAsync(bucket, ref marks[bucket]);
+        return Volatile.Read(ref marks[bucket]) == 0 && Volatile.Read(ref _dropping) == 0
+            ? Task.CompletedTask
+            : DropMarkedAsync(bucket, ref marks[bucket]);
     }
 
     private Task DropMarkedAsync(int bucket, ref long mark)
@@ -176,7 +193,8 @@ internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClien
 
         async Task EndAsync()
         {
-            await Task.WhenAll(drops.Select(drop => TellAsync(drop.Holder, drop.Request, drop.LeaseEnd)).Append(earlier)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(drops.Select(drop => TellAsync(drop.Holder, drop.Request, drop.LeaseEnd)).Append(earlier))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _underWay.TryRemove(new(bucket, done.Task));
             Interlocked.Decrement(ref _dropping);
             done.SetResult();
@@ -186,8 +204,11 @@ internal sealed class NearCopyDirectory(RoutingManager routingManager, PeerClien
     /// <summary>Completes when the holder has dropped its copies, or may not use them any more.</summary>
     private async Task TellAsync(Holder holder, DropRequest request, long leaseEnd)
     {
-        if (Left() is var left && left > TimeSpan.Zero
-            && await peerClient.SendAsync(holder.Address, request, left, CancellationToken.None).ConfigureAwait(false) is not Ack)
+        if (
+            Left() is var left
+            && left > TimeSpan.Zero
+            && await peerClient.SendAsync(holder.Address, request, left, CancellationToken.None).ConfigureAwait(false) is not Ack
+        )
         {
             Metrics.NearWaited();
 

@@ -12,7 +12,13 @@ namespace DistCache.Near;
 /// otherwise two nodes may lead the same slot, and a write at one does not end the copies from the other.
 /// </para>
 /// </summary>
-internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, TimeSpan longestLease, TimeSpan timeout)
+internal sealed class NearCopyRecall(
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    TimeProvider time,
+    TimeSpan longestLease,
+    TimeSpan timeout
+)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeIdentity, (long At, Task Done)> _skipped = [];
@@ -44,7 +50,9 @@ internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient p
         lock (_lock)
         {
             others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && claim.Told.Add(member.Record.Identity))];
-            foreach (var gone in claim.Told.Where(identity => !routing.LiveMembers.Any(member => member.Record.Identity == identity)).ToArray())
+            foreach (
+                var gone in claim.Told.Where(identity => !routing.LiveMembers.Any(member => member.Record.Identity == identity)).ToArray()
+            )
             {
                 claim.Told.Remove(gone);
                 _maps.Remove(gone);
@@ -77,7 +85,9 @@ internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient p
         var startedAt = time.GetTimestamp();
         var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
         Near?.Recall(routing.View.Self.Record.Identity, recall);
-        _ = EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () => time.GetElapsedTime(startedAt) < SkipTime / 2);
+        _ = EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () =>
+            time.GetElapsedTime(startedAt) < SkipTime / 2
+        );
         return done.Task;
     }
 
@@ -105,7 +115,10 @@ internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient p
         {
             foreach (var member in routing.LiveMembers)
             {
-                if (!routing.IsSelf(member) && (!_maps.TryGetValue(member.Record.Identity, out var map) || map.SlotMapHash != routing.SlotMap.Hash))
+                if (
+                    !routing.IsSelf(member)
+                    && (!_maps.TryGetValue(member.Record.Identity, out var map) || map.SlotMapHash != routing.SlotMap.Hash)
+                )
                 {
                     return false;
                 }
@@ -149,7 +162,12 @@ internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient p
 
             others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member))];
             var request = new RecallRequest(++_lastNumber, routing.SlotMap.Hash, routing.View.Self.Record.Identity);
-            _announcement = claim = new Announcement(routing.Import, request, done.Task, [.. others.Select(static member => member.Record.Identity)]);
+            _announcement = claim = new Announcement(
+                routing.Import,
+                request,
+                done.Task,
+                [.. others.Select(static member => member.Record.Identity)]
+            );
         }
 
         _ = EndAsync(done, others, claim.Request, () => claim == _announcement);
@@ -158,7 +176,8 @@ internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient p
 
     private async Task EndAsync(TaskCompletionSource done, Member[] others, RecallRequest request, Func<bool> isNeeded)
     {
-        await Task.WhenAny(Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))), Task.Delay(longestLease, time)).ConfigureAwait(false);
+        await Task.WhenAny(Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))), Task.Delay(longestLease, time))
+            .ConfigureAwait(false);
         done.SetResult();
     }
 
@@ -179,8 +198,7 @@ internal sealed class NearCopyRecall(RoutingManager routingManager, PeerClient p
 
             // A fault that comes at once says nothing about the copies there.
             await rest.ConfigureAwait(false);
-        }
-        while (isNeeded() && routingManager.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
+        } while (isNeeded() && routingManager.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
     }
 
     /// <param name="Import">Tells the time before a change of this node's slots from the time after it.</param>

@@ -32,7 +32,9 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
 
     /// <summary>Whether the caller shall ask for a lease now. It must call <see cref="EndAsking"/> then; until that no next request is due.</summary>
     public bool TryAsk(long now) =>
-        Volatile.Read(ref _nextRequest) is var next && now >= next && Interlocked.CompareExchange(ref _nextRequest, long.MaxValue, next) == next;
+        Volatile.Read(ref _nextRequest) is var next
+        && now >= next
+        && Interlocked.CompareExchange(ref _nextRequest, long.MaxValue, next) == next;
 
     public void EndAsking(long nextRequest) => Volatile.Write(ref _nextRequest, nextRequest);
 

@@ -56,7 +56,7 @@ internal sealed class ReceivedNumbers
 
     private void Advance(long number)
     {
-        for (UpTo = number; _early.Remove(UpTo + 1);)
+        for (UpTo = number; _early.Remove(UpTo + 1); )
         {
             UpTo++;
         }

@@ -52,7 +52,10 @@ internal sealed record CurrentRequest(ValueStarts Starts, OutputCacheContext? Ca
     /// <summary>The middleware answers a miss of only-if-cached with status 504.</summary>
     private static bool RendersAfterMiss(OutputCacheContext caching) =>
         caching is { EnableOutputCaching: true, AllowCacheLookup: true, AllowCacheStorage: true, AllowLocking: true }
-        && !HeaderUtilities.ContainsCacheDirective(caching.HttpContext.Request.Headers.CacheControl, CacheControlHeaderValue.OnlyIfCachedString);
+        && !HeaderUtilities.ContainsCacheDirective(
+            caching.HttpContext.Request.Headers.CacheControl,
+            CacheControlHeaderValue.OnlyIfCachedString
+        );
 
     private static bool IsPageOf(HttpRequest request, string key) =>
         key.Contains($"{request.Method}{KeySeparator}{request.Scheme}{KeySeparator}", StringComparison.OrdinalIgnoreCase)

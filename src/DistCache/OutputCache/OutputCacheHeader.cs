@@ -35,7 +35,8 @@ internal sealed record OutputCacheHeader(ulong StartedAt, long Id, int FurtherPa
             BinaryPrimitives.ReadUInt64LittleEndian(value.AsSpan(5)),
             BinaryPrimitives.ReadInt64LittleEndian(value.AsSpan(13)),
             BinaryPrimitives.ReadUInt16LittleEndian(value.AsSpan(1)),
-            value.AsMemory(FixedBytes, tagBytes));
+            value.AsMemory(FixedBytes, tagBytes)
+        );
     }
 
     public byte[] ToBytes()

@@ -22,7 +22,8 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     public async ValueTask<byte[]?> GetAsync(string key, CancellationToken cancellationToken)
     {
         var name = PageEntries.NameOf(key);
-        var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false) ?? await HandleMissAsync(key, name).ConfigureAwait(false);
+        var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false)
+            ?? await HandleMissAsync(key, name).ConfigureAwait(false);
         return value?.ToArray();
     }
 
@@ -30,7 +31,8 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     {
         ArgumentNullException.ThrowIfNull(destination);
         var name = PageEntries.NameOf(key);
-        var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false) ?? await HandleMissAsync(key, name).ConfigureAwait(false);
+        var value = await ReadAsync(key, name, cancellationToken).ConfigureAwait(false)
+            ?? await HandleMissAsync(key, name).ConfigureAwait(false);
         if (value is null)
         {
             return false;
@@ -52,7 +54,12 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     }
 
     public async ValueTask SetAsync(
-        string key, ReadOnlySequence<byte> value, ReadOnlyMemory<string> tags, TimeSpan validFor, CancellationToken cancellationToken)
+        string key,
+        ReadOnlySequence<byte> value,
+        ReadOnlyMemory<string> tags,
+        TimeSpan validFor,
+        CancellationToken cancellationToken
+    )
     {
         var name = PageEntries.NameOf(key);
         var now = hybrid.NextMoment();
@@ -73,7 +80,8 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
     }
 
     /// <summary>The token ends only the wait. The data have changed already, so a client that hangs up must not keep the old pages alive.</summary>
-    public ValueTask EvictByTagAsync(string tag, CancellationToken cancellationToken) => new(entries.RemoveTagAsync(tag).WaitAsync(cancellationToken));
+    public ValueTask EvictByTagAsync(string tag, CancellationToken cancellationToken) =>
+        new(entries.RemoveTagAsync(tag).WaitAsync(cancellationToken));
 
     /// <summary>A page begins with its request, so its read notes nothing.</summary>
     private ValueTask<ReadOnlySequence<byte>?> ReadAsync(string key, string name, CancellationToken cancellationToken) =>

@@ -51,7 +51,13 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
 
     /// <summary>Returns false if the value is spoiled already, because one of its tags was removed after it was begun.</summary>
     public async ValueTask<bool> WriteAsync(
-        string name, ReadOnlySequence<byte> value, ReadOnlyMemory<string> tags, ulong startedAt, TimeSpan validFor, CancellationToken cancellationToken)
+        string name,
+        ReadOnlySequence<byte> value,
+        ReadOnlyMemory<string> tags,
+        ulong startedAt,
+        TimeSpan validFor,
+        CancellationToken cancellationToken
+    )
     {
         var options = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = validFor };
         var header = new OutputCacheHeader(startedAt, Random.Shared.NextInt64(), 0, Encode(tags));
@@ -62,11 +68,15 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
         for (var rest = value.Slice(first.End); !rest.IsEmpty; parts++)
         {
             var part = rest.Slice(0, Math.Min(rest.Length, PartBytes));
-            await cache.SetAsync(NameOf(name, parts), Segment.Join(BitConverter.GetBytes(header.Id), part), options, cancellationToken).ConfigureAwait(false);
+            await cache
+                .SetAsync(NameOf(name, parts), Segment.Join(BitConverter.GetBytes(header.Id), part), options, cancellationToken)
+                .ConfigureAwait(false);
             rest = rest.Slice(part.End);
         }
 
-        await cache.SetAsync(name, Segment.Join((header with { FurtherParts = parts }).ToBytes(), first), options, cancellationToken).ConfigureAwait(false);
+        await cache
+            .SetAsync(name, Segment.Join((header with { FurtherParts = parts }).ToBytes(), first), options, cancellationToken)
+            .ConfigureAwait(false);
         return !hybrid.IsRemoved(startedAt, header.Tags.Span, Everything);
     }
 
@@ -89,11 +99,17 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
         return distinct.Length <= OutputCacheHeader.MaximumTags
             ? HybridStore.EncodeTags(KeyPrefix, distinct)
             : throw new ArgumentException(
-                $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. Use fewer tags that each cover more.", nameof(tags));
+                $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. Use fewer tags that each cover more.",
+                nameof(tags)
+            );
     }
 
     private async ValueTask<ReadOnlySequence<byte>?> ReadPartsAsync(
-        string name, OutputCacheHeader header, ReadOnlyMemory<byte> first, CancellationToken cancellationToken)
+        string name,
+        OutputCacheHeader header,
+        ReadOnlyMemory<byte> first,
+        CancellationToken cancellationToken
+    )
     {
         List<ReadOnlyMemory<byte>> found = [first];
         for (var i = 0; i < header.FurtherParts; i++)

@@ -46,7 +46,8 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
     private readonly TaskCompletionSource<RenderOutcome> _outcome = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>The outcome that an entry notes; null if it is no note.</summary>
-    public static RenderOutcome? OutcomeIn(HybridEntry? entry) => entry is { Claim: 0, Payload: { Length: 1 } payload } ? (RenderOutcome)payload.Span[0] : null;
+    public static RenderOutcome? OutcomeIn(HybridEntry? entry) =>
+        entry is { Claim: 0, Payload: { Length: 1 } payload } ? (RenderOutcome)payload.Span[0] : null;
 
     /// <summary>Removes the note of a stored page. It reads the note first, because any instance may have written or renewed it.</summary>
     public static async Task RemoveNoteAsync(HybridStore hybrid, byte[] key)
@@ -75,9 +76,11 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
         caching.HttpContext.Response.OnCompleted(() =>
         {
             // The middleware sets the time of a response when the endpoint begins it or returns.
-            End(aborted.IsCancellationRequested ? RenderOutcome.Aborted
+            End(
+                aborted.IsCancellationRequested ? RenderOutcome.Aborted
                 : caching is { AllowCacheStorage: true, ResponseTime: null } ? RenderOutcome.Failed
-                : RenderOutcome.Uncacheable);
+                : RenderOutcome.Uncacheable
+            );
             return Task.CompletedTask;
         });
     }
@@ -125,8 +128,10 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
     {
         // The waiting instances would otherwise try a page that always fails one after another.
         var noted = outcome == RenderOutcome.Failed && OutcomeIn(held) == RenderOutcome.Failed ? RenderOutcome.Uncacheable : outcome;
-        if (noted is RenderOutcome.Stored or RenderOutcome.Aborted
-            || !await own.StoreAsync(NoteOf(noted), FirstNoteMilliseconds).ConfigureAwait(false))
+        if (
+            noted is RenderOutcome.Stored or RenderOutcome.Aborted
+            || !await own.StoreAsync(NoteOf(noted), FirstNoteMilliseconds).ConfigureAwait(false)
+        )
         {
             await own.ReleaseAsync().ConfigureAwait(false);
         }

@@ -52,7 +52,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
         var context = request.Caching!.HttpContext;
         using var limit = new CancellationTokenSource(hybrid.Options.MaximumWait, hybrid.Time);
         var (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
-        for (var waits = 0; ;)
+        for (var waits = 0; ; )
         {
             for (; IsClaimed(held) && waits < MaximumWaits && !limit.IsCancellationRequested; waits++)
             {

@@ -59,11 +59,17 @@ internal sealed class ValueStarts
     /// <param name="hybrid">Has the clock.</param>
     internal sealed class StartupFilter(HybridStore hybrid) : IStartupFilter
     {
-        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => application => next(application.Use(rest => context =>
-        {
-            Begin(context, hybrid.NextMoment());
-            return rest(context);
-        }));
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) =>
+            application =>
+                next(
+                    application.Use(rest =>
+                        context =>
+                        {
+                            Begin(context, hybrid.NextMoment());
+                            return rest(context);
+                        }
+                    )
+                );
     }
 
     /// <summary>Look-ups by the hash of the entry's key. The tasks of a request may use them at once.</summary>

@@ -116,9 +116,7 @@ internal sealed class SlotPlacement
         var owners = OwnersOf(slot, rank);
         var inAnotherZone = rank > 0 && IsAnotherZoneOpen(owners);
         var node = FindClockwise(slot, owners, int.MaxValue, inAnotherZone)!.Value;
-        var isFull = rank == 0
-            ? PrimaryCounts[node] >= _primaryBounds[node]
-            : _copies[node] >= (inAnotherZone ? _zoneBound : _copyBound);
+        var isFull = rank == 0 ? PrimaryCounts[node] >= _primaryBounds[node] : _copies[node] >= (inAnotherZone ? _zoneBound : _copyBound);
         if (!isFull)
         {
             Give(slot, rank, node);

@@ -44,7 +44,9 @@ internal static class BlockFormat
         var version = BinaryPrimitives.ReadInt32LittleEndian(head[8..]);
         if (version is <= 0 or > Version)
         {
-            throw new InvalidDataException($"{name} cannot be read: it has format version {version}, and this release reads versions up to {Version}");
+            throw new InvalidDataException(
+                $"{name} cannot be read: it has format version {version}, and this release reads versions up to {Version}"
+            );
         }
 
         return BinaryPrimitives.ReadUInt32LittleEndian(head[16..]) == Crc32C.Of(head[..16])
@@ -77,6 +79,7 @@ internal static class BlockFormat
         checksum = BinaryPrimitives.ReadUInt32LittleEndian(head[8..]);
         return BinaryPrimitives.ReadUInt32LittleEndian(head) == ~salt
             && BinaryPrimitives.ReadUInt32LittleEndian(head[12..]) == Crc32C.Of(head[..12])
-            && length >= 0 && length <= restBytes - HeadBytes;
+            && length >= 0
+            && length <= restBytes - HeadBytes;
     }
 }

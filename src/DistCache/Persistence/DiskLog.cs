@@ -17,7 +17,14 @@ namespace DistCache.Persistence;
 /// <param name="snapshot">Returns all entries as records, some at a time. A piece is valid until the next one.</param>
 /// <param name="logger">Logs what an operator must know.</param>
 internal sealed class DiskLog(
-    IDisk folder, TimeProvider time, Random random, string cluster, string application, Func<IEnumerable<ReadOnlyMemory<byte>>> snapshot, ILogger logger)
+    IDisk folder,
+    TimeProvider time,
+    Random random,
+    string cluster,
+    string application,
+    Func<IEnumerable<ReadOnlyMemory<byte>>> snapshot,
+    ILogger logger
+)
 {
     /// <summary>How often changes are written and synced.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -148,7 +155,11 @@ internal sealed class DiskLog(
     /// <summary>Writes all entries as soon as possible. Completes when they are synced; then false if that failed.</summary>
     public async Task<bool> SaveAsync(CancellationToken cancellationToken)
     {
-        for (var wanted = Interlocked.Increment(ref _lastWanted); Problem is null && !_isClosed && Volatile.Read(ref _lastWritten) < wanted;)
+        for (
+            var wanted = Interlocked.Increment(ref _lastWanted);
+            Problem is null && !_isClosed && Volatile.Read(ref _lastWritten) < wanted;
+
+        )
         {
             await Task.Delay(ClosePoll, time, CancellationToken.None).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
@@ -175,7 +186,7 @@ internal sealed class DiskLog(
         }
 
         // Not awaited: the loop awaits the round already, and of two continuations one moves to another thread, which the simulation does not have.
-        for (var started = time.GetTimestamp(); !_round.IsCompleted || !_snapshot.IsCompleted;)
+        for (var started = time.GetTimestamp(); !_round.IsCompleted || !_snapshot.IsCompleted; )
         {
             if (time.GetElapsedTime(started) > limit)
             {
@@ -237,14 +248,15 @@ internal sealed class DiskLog(
         try
         {
             var found = await FindAsync(names, bytes =>
-            {
-                Interlocked.Add(ref _checkedBytes, bytes);
-                ThrowIfUnwanted();
-                if (time.GetElapsedTime(startedAt) > CheckTimeout)
                 {
-                    throw new InvalidDataException($"checking them took longer than {CheckTimeout}");
-                }
-            }).ConfigureAwait(false);
+                    Interlocked.Add(ref _checkedBytes, bytes);
+                    ThrowIfUnwanted();
+                    if (time.GetElapsedTime(startedAt) > CheckTimeout)
+                    {
+                        throw new InvalidDataException($"checking them took longer than {CheckTimeout}");
+                    }
+                })
+                .ConfigureAwait(false);
             lock (_lock)
             {
                 if (found is not null)
@@ -386,7 +398,10 @@ internal sealed class DiskLog(
     /// <param name="wanted">The last call of <see cref="SaveAsync"/> for which it counts.</param>
     private async Task WriteSnapshotAsync(long number, IEnumerable<ReadOnlyMemory<byte>> pieces, bool isNeeded, long wanted = 0)
     {
-        using (var file = await CreateAsync(SavedFiles.SnapshotName(number), RecordFormat.File(LogOrigin.Rotation, cluster, application)).ConfigureAwait(false))
+        using (
+            var file = await CreateAsync(SavedFiles.SnapshotName(number), RecordFormat.File(LogOrigin.Rotation, cluster, application))
+                .ConfigureAwait(false)
+        )
         {
             var length = 0L;
             foreach (var records in pieces)
@@ -436,7 +451,8 @@ internal sealed class DiskLog(
     private ValueTask<FileWriter> CreateLogAsync(LogOrigin origin) =>
         CreateAsync(SavedFiles.LogName(_number), [.. RecordFormat.File(origin, cluster, application), .. _lastAlive]);
 
-    private ValueTask<FileWriter> CreateAsync(string name, byte[] first) => FileWriter.CreateAsync(_disk, name, (uint)random.NextInt64(uint.MaxValue), first);
+    private ValueTask<FileWriter> CreateAsync(string name, byte[] first) =>
+        FileWriter.CreateAsync(_disk, name, (uint)random.NextInt64(uint.MaxValue), first);
 
     private void TurnOff(Exception exception, string consequence)
     {

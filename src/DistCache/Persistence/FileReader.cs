@@ -28,7 +28,12 @@ internal static class FileReader
     /// <param name="limit">No block is read from this position on.</param>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
     public static async Task<(long Length, FileEnd End)> ReadAsync(
-        IDisk disk, string name, Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<int> progress, long limit = long.MaxValue)
+        IDisk disk,
+        string name,
+        Action<RecordKind, ReadOnlyMemory<byte>> visit,
+        Action<int> progress,
+        long limit = long.MaxValue
+    )
     {
         using var file = await disk.ReadAsync(name).ConfigureAwait(false);
         var buffer = new byte[64 << 10];
@@ -48,7 +53,7 @@ internal static class FileReader
                 return (position, await FindBlockAsync(file, salt, position + 1).ConfigureAwait(false) ? FileEnd.Damaged : FileEnd.CutOff);
             }
 
-            for (ReadOnlyMemory<byte> rest = buffer.AsMemory(0, length); rest.Length > 0;)
+            for (ReadOnlyMemory<byte> rest = buffer.AsMemory(0, length); rest.Length > 0; )
             {
                 visit(RecordFormat.ReadNext(ref rest, out var body), body);
             }
@@ -62,15 +67,21 @@ internal static class FileReader
         // Reads the next block's records into the buffer. Returns their length; null if the block is not sound.
         async ValueTask<int?> ReadBlockAsync()
         {
-            if (await file.ReadAsync(position, buffer.AsMemory(0, BlockFormat.HeadBytes)).ConfigureAwait(false) < BlockFormat.HeadBytes
-                || !BlockFormat.TryReadHead(buffer, salt, file.Length - position, out var length, out var checksum))
+            if (
+                await file.ReadAsync(position, buffer.AsMemory(0, BlockFormat.HeadBytes)).ConfigureAwait(false) < BlockFormat.HeadBytes
+                || !BlockFormat.TryReadHead(buffer, salt, file.Length - position, out var length, out var checksum)
+            )
             {
                 return null;
             }
 
             buffer = buffer.Length < length ? GC.AllocateUninitializedArray<byte>(length) : buffer;
             var records = buffer.AsMemory(0, length);
-            return await file.ReadAsync(position + BlockFormat.HeadBytes, records).ConfigureAwait(false) == length && Crc32C.Of(records.Span) == checksum ? length : null;
+            return
+                await file.ReadAsync(position + BlockFormat.HeadBytes, records).ConfigureAwait(false) == length
+                && Crc32C.Of(records.Span) == checksum
+                ? length
+                : null;
         }
     }
 

@@ -31,12 +31,13 @@ internal sealed class FileWriter : IDisposable
         }
     }
 
-    public ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> records) => _file.AppendAsync([BlockFormat.Head(_salt, records), .. records]);
+    public ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> records) =>
+        _file.AppendAsync([BlockFormat.Head(_salt, records), .. records]);
 
     /// <summary>Writes the records in as few blocks as possible, and syncs each.</summary>
     public async ValueTask CommitAsync(IReadOnlyList<ReadOnlyMemory<byte>> pieces)
     {
-        for (var next = 0; next < pieces.Count;)
+        for (var next = 0; next < pieces.Count; )
         {
             List<ReadOnlyMemory<byte>> block = [];
             for (var length = 0L; next < pieces.Count && (length == 0 || length + pieces[next].Length <= MaximumBlockBytes); next++)

@@ -20,20 +20,21 @@ internal sealed class FolderDisk(string path) : IDisk
 
     public string Name => path;
 
-    public ValueTask<IReadOnlyList<string>> OpenAsync() => Run<IReadOnlyList<string>>(() =>
-    {
-        Directory.CreateDirectory(path);
-        try
+    public ValueTask<IReadOnlyList<string>> OpenAsync() =>
+        Run<IReadOnlyList<string>>(() =>
         {
-            _lock ??= new FileStream(Path.Combine(path, LockName), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
-        }
-        catch (IOException exception) when (exception.HResult is SharingViolation or LinuxWouldBlock or MacWouldBlock)
-        {
-            throw new FolderTakenException("another process uses it. Give each node a folder of its own", exception);
-        }
+            Directory.CreateDirectory(path);
+            try
+            {
+                _lock ??= new FileStream(Path.Combine(path, LockName), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            }
+            catch (IOException exception) when (exception.HResult is SharingViolation or LinuxWouldBlock or MacWouldBlock)
+            {
+                throw new FolderTakenException("another process uses it. Give each node a folder of its own", exception);
+            }
 
-        return [.. Directory.EnumerateFiles(path).Select(static file => Path.GetFileName(file))];
-    });
+            return [.. Directory.EnumerateFiles(path).Select(static file => Path.GetFileName(file))];
+        });
 
     public ValueTask<IDiskFile> CreateAsync(string name) =>
         Run<IDiskFile>(() => new DiskFile(File.OpenHandle(Path.Combine(path, name), FileMode.Create, FileAccess.Write, FileShare.Read)));
@@ -43,11 +44,14 @@ internal sealed class FolderDisk(string path) : IDisk
 
     public ValueTask DeleteAsync(string name) => new(Task.Run(() => File.Delete(Path.Combine(path, name))));
 
-    public ValueTask MoveAsync(string name, string subFolder) => new(Task.Run(() =>
-    {
-        var target = Directory.CreateDirectory(Path.Combine(path, subFolder));
-        File.Move(Path.Combine(path, name), Path.Combine(target.FullName, name));
-    }));
+    public ValueTask MoveAsync(string name, string subFolder) =>
+        new(
+            Task.Run(() =>
+            {
+                var target = Directory.CreateDirectory(Path.Combine(path, subFolder));
+                File.Move(Path.Combine(path, name), Path.Combine(target.FullName, name));
+            })
+        );
 
     public void Dispose() => _lock?.Dispose();
 
@@ -68,7 +72,10 @@ internal sealed class FolderDisk(string path) : IDisk
         public async ValueTask<int> ReadAsync(long position, Memory<byte> buffer)
         {
             var count = 0;
-            while (count < buffer.Length && await RandomAccess.ReadAsync(handle, buffer[count..], position + count).ConfigureAwait(false) is > 0 and var read)
+            while (
+                count < buffer.Length
+                && await RandomAccess.ReadAsync(handle, buffer[count..], position + count).ConfigureAwait(false) is > 0 and var read
+            )
             {
                 count += read;
             }

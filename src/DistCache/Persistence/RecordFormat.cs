@@ -140,7 +140,8 @@ internal static class RecordFormat
     public static void WriteKey(Span<byte> record, RecordKind kind, ReadOnlySpan<byte> key, EntryVersion version) =>
         key.CopyTo(WriteVersion(WriteHead(record, kind), version));
 
-    public static (ReadOnlyMemory<byte> Key, EntryVersion Version) ReadKey(ReadOnlyMemory<byte> body) => (body[VersionBytes..], ReadVersion(body.Span));
+    public static (ReadOnlyMemory<byte> Key, EntryVersion Version) ReadKey(ReadOnlyMemory<byte> body) =>
+        (body[VersionBytes..], ReadVersion(body.Span));
 
     public static byte[] File(LogOrigin origin, string cluster, string application) =>
         Record(RecordKind.File, [(byte)origin, .. Text(cluster), .. Text(application)]);
@@ -151,8 +152,11 @@ internal static class RecordFormat
         return ((LogOrigin)body.Span[0], ReadText(ref rest), ReadText(ref rest));
     }
 
-    public static byte[] Alive(long time, string self, IReadOnlyCollection<string> members) => Record(
-        RecordKind.Alive, [.. Int64(time), .. Text(self), (byte)members.Count, (byte)(members.Count >> 8), .. members.SelectMany(Text)]);
+    public static byte[] Alive(long time, string self, IReadOnlyCollection<string> members) =>
+        Record(
+            RecordKind.Alive,
+            [.. Int64(time), .. Text(self), (byte)members.Count, (byte)(members.Count >> 8), .. members.SelectMany(Text)]
+        );
 
     public static (long Time, string Self, IReadOnlyList<string> Members) ReadAlive(ReadOnlyMemory<byte> body)
     {

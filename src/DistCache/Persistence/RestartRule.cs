@@ -25,16 +25,30 @@ internal static class RestartRule
     /// <param name="own">What this node would answer.</param>
     /// <param name="others">The live members; without a reply if they have not answered yet.</param>
     /// <param name="isTimeUp">Members that are missing are not waited for any longer.</param>
-    public static RestartDecision Decide(NodeName self, StartStateReply own, IReadOnlyList<(NodeName Name, StartStateReply? State)> others, bool isTimeUp)
+    public static RestartDecision Decide(
+        NodeName self,
+        StartStateReply own,
+        IReadOnlyList<(NodeName Name, StartStateReply? State)> others,
+        bool isTimeUp
+    )
     {
         if (others.FirstOrDefault(static other => other.State?.Phase == StartPhase.Finished) is { State: not null } running)
         {
             return new RestartDecision(false, $"{running.Name} is running already and has the present entries");
         }
 
-        var starting = others.Where(static other => other.State is not null).Select(static other => (other.Name, State: other.State!)).Prepend((Name: self, State: own)).ToArray();
+        var starting = others
+            .Where(static other => other.State is not null)
+            .Select(static other => (other.Name, State: other.State!))
+            .Prepend((Name: self, State: own))
+            .ToArray();
         HashSet<NodeName> present = [.. starting.SelectMany(static member => new[] { member.Name, member.State.SavedName })];
-        HashSet<NodeName> withFiles = [.. starting.Where(static member => member.State.SavedMembers.Count > 0).SelectMany(static member => new[] { member.Name, member.State.SavedName })];
+        HashSet<NodeName> withFiles =
+        [
+            .. starting
+                .Where(static member => member.State.SavedMembers.Count > 0)
+                .SelectMany(static member => new[] { member.Name, member.State.SavedName }),
+        ];
         StartStateReply[] files = [.. starting.Select(static member => member.State).Where(static state => state.SavedMembers.Count > 0)];
 
         // Also of a member that starts empty: it has removed entries until then.
@@ -42,7 +56,8 @@ internal static class RestartRule
         files = [.. files.Where(static file => file.Phase != StartPhase.Empty)];
         StartStateReply[] recent = [.. files.Where(file => file.AgeMilliseconds - latest.AgeMilliseconds < MaximumLag.TotalMilliseconds)];
 
-        var isComplete = others.All(static other => other.State is { IsChecking: false }) && recent.All(file => file.SavedMembers.All(present.Contains));
+        var isComplete =
+            others.All(static other => other.State is { IsChecking: false }) && recent.All(file => file.SavedMembers.All(present.Contains));
 
         // Another member has decided without the missing ones: so does this node, or its entries would come too late.
         if (!isComplete && !isTimeUp && !files.Any(static file => file.Phase is StartPhase.Reading or StartPhase.Read))
@@ -54,19 +69,26 @@ internal static class RestartRule
         if (2 * count <= own.SavedMembers.Count)
         {
             return new RestartDecision(
-                false, $"of the {own.SavedMembers.Count} members that were alive at last only {count} {(count == 1 ? "is" : "are")} starting with files: {string.Join(", ", own.SavedMembers)}. Start all nodes at once, each with Persistence.Folder, or raise Cluster.JoinTimeout");
+                false,
+                $"of the {own.SavedMembers.Count} members that were alive at last only {count} {(count == 1 ? "is" : "are")} starting with files: {string.Join(", ", own.SavedMembers)}. Start all nodes at once, each with Persistence.Folder, or raise Cluster.JoinTimeout"
+            );
         }
 
         if (!recent.Contains(own))
         {
             return new RestartDecision(
-                false, $"they end {TimeSpan.FromMilliseconds(own.AgeMilliseconds - latest.AgeMilliseconds)} before those of {latest.SavedName}, so removals may be missing");
+                false,
+                $"they end {TimeSpan.FromMilliseconds(own.AgeMilliseconds - latest.AgeMilliseconds)} before those of {latest.SavedName}, so removals may be missing"
+            );
         }
 
         // After a partition each side names its own members. As in a running cluster, the larger side stays.
         var side = recent.OrderByDescending(static file => file.SavedMembers.Count).ThenBy(static file => file.SavedMembers.Min()).First();
         return side.SavedMembers.Contains(own.SavedName)
             ? new RestartDecision(true)
-            : new RestartDecision(false, $"this node was partitioned from a larger part of the cluster: {string.Join(", ", side.SavedMembers)}");
+            : new RestartDecision(
+                false,
+                $"this node was partitioned from a larger part of the cluster: {string.Join(", ", side.SavedMembers)}"
+            );
     }
 }

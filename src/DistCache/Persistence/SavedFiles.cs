@@ -10,7 +10,12 @@ namespace DistCache.Persistence;
 /// <param name="Files">The files, in the order in which they are read, each with the length that can be read.</param>
 /// <param name="LastUses">The last use of entries with a sliding expiration, by <see cref="EntryDigest"/>.</param>
 internal sealed record SavedFiles(
-    string Self, IReadOnlyList<string> Members, long EndsAt, IReadOnlyList<(string Name, long Length)> Files, IReadOnlyDictionary<ulong, long> LastUses)
+    string Self,
+    IReadOnlyList<string> Members,
+    long EndsAt,
+    IReadOnlyList<(string Name, long Length)> Files,
+    IReadOnlyDictionary<ulong, long> LastUses
+)
 {
     private const string LogSuffix = ".log";
     private const string SnapshotSuffix = ".snapshot";
@@ -78,12 +83,12 @@ internal sealed record SavedFiles(
 
     /// <summary>The files with lower numbers, in the order of their removal: a snapshot without its logs would be an older state.</summary>
     public static async Task<string[]> ListBeforeAsync(IDisk disk, long number) =>
-    [
-        .. (await disk.OpenAsync().ConfigureAwait(false))
-            .Where(name => NumberOf(name) < number)
-            .OrderByDescending(static name => name.EndsWith(SnapshotSuffix, StringComparison.Ordinal))
-            .ThenBy(static name => name),
-    ];
+        [
+            .. (await disk.OpenAsync().ConfigureAwait(false))
+                .Where(name => NumberOf(name) < number)
+                .OrderByDescending(static name => name.EndsWith(SnapshotSuffix, StringComparison.Ordinal))
+                .ThenBy(static name => name),
+        ];
 
     public static async Task DeleteBeforeAsync(IDisk disk, long number)
     {
@@ -95,11 +100,14 @@ internal sealed record SavedFiles(
 
     /// <summary>Exactly as this class names files: other programs have logs too.</summary>
     private static long? NumberOf(string name, string suffix) =>
-        name.Length == Digits + suffix.Length && name.EndsWith(suffix, StringComparison.Ordinal) && long.TryParse(name.AsSpan(0, name.Length - suffix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+        name.Length == Digits + suffix.Length
+        && name.EndsWith(suffix, StringComparison.Ordinal)
+        && long.TryParse(name.AsSpan(0, name.Length - suffix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var number)
             ? number
             : null;
 
-    private static long[] Numbers(IReadOnlyList<string> names, string suffix) => [.. names.Select(name => NumberOf(name, suffix)).OfType<long>().Order()];
+    private static long[] Numbers(IReadOnlyList<string> names, string suffix) =>
+        [.. names.Select(name => NumberOf(name, suffix)).OfType<long>().Order()];
 
     /// <summary>Reads the files once to check them, and notes what must be known before any entry is read back.</summary>
     private sealed class FileScan(IDisk disk, string cluster, Action<int> progress)
@@ -124,22 +132,23 @@ internal sealed record SavedFiles(
         {
             LogOrigin? origin = null;
             var (length, end) = await ReadAsync(name, (kind, body) =>
-            {
-                switch (kind)
                 {
-                    case RecordKind.File:
-                        origin = RecordFormat.ReadFile(body).Origin;
-                        break;
-                    case RecordKind.Alive:
-                        _alive = RecordFormat.ReadAlive(body);
-                        break;
-                    case RecordKind.Use when _lastUses.Count < MaximumUses:
-                        var (key, version, lastAccess) = RecordFormat.ReadUse(body);
-                        var digest = EntryDigest.Of(key.Span, version, isTombstone: false);
-                        _lastUses[digest] = Math.Max(lastAccess, _lastUses.GetValueOrDefault(digest));
-                        break;
-                }
-            }).ConfigureAwait(false);
+                    switch (kind)
+                    {
+                        case RecordKind.File:
+                            origin = RecordFormat.ReadFile(body).Origin;
+                            break;
+                        case RecordKind.Alive:
+                            _alive = RecordFormat.ReadAlive(body);
+                            break;
+                        case RecordKind.Use when _lastUses.Count < MaximumUses:
+                            var (key, version, lastAccess) = RecordFormat.ReadUse(body);
+                            var digest = EntryDigest.Of(key.Span, version, isTombstone: false);
+                            _lastUses[digest] = Math.Max(lastAccess, _lastUses.GetValueOrDefault(digest));
+                            break;
+                    }
+                })
+                .ConfigureAwait(false);
 
             if (end == FileEnd.Damaged)
             {
@@ -161,9 +170,10 @@ internal sealed record SavedFiles(
             _logs.Add((name, length));
         }
 
-        public SavedFiles? ToSaved(string snapshot) => _alive is { } alive
-            ? new SavedFiles(alive.Self, alive.Members, alive.Time, [(snapshot, _snapshotLength), .. _logs], _lastUses)
-            : null;
+        public SavedFiles? ToSaved(string snapshot) =>
+            _alive is { } alive
+                ? new SavedFiles(alive.Self, alive.Members, alive.Time, [(snapshot, _snapshotLength), .. _logs], _lastUses)
+                : null;
 
         private Task<(long Length, FileEnd End)> ReadAsync(string name, Action<RecordKind, ReadOnlyMemory<byte>> visit)
         {

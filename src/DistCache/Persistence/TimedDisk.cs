@@ -23,9 +23,11 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
 
     public ValueTask<IReadOnlyList<string>> OpenAsync() => WaitAsync(disk.OpenAsync());
 
-    public async ValueTask<IDiskFile> CreateAsync(string name) => new TimedFile(this, await WaitAsync(disk.CreateAsync(name)).ConfigureAwait(false));
+    public async ValueTask<IDiskFile> CreateAsync(string name) =>
+        new TimedFile(this, await WaitAsync(disk.CreateAsync(name)).ConfigureAwait(false));
 
-    public async ValueTask<IDiskFile> ReadAsync(string name) => new TimedFile(this, await WaitAsync(disk.ReadAsync(name)).ConfigureAwait(false));
+    public async ValueTask<IDiskFile> ReadAsync(string name) =>
+        new TimedFile(this, await WaitAsync(disk.ReadAsync(name)).ConfigureAwait(false));
 
     public ValueTask DeleteAsync(string name) => WaitAsync(disk.DeleteAsync(name));
 

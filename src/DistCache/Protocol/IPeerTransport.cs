@@ -34,7 +34,13 @@ internal interface IPeerTransport
     void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>
         _ = CarryAsync(this, to, call, timeout, cancellationToken);
 
-    private static async Task CarryAsync(IPeerTransport transport, PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
+    private static async Task CarryAsync(
+        IPeerTransport transport,
+        PeerAddress to,
+        PeerCall call,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         try
         {

@@ -25,7 +25,8 @@ internal sealed record MemberRecord(
     int ReplicaCount,
     NodeName Accuser = default,
     int UnsettledMilliseconds = 0,
-    int WaitedMilliseconds = 0)
+    int WaitedMilliseconds = 0
+)
 {
     public const int MaximumZoneLength = 64;
 

@@ -16,7 +16,11 @@ internal readonly record struct PeerAddress(string Host, int Port)
     {
         address = default;
         var colon = text?.LastIndexOf(':') ?? -1;
-        if (colon <= 0 || !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port) || port > 65_535)
+        if (
+            colon <= 0
+            || !int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
+            || port > 65_535
+        )
         {
             return false;
         }
@@ -33,15 +37,20 @@ internal readonly record struct PeerAddress(string Host, int Port)
         return true;
     }
 
-    public static PeerAddress Parse(string text) => TryParse(text, out var address)
-        ? address
-        : throw new FormatException($"\"{text}\" is not an address: expected host:port, with an IPv6 address in brackets.");
+    public static PeerAddress Parse(string text) =>
+        TryParse(text, out var address)
+            ? address
+            : throw new FormatException($"\"{text}\" is not an address: expected host:port, with an IPv6 address in brackets.");
 
     public override string ToString() =>
-        Host?.Contains(':') == true ? string.Create(CultureInfo.InvariantCulture, $"[{Host}]:{Port}") : string.Create(CultureInfo.InvariantCulture, $"{Host}:{Port}");
+        Host?.Contains(':') == true
+            ? string.Create(CultureInfo.InvariantCulture, $"[{Host}]:{Port}")
+            : string.Create(CultureInfo.InvariantCulture, $"{Host}:{Port}");
 
-    private static bool IsIPv6(string host) => IPAddress.TryParse(host, out var address) && address.AddressFamily == AddressFamily.InterNetworkV6;
+    private static bool IsIPv6(string host) =>
+        IPAddress.TryParse(host, out var address) && address.AddressFamily == AddressFamily.InterNetworkV6;
 
     /// <summary>Characters that occur in URLs and lists but not in host names. Letters beyond ASCII are allowed: the resolver decides about them.</summary>
-    private static bool IsNeverInAHost(char c) => char.IsWhiteSpace(c) || char.IsControl(c) || "/\\?#@[],;".Contains(c, StringComparison.Ordinal);
+    private static bool IsNeverInAHost(char c) =>
+        char.IsWhiteSpace(c) || char.IsControl(c) || "/\\?#@[],;".Contains(c, StringComparison.Ordinal);
 }

@@ -33,7 +33,10 @@ internal readonly record struct PeerAddressRange(string Host, int FirstPort, int
         }
 
         var last = first.Port;
-        if (dash >= 0 && (first.Port == 0 || !int.TryParse(text.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out last)))
+        if (
+            dash >= 0
+            && (first.Port == 0 || !int.TryParse(text.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out last))
+        )
         {
             return false;
         }
@@ -42,9 +45,10 @@ internal readonly record struct PeerAddressRange(string Host, int FirstPort, int
         return last <= 65_535 && range.Count is >= 1 and <= MaximumCount;
     }
 
-    public static PeerAddressRange Parse(string text) => TryParse(text, out var range)
-        ? range
-        : throw new FormatException($"\"{text}\" is neither host:port nor host:first-last, with an IPv6 address in brackets.");
+    public static PeerAddressRange Parse(string text) =>
+        TryParse(text, out var range)
+            ? range
+            : throw new FormatException($"\"{text}\" is neither host:port nor host:first-last, with an IPv6 address in brackets.");
 
     public override string ToString()
     {

@@ -33,9 +33,7 @@ internal abstract class PeerCall
     }
 
     /// <summary>The peer announced a reply with a large value, which takes more time.</summary>
-    public virtual void OnFollows()
-    {
-    }
+    public virtual void OnFollows() { }
 
     /// <summary>Sets a <see cref="PeerReply"/> or an exception, for <see cref="Complete"/>.</summary>
     public void SetResult(object result) => _result = result;

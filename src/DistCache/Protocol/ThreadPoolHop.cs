@@ -17,7 +17,8 @@ internal static class ThreadPoolHop
             },
             null,
             Timeout.InfiniteTimeSpan,
-            Timeout.InfiniteTimeSpan);
+            Timeout.InfiniteTimeSpan
+        );
         hop.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
     }
 }

@@ -49,7 +49,8 @@ public sealed class TlsOptions
 
     // An option was set that has no effect without a certificate.
     internal bool IsHalfSet =>
-        !IsOn && (KeyPath is not null || Password is not null || AuthorityPath is not null || PeerName is not null || _authorities.Count > 0);
+        !IsOn
+        && (KeyPath is not null || Password is not null || AuthorityPath is not null || PeerName is not null || _authorities.Count > 0);
 
     /// <summary>Uses a certificate with its private key, instead of <see cref="CertificatePath"/>.</summary>
     public void UseCertificate(X509Certificate2 certificate)

@@ -21,7 +21,10 @@ internal static class ValueBufferPool
     private const int SliceBytes = 128 << 10;
 
     private static readonly Lock Gate = new();
-    private static readonly WeakReference<byte[]?>[] Spares = [.. Enumerable.Range(0, Kept).Select(static _ => new WeakReference<byte[]?>(null))];
+    private static readonly WeakReference<byte[]?>[] Spares =
+    [
+        .. Enumerable.Range(0, Kept).Select(static _ => new WeakReference<byte[]?>(null)),
+    ];
     private static int _next;
 
     /// <summary>Returns an array of at least <paramref name="length"/> bytes, with undefined content.</summary>
@@ -76,8 +79,12 @@ internal static class ValueBufferPool
             byte[]? array = null;
             foreach (var spare in Spares)
             {
-                if (spare.TryGetTarget(out var one) && one.Length >= length && one.Length / LongestFactor <= length
-                    && (array is null || one.Length < array.Length))
+                if (
+                    spare.TryGetTarget(out var one)
+                    && one.Length >= length
+                    && one.Length / LongestFactor <= length
+                    && (array is null || one.Length < array.Length)
+                )
                 {
                     (best, array) = (spare, one);
                 }

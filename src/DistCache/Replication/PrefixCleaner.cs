@@ -16,7 +16,14 @@ namespace DistCache.Replication;
 /// </list>
 /// </summary>
 internal sealed class PrefixCleaner(
-    RoutingManager routingManager, EntryStore store, PeerClient peerClient, WriteOrder order, HybridClock clock, BackgroundTasks tasks, ReplicationOptions options)
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    WriteOrder order,
+    HybridClock clock,
+    BackgroundTasks tasks,
+    ReplicationOptions options
+)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -38,7 +45,8 @@ internal sealed class PrefixCleaner(
     public void Start() => _ = tasks.RepeatAsync(nameof(PrefixCleaner), Interval, TellAllAsync);
 
     /// <summary>Removes what was acknowledged before the call. Returns the members that have not confirmed it in time.</summary>
-    public Task<IReadOnlyList<Member>> ClearAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) => ClearAsync([prefix], cancellationToken);
+    public Task<IReadOnlyList<Member>> ClearAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
+        ClearAsync([prefix], cancellationToken);
 
     /// <summary>The same for several prefixes, or tags.</summary>
     public async Task<IReadOnlyList<Member>> ClearAsync(IEnumerable<ReadOnlyMemory<byte>> prefixes, CancellationToken cancellationToken)
@@ -57,7 +65,8 @@ internal sealed class PrefixCleaner(
     }
 
     /// <summary>Asks the other members what was cleared, before this node answers its first caller.</summary>
-    public Task LearnAsync(CancellationToken cancellationToken) => Task.WhenAll(routingManager.Current.Others.Select(member => LearnAsync(member, cancellationToken)));
+    public Task LearnAsync(CancellationToken cancellationToken) =>
+        Task.WhenAll(routingManager.Current.Others.Select(member => LearnAsync(member, cancellationToken)));
 
     public ClearReply Handle(ClearRequest request)
     {
@@ -72,7 +81,9 @@ internal sealed class PrefixCleaner(
     public ClearedReply Handle(ClearedRequest request)
     {
         var next = InBatches(store.Cleared.Since(request.After), static clear => clear.Clear.Prefix).FirstOrDefault();
-        return next is null ? new ClearedReply([], request.After) : new ClearedReply([.. next.Select(static clear => clear.Clear)], next[^1].Number);
+        return next is null
+            ? new ClearedReply([], request.After)
+            : new ClearedReply([.. next.Select(static clear => clear.Clear)], next[^1].Number);
     }
 
     private static IEnumerable<List<T>> InBatches<T>(IEnumerable<T> clears, Func<T, ReadOnlyMemory<byte>> prefixOf)
@@ -151,7 +162,11 @@ internal sealed class PrefixCleaner(
         var confirmed = _confirmed.GetValueOrDefault(member.Record.Identity);
         foreach (var batch in InBatches(store.Cleared.Since(confirmed), static clear => clear.Clear.Prefix))
         {
-            if (await SendAsync(member, new ClearRequest([.. batch.Select(static clear => clear.Clear)]), tasks.Stopping).ConfigureAwait(false) is not ClearReply)
+            if (
+                await SendAsync(member, new ClearRequest([.. batch.Select(static clear => clear.Clear)]), tasks.Stopping)
+                    .ConfigureAwait(false)
+                is not ClearReply
+            )
             {
                 break;
             }

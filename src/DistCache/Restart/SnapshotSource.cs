@@ -18,12 +18,17 @@ internal sealed class SnapshotSource : IScanVisitor
         var source = new SnapshotSource();
         foreach (var (_, clear) in store.Cleared.Since(0))
         {
-            RecordFormat.WriteKey(source.Reserve(RecordFormat.KeyBytes(clear.Prefix.Length)), RecordKind.Clear, clear.Prefix.Span, clear.Version);
+            RecordFormat.WriteKey(
+                source.Reserve(RecordFormat.KeyBytes(clear.Prefix.Length)),
+                RecordKind.Clear,
+                clear.Prefix.Span,
+                clear.Version
+            );
         }
 
         // All slots, because one that is empty now may not be so when the scan comes to it.
         var (slots, cursor) = (SlotSet.All(), default(ScanCursor));
-        for (var isEnd = false; !isEnd;)
+        for (var isEnd = false; !isEnd; )
         {
             isEnd = store.Visit(slots, ref cursor, source);
             yield return source._piece.WrittenMemory;

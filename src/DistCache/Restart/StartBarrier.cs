@@ -47,7 +47,9 @@ internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
         {
             // While a member is silent, one without a folder can tell too that the cluster runs.
             var others = await AskAsync(member => IsReplyAwaited || MayHaveFolder(member), cancellationToken).ConfigureAwait(false);
-            var isAnyBusy = others.Any(static other => other.State?.Phase is StartPhase.Deciding or StartPhase.Reading) || (IsReplyAwaited && !IsAnyRunning(others) && IsAnyFolderKnown());
+            var isAnyBusy =
+                others.Any(static other => other.State?.Phase is StartPhase.Deciding or StartPhase.Reading)
+                || (IsReplyAwaited && !IsAnyRunning(others) && IsAnyFolderKnown());
 
             // A check has a limit of its own, and the time for reading begins after it.
             startedAt = others.Any(static other => other.State is { IsChecking: true }) ? time.GetTimestamp() : startedAt;
@@ -66,28 +68,49 @@ internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
     }
 
     /// <summary>Asks the other live members how far they are. Members of earlier releases have no files, and do not wait for those of others.</summary>
-    public async Task<IReadOnlyList<(NodeName Name, StartStateReply? State)>> AskAsync(Func<Member, bool> isAsked, CancellationToken cancellationToken)
+    public async Task<IReadOnlyList<(NodeName Name, StartStateReply? State)>> AskAsync(
+        Func<Member, bool> isAsked,
+        CancellationToken cancellationToken
+    )
     {
         var routing = engine.Routing.Current;
-        var replies = await Task.WhenAll(routing.Others.Where(member => member.State != MemberState.Leaving && isAsked(member)).Select(async member =>
-        {
-            var reply = await engine.PeerClient.SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken).ConfigureAwait(false);
-            return (member.Name, State: reply is PeerFault { Kind: FaultKind.Unsupported } ? new StartStateReply(StartPhase.Finished, member.Name, 0, []) : reply as StartStateReply);
-        })).ConfigureAwait(false);
+        var replies = await Task.WhenAll(
+                routing
+                    .Others.Where(member => member.State != MemberState.Leaving && isAsked(member))
+                    .Select(async member =>
+                    {
+                        var reply = await engine
+                            .PeerClient.SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken)
+                            .ConfigureAwait(false);
+                        return (
+                            member.Name,
+                            State: reply is PeerFault { Kind: FaultKind.Unsupported }
+                                ? new StartStateReply(StartPhase.Finished, member.Name, 0, [])
+                                : reply as StartStateReply
+                        );
+                    })
+            )
+            .ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
         _silentSince = replies.Any(static reply => reply.State is null) ? _silentSince ?? time.GetTimestamp() : null;
         return replies;
     }
 
     /// <summary>A member has finished its start, so this is no start of the whole cluster.</summary>
-    public static bool IsAnyRunning(IReadOnlyList<(NodeName Name, StartStateReply? State)> others) => others.Any(static other => other.State?.Phase == StartPhase.Finished);
+    public static bool IsAnyRunning(IReadOnlyList<(NodeName Name, StartStateReply? State)> others) =>
+        others.Any(static other => other.State?.Phase == StartPhase.Finished);
 
     /// <summary>Without one there is nothing to wait for, and silent members do not hold up a start.</summary>
     private bool IsAnyFolderKnown() =>
-        engine.WarmStart is not null || engine.Routing.Current.LiveMembers.Any(member => engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true);
+        engine.WarmStart is not null
+        || engine.Routing.Current.LiveMembers.Any(member =>
+            engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true
+        );
 
     private bool MayHaveFolder(Member member) => engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) != false;
 
     private static bool HasAll(RoutingSnapshot routing) =>
-        routing.LiveMembers.All(member => member.State == MemberState.Leaving || member.IsHeldBack || routing.SlotMap.IndexOf(member.Name) >= 0);
+        routing.LiveMembers.All(member =>
+            member.State == MemberState.Leaving || member.IsHeldBack || routing.SlotMap.IndexOf(member.Name) >= 0
+        );
 }

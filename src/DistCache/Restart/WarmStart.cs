@@ -59,14 +59,16 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     public bool HasRead => _phase is not (StartPhase.Deciding or StartPhase.Reading);
 
     /// <summary>What the start waits for, for the log and the health check; null when it is finished.</summary>
-    public string? Progress => _phase switch
-    {
-        StartPhase.Finished => null,
-        StartPhase.Deciding when _check is not { IsCompleted: true } => $"has checked {log.CheckedBytes} bytes of the files in {log.Folder}",
-        StartPhase.Deciding => "waits until the other members have started and checked their files",
-        StartPhase.Reading => $"has read {Volatile.Read(ref _bytesRead)} of {log.Saved?.Bytes} bytes of saved entries",
-        _ => "waits until the other members have read their saved entries",
-    };
+    public string? Progress =>
+        _phase switch
+        {
+            StartPhase.Finished => null,
+            StartPhase.Deciding when _check is not { IsCompleted: true } =>
+                $"has checked {log.CheckedBytes} bytes of the files in {log.Folder}",
+            StartPhase.Deciding => "waits until the other members have started and checked their files",
+            StartPhase.Reading => $"has read {Volatile.Read(ref _bytesRead)} of {log.Saved?.Bytes} bytes of saved entries",
+            _ => "waits until the other members have read their saved entries",
+        };
 
     /// <summary>Why nothing is written any more; null while all is well.</summary>
     public string? DiskProblem => log.Problem;
@@ -86,7 +88,7 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     /// <param name="cancellationToken">Ends the start.</param>
     public async Task RunAsync(TimeSpan patience, CancellationToken cancellationToken)
     {
-        for (var startedAt = time.GetTimestamp(); _phase == StartPhase.Deciding;)
+        for (var startedAt = time.GetTimestamp(); _phase == StartPhase.Deciding; )
         {
             var others = await _barrier.AskAsync(static _ => true, cancellationToken).ConfigureAwait(false);
             var isChecked = _check!.IsCompleted;
@@ -131,7 +133,10 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     }
 
     /// <summary>All nodes are about to stop: this one keeps its entries on disk, instead of handing them over to others that stop as well.</summary>
-    public bool KeepsEntries => _save is { IsCompletedSuccessfully: true, Result: true } && log is { Problem: null, Stall: null } && time.GetElapsedTime(_savedAt) < KeepTime;
+    public bool KeepsEntries =>
+        _save is { IsCompletedSuccessfully: true, Result: true }
+        && log is { Problem: null, Stall: null }
+        && time.GetElapsedTime(_savedAt) < KeepTime;
 
     /// <summary>Writes the entries of all members to their disks. Returns the first problem, or null. After a problem the nodes hand over as usual when they stop.</summary>
     public async Task<string?> SaveAllAsync(CancellationToken cancellationToken)
@@ -147,7 +152,8 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
         {
             if (!isSaved)
             {
-                await SendToAllAsync(new SaveRequest(SaveRequest.Cancelled), StartBarrier.ReplyTimeout, CancellationToken.None).ConfigureAwait(false);
+                await SendToAllAsync(new SaveRequest(SaveRequest.Cancelled), StartBarrier.ReplyTimeout, CancellationToken.None)
+                    .ConfigureAwait(false);
             }
         }
     }
@@ -177,16 +183,24 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     private async Task<SaveReply[]> SendToAllAsync(SaveRequest request, TimeSpan timeout, CancellationToken cancellationToken)
     {
         var routing = engine.Routing.Current;
-        return await Task.WhenAll(routing.LiveMembers.Select(async member =>
-        {
-            var reply = routing.IsSelf(member) ? Handle(request) : await engine.PeerClient.SendAsync(member.Address, request, timeout, cancellationToken).ConfigureAwait(false);
-            return reply switch
-            {
-                SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.TakenBack => failed with { Problem = $"{member.Name}: {failed.Problem}" },
-                SaveReply save => save,
-                _ => new SaveReply(IsDone: false, $"{member.Name} did not answer: {(reply as PeerFault)?.Reason}"),
-            };
-        })).ConfigureAwait(false);
+        return await Task.WhenAll(
+                routing.LiveMembers.Select(async member =>
+                {
+                    var reply = routing.IsSelf(member)
+                        ? Handle(request)
+                        : await engine.PeerClient.SendAsync(member.Address, request, timeout, cancellationToken).ConfigureAwait(false);
+                    return reply switch
+                    {
+                        SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.TakenBack => failed with
+                        {
+                            Problem = $"{member.Name}: {failed.Problem}",
+                        },
+                        SaveReply save => save,
+                        _ => new SaveReply(IsDone: false, $"{member.Name} did not answer: {(reply as PeerFault)?.Reason}"),
+                    };
+                })
+            )
+            .ConfigureAwait(false);
     }
 
     public SaveReply Handle(SaveRequest request)
@@ -210,7 +224,10 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
                 return SaveReply.TakenBack;
             }
 
-            return new SaveReply(_save.IsCompleted, log.Problem ?? log.Stall ?? (_save is { IsCompletedSuccessfully: true, Result: false } ? "A node is stopping already." : ""));
+            return new SaveReply(
+                _save.IsCompleted,
+                log.Problem ?? log.Stall ?? (_save is { IsCompletedSuccessfully: true, Result: false } ? "A node is stopping already." : "")
+            );
         }
     }
 
@@ -230,9 +247,15 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     }
 
     /// <summary>Files that do not count are told too: the others need to know that this node had some.</summary>
-    public StartStateReply ReportState() => _saved is { } saved && !IsFinished
-        ? new StartStateReply(_phase, NodeName.Parse(saved.Self), Math.Max(0, Now - saved.EndsAt), [.. saved.Members.Select(NodeName.Parse)])
-        : new StartStateReply(_phase, engine.Routing.Current.View.Self.Name, 0, []);
+    public StartStateReply ReportState() =>
+        _saved is { } saved && !IsFinished
+            ? new StartStateReply(
+                _phase,
+                NodeName.Parse(saved.Self),
+                Math.Max(0, Now - saved.EndsAt),
+                [.. saved.Members.Select(NodeName.Parse)]
+            )
+            : new StartStateReply(_phase, engine.Routing.Current.View.Self.Name, 0, []);
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -286,14 +309,20 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
         return _lastAlive = [.. live, .. _missedSince.Keys.Where(name => time.GetElapsedTime(_missedSince[name]) < RestartRule.MaximumLag)];
     }
 
-    private string[] LiveNames() => [.. engine.Routing.Members.Members.Where(RoutingManager.CanHoldData).Select(static member => member.Name.ToString())];
+    private string[] LiveNames() =>
+        [.. engine.Routing.Members.Members.Where(RoutingManager.CanHoldData).Select(static member => member.Name.ToString())];
 
     /// <summary>Names each member once.</summary>
     private void WarnOfMissingFolders()
     {
-        string[] names = [.. engine.Routing.Current.Others
-            .Where(member => engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == false && _withoutFolder.Add(member.Name))
-            .Select(static member => member.Name.ToString())];
+        string[] names =
+        [
+            .. engine
+                .Routing.Current.Others.Where(member =>
+                    engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == false && _withoutFolder.Add(member.Name)
+                )
+                .Select(static member => member.Name.ToString()),
+        ];
         if (names.Length > 0)
         {
             Log.MembersWithoutFolder(logger, string.Join(", ", names));
@@ -314,14 +343,18 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
         Log.ReadingSavedEntries(logger, log.Folder, saved.Bytes, TimeSpan.FromMilliseconds(Math.Max(0, Now - saved.EndsAt)));
         try
         {
-            var isRead = await log.ReadAsync((kind, body) => Restore(saved, kind, body), bytes =>
-            {
-                Volatile.Write(ref _bytesRead, bytes);
-                if (time.GetElapsedTime(startedAt) > StartBarrier.ReadTimeout)
-                {
-                    throw new InvalidDataException($"reading them took longer than {StartBarrier.ReadTimeout}");
-                }
-            }).ConfigureAwait(false);
+            var isRead = await log.ReadAsync(
+                    (kind, body) => Restore(saved, kind, body),
+                    bytes =>
+                    {
+                        Volatile.Write(ref _bytesRead, bytes);
+                        if (time.GetElapsedTime(startedAt) > StartBarrier.ReadTimeout)
+                        {
+                            throw new InvalidDataException($"reading them took longer than {StartBarrier.ReadTimeout}");
+                        }
+                    }
+                )
+                .ConfigureAwait(false);
             if (isRead)
             {
                 Log.SavedEntriesRead(logger, store.Statistics.Entries, log.Folder, time.GetElapsedTime(startedAt).TotalMilliseconds);
@@ -345,7 +378,11 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
         {
             case RecordKind.Entry:
                 var (key, info, value) = RecordFormat.ReadEntry(body);
-                if (info.Expiration.Window > 0 && saved.LastUses.TryGetValue(EntryDigest.Of(key.Span, info.Version, isTombstone: false), out var lastUse) && lastUse > info.LastAccess)
+                if (
+                    info.Expiration.Window > 0
+                    && saved.LastUses.TryGetValue(EntryDigest.Of(key.Span, info.Version, isTombstone: false), out var lastUse)
+                    && lastUse > info.LastAccess
+                )
                 {
                     info = info with { LastAccess = lastUse };
                 }

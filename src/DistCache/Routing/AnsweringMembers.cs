@@ -48,8 +48,15 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
         return AnsweredWithin(routing, members, _lease);
     }
 
-    private int AnsweredWithin(RoutingSnapshot routing, IReadOnlyCollection<Member> members, TimeSpan within) => members.Count(member =>
-        routing.IsSelf(member) || (peerClient.IsUsable(member) && _askedAt.TryGetValue(member.Record.Identity, out var askedAt) && time.GetElapsedTime(askedAt) < within));
+    private int AnsweredWithin(RoutingSnapshot routing, IReadOnlyCollection<Member> members, TimeSpan within) =>
+        members.Count(member =>
+            routing.IsSelf(member)
+            || (
+                peerClient.IsUsable(member)
+                && _askedAt.TryGetValue(member.Record.Identity, out var askedAt)
+                && time.GetElapsedTime(askedAt) < within
+            )
+        );
 
     /// <summary>Completes when enough members have answered, or none is left that may: a silent one delays no write for which the others suffice.</summary>
     private Task AskAsync(RoutingSnapshot routing)
@@ -86,7 +93,12 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
             var askedAt = time.GetTimestamp();
             try
             {
-                if (await peerClient.SendAsync(member.Address, new TouchRequest([]), options.Timeout / 4, CancellationToken.None).ConfigureAwait(false) is not PeerFault)
+                if (
+                    await peerClient
+                        .SendAsync(member.Address, new TouchRequest([]), options.Timeout / 4, CancellationToken.None)
+                        .ConfigureAwait(false)
+                    is not PeerFault
+                )
                 {
                     _askedAt[member.Record.Identity] = askedAt;
                 }

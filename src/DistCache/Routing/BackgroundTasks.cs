@@ -93,7 +93,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
         using var stop = Stopping.Register(timer.Dispose);
 
         // The garbage collector ends the timer too, when nothing refers to its clock any more.
-        for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false);)
+        for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false); )
         {
             try
             {

@@ -104,7 +104,9 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
             }
 
             // Members that were stale before the pause are not awaited: the usual rule decides which side stays.
-            _awaited.UnionWith(OthersIn(members).Where(member => !IsTooLateLocked(member.Record.Identity)).Select(static member => member.Name));
+            _awaited.UnionWith(
+                OthersIn(members).Where(member => !IsTooLateLocked(member.Record.Identity)).Select(static member => member.Name)
+            );
             _pauseLength = length > _pauseLength ? length : _pauseLength;
             _pauseEnd = (_activeTime, time.GetTimestamp());
             UpdateStalenessLocked(members);
@@ -166,7 +168,12 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
 
             _hasStaleMembers = _since.Keys.Any(identity => IsPresent(identity, view));
             UpdateStalenessLocked(view);
-            return _hasStaleMembers ? new MembershipView(view.Self, view.Members.RemoveAll(member => member.Name != view.Self.Name && IsTooLateLocked(member.Record.Identity))) : view;
+            return _hasStaleMembers
+                ? new MembershipView(
+                    view.Self,
+                    view.Members.RemoveAll(member => member.Name != view.Self.Name && IsTooLateLocked(member.Record.Identity))
+                )
+                : view;
         }
     }
 
@@ -193,7 +200,11 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
             // The shortest lifetime applies to the whole cluster.
             var sendersLifetime = report.TombstoneLifetime > TimeSpan.Zero ? report.TombstoneLifetime : _lifetime;
             _lifetime = sendersLifetime < _lifetime && sendersLifetime >= _shortestLifetime ? sendersLifetime : _lifetime;
-            if (report.Missing.Any(absence => absence.IsTooLate && absence.Identity != from && IsOfThisSideLocked(absence.Identity, from, routing, view)))
+            if (
+                report.Missing.Any(absence =>
+                    absence.IsTooLate && absence.Identity != from && IsOfThisSideLocked(absence.Identity, from, routing, view)
+                )
+            )
             {
                 MarkStaleLocked(from);
                 return true;
@@ -209,7 +220,11 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
                 }
                 else if (!IsOver(absence.Identity, view))
                 {
-                    AddDepartedLocked(absence.Identity, AgoLocked(TooLong(sendersLifetime) - TimeSpan.FromMilliseconds(absence.Milliseconds)), view);
+                    AddDepartedLocked(
+                        absence.Identity,
+                        AgoLocked(TooLong(sendersLifetime) - TimeSpan.FromMilliseconds(absence.Milliseconds)),
+                        view
+                    );
                 }
             }
 
@@ -241,18 +256,28 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
         {
             UpdateTimeLocked();
             var othersWentOn = IsPauseTooLongLocked() && told.Values.Any(reply => Names(reply, view.Self.Record.Identity));
-            NodeIdentity[] own = [.. view.Members
-                .Where(member => !othersWentOn && RoutingManager.CanHoldData(member) && !IsTooLateLocked(member.Record.Identity))
-                .Select(static member => member.Record.Identity)];
+            NodeIdentity[] own =
+            [
+                .. view
+                    .Members.Where(member =>
+                        !othersWentOn && RoutingManager.CanHoldData(member) && !IsTooLateLocked(member.Record.Identity)
+                    )
+                    .Select(static member => member.Record.Identity),
+            ];
             var winner = own;
-            foreach (var side in told.Keys
-                .Where(identity => IsTooLateLocked(identity) && IsCountedLocked(told[identity], identity))
-                .GroupBy(identity => told[identity].SlotMapHash, static (_, identities) => identities.ToArray()))
+            foreach (
+                var side in told
+                    .Keys.Where(identity => IsTooLateLocked(identity) && IsCountedLocked(told[identity], identity))
+                    .GroupBy(identity => told[identity].SlotMapHash, static (_, identities) => identities.ToArray())
+            )
             {
                 winner = IsGreater(side, winner) ? side : winner;
             }
 
-            _lostRounds = winner == own ? 0 : othersWentOn ? RoundsToLose : _lostRounds + 1;
+            _lostRounds =
+                winner == own ? 0
+                : othersWentOn ? RoundsToLose
+                : _lostRounds + 1;
             if (_lostRounds < RoundsToLose)
             {
                 return null;
@@ -345,11 +370,13 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
         !Names(reply, identity) || (reply.IsWhole && _isDataPossiblyStale && IsPauseTooLongLocked());
 
     /// <summary>The reply says that this node was away for too long. A node says that about itself if it was paused.</summary>
-    private static bool Names(SlotInventoryReply reply, NodeIdentity identity) => reply.Missing.Any(absence => absence.IsTooLate && absence.Identity == identity);
+    private static bool Names(SlotInventoryReply reply, NodeIdentity identity) =>
+        reply.Missing.Any(absence => absence.IsTooLate && absence.Identity == identity);
 
-    private static bool IsGreater(NodeIdentity[] side, NodeIdentity[] than) => side.Length != than.Length
-        ? side.Length > than.Length
-        : side.Min(static identity => identity.Name).CompareTo(than.Min(static identity => identity.Name)) < 0;
+    private static bool IsGreater(NodeIdentity[] side, NodeIdentity[] than) =>
+        side.Length != than.Length
+            ? side.Length > than.Length
+            : side.Min(static identity => identity.Name).CompareTo(than.Min(static identity => identity.Name)) < 0;
 
     private long MillisecondsLeft(long since) => Math.Max(0, (long)(TooLong(_lifetime) - SinceLocked(since)).TotalMilliseconds);
 
@@ -368,9 +395,12 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     }
 
     /// <summary>The member is back, with the same or a new incarnation, or has left properly.</summary>
-    private static bool IsOver(NodeIdentity identity, MembershipView view) => view.Find(identity.Name) is { } member
-        && (member.Record.Identity.Incarnation > identity.Incarnation
-            || (member.Record.Identity == identity && member.State != MemberState.Dead));
+    private static bool IsOver(NodeIdentity identity, MembershipView view) =>
+        view.Find(identity.Name) is { } member
+        && (
+            member.Record.Identity.Incarnation > identity.Incarnation
+            || (member.Record.Identity == identity && member.State != MemberState.Dead)
+        );
 
     /// <summary>The member is live, with exactly this incarnation.</summary>
     public static bool IsPresent(NodeIdentity identity, MembershipView view) =>

@@ -15,7 +15,14 @@ namespace DistCache.Routing;
 /// <param name="wallTime">The wall clock, and the timer of activity.</param>
 /// <param name="timeout">The timeout of a read or a write.</param>
 /// <param name="tasks">Runs the timers.</param>
-internal sealed class PauseDetector(RoutingManager routingManager, DepartedMembers departed, TimeProvider time, TimeProvider wallTime, TimeSpan timeout, BackgroundTasks tasks)
+internal sealed class PauseDetector(
+    RoutingManager routingManager,
+    DepartedMembers departed,
+    TimeProvider time,
+    TimeProvider wallTime,
+    TimeSpan timeout,
+    BackgroundTasks tasks
+)
 {
     /// <summary>With a shorter limit, a brief delay would count as a pause.</summary>
     private static readonly TimeSpan SmallestLimit = TimeSpan.FromMilliseconds(200);
@@ -88,7 +95,8 @@ internal sealed class PauseDetector(RoutingManager routingManager, DepartedMembe
         }
     }
 
-    private static TimeSpan IntervalFor(TimeSpan limit) => limit / TicksPerLimit < LongestInterval ? limit / TicksPerLimit : LongestInterval;
+    private static TimeSpan IntervalFor(TimeSpan limit) =>
+        limit / TicksPerLimit < LongestInterval ? limit / TicksPerLimit : LongestInterval;
 
     private void Heartbeat()
     {
@@ -118,11 +126,13 @@ internal sealed class PauseDetector(RoutingManager routingManager, DepartedMembe
                 (now, wall) = (time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
                 return Lateness(now, wall);
             },
-            () => Note(now, wall));
+            () => Note(now, wall)
+        );
     }
 
     private bool IsLate(long now) =>
-        time.GetElapsedTime(Volatile.Read(ref _lastActivity), now) > _activityLimit || time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now) > _heartbeatLimit;
+        time.GetElapsedTime(Volatile.Read(ref _lastActivity), now) > _activityLimit
+        || time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now) > _heartbeatLimit;
 
     /// <summary>
     /// The length of the pause; null if there was none. The monotonic clock stops while a virtual machine is suspended, the wall clock does
@@ -133,7 +143,11 @@ internal sealed class PauseDetector(RoutingManager routingManager, DepartedMembe
     {
         var since = time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now);
         var sinceAtWall = TimeSpan.FromTicks(wall - Volatile.Read(ref _lastHeartbeatAt));
-        return IsLate(now) || sinceAtWall > _heartbeatLimit ? since > sinceAtWall ? since : sinceAtWall : null;
+        return IsLate(now) || sinceAtWall > _heartbeatLimit
+            ? since > sinceAtWall
+                ? since
+                : sinceAtWall
+            : null;
     }
 
     /// <summary>Records a heartbeat, unless a later one is recorded already.</summary>

@@ -18,7 +18,11 @@ namespace DistCache.Routing;
 /// <param name="transport">Carries the requests.</param>
 /// <param name="time">The clock.</param>
 /// <param name="exchangeMembers">Exchanges the members with a node whose slot map differs. The task completes when this is done.</param>
-internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers)
+internal sealed class PeerClient(
+    IPeerTransport transport,
+    TimeProvider time,
+    Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers
+)
 {
     /// <summary>How long a member is skipped after it failed to answer, before requests try it again.</summary>
     public static readonly TimeSpan BreakerOpenTime = TimeSpan.FromMilliseconds(500);
@@ -74,7 +78,13 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<PeerReply> SendAsync(Member to, PeerRequest request, RoutingSnapshot routing, TimeSpan timeout, CancellationToken cancellationToken)
+    public async ValueTask<PeerReply> SendAsync(
+        Member to,
+        PeerRequest request,
+        RoutingSnapshot routing,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         if (timeout <= TimeSpan.Zero)
         {
@@ -99,7 +109,14 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     /// exchange of members, for what is left of <paramref name="timeout"/> at most, so that a retry can succeed.
     /// </summary>
     public Task RecordOutcomeAsync(
-        Member to, PeerReply reply, RoutingSnapshot routing, PeerChannel channel, long startedAt, TimeSpan timeout, CancellationToken cancellationToken)
+        Member to,
+        PeerReply reply,
+        RoutingSnapshot routing,
+        PeerChannel channel,
+        long startedAt,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         if (Metrics.ArePeersObserved)
         {
@@ -110,7 +127,11 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
         {
             if (Opens(fault, channel, timeout))
             {
-                ImmutableInterlocked.Update(ref _failedAt, static (all, failed) => all.SetItem(failed.Identity, failed.At), (to.Record.Identity, At: time.GetTimestamp()));
+                ImmutableInterlocked.Update(
+                    ref _failedAt,
+                    static (all, failed) => all.SetItem(failed.Identity, failed.At),
+                    (to.Record.Identity, At: time.GetTimestamp())
+                );
             }
 
             return Task.CompletedTask;
@@ -139,21 +160,24 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     public Task GreetAsync(RoutingSnapshot routing, TimeSpan timeout)
     {
         ForgetAllBut([.. routing.LiveMembers.Select(member => member.Record.Identity)]);
-        return Task.WhenAll(routing.LiveMembers
-            .Where(member => !routing.IsSelf(member) && _greeted.TryAdd(member.Record.Identity, 0))
-            .Select(async member =>
-            {
-                var reply = await SendAsync(member.Address, new TouchRequest([]) { IsGreeting = true }, timeout, CancellationToken.None).ConfigureAwait(false);
-                if (reply is PeerFault)
+        return Task.WhenAll(
+            routing
+                .LiveMembers.Where(member => !routing.IsSelf(member) && _greeted.TryAdd(member.Record.Identity, 0))
+                .Select(async member =>
                 {
-                    _greeted.TryRemove(member.Record.Identity, out _);
-                }
-                else
-                {
-                    // A request before this connection existed may have got a refusal that was meant for the earlier incarnation.
-                    Close(member.Record.Identity);
-                }
-            }));
+                    var reply = await SendAsync(member.Address, new TouchRequest([]) { IsGreeting = true }, timeout, CancellationToken.None)
+                        .ConfigureAwait(false);
+                    if (reply is PeerFault)
+                    {
+                        _greeted.TryRemove(member.Record.Identity, out _);
+                    }
+                    else
+                    {
+                        // A request before this connection existed may have got a refusal that was meant for the earlier incarnation.
+                        Close(member.Record.Identity);
+                    }
+                })
+        );
     }
 
     /// <summary>
@@ -174,18 +198,23 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     }
 
     private bool IsOpen(NodeIdentity identity) =>
-        _failedAt is { IsEmpty: false } all && all.TryGetValue(identity, out var failedAt) && time.GetElapsedTime(failedAt) < BreakerOpenTime;
+        _failedAt is { IsEmpty: false } all
+        && all.TryGetValue(identity, out var failedAt)
+        && time.GetElapsedTime(failedAt) < BreakerOpenTime;
 
     /// <summary>
     /// Whether a fault opens the circuit breaker. A slow large value says nothing about small requests, and a caller with hardly any time
     /// left says nothing about the member. Another node at the member's address means that the member is unreachable.
     /// </summary>
-    private static bool Opens(PeerFault fault, PeerChannel channel, TimeSpan timeout) => fault.Kind switch
-    {
-        FaultKind.Unreachable or FaultKind.NotListening or FaultKind.Refused or FaultKind.Self => true,
-        FaultKind.TimedOut => channel == PeerChannel.Data && !ReferenceEquals(fault, PeerFault.LargeTimedOut) && timeout >= SmallestTellingTimeout,
-        _ => false,
-    };
+    private static bool Opens(PeerFault fault, PeerChannel channel, TimeSpan timeout) =>
+        fault.Kind switch
+        {
+            FaultKind.Unreachable or FaultKind.NotListening or FaultKind.Refused or FaultKind.Self => true,
+            FaultKind.TimedOut => channel == PeerChannel.Data
+                && !ReferenceEquals(fault, PeerFault.LargeTimedOut)
+                && timeout >= SmallestTellingTimeout,
+            _ => false,
+        };
 
     private void Close(NodeIdentity identity)
     {
@@ -200,7 +229,11 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     /// </summary>
     private void ForgetAllBut(HashSet<NodeIdentity> current)
     {
-        ImmutableInterlocked.Update(ref _failedAt, static (all, current) => all.RemoveRange(all.Keys.Where(identity => !current.Contains(identity))), current);
+        ImmutableInterlocked.Update(
+            ref _failedAt,
+            static (all, current) => all.RemoveRange(all.Keys.Where(identity => !current.Contains(identity))),
+            current
+        );
         foreach (var identity in _greeted.Keys.Concat(_exchangedAt.Keys).Where(identity => !current.Contains(identity)))
         {
             _greeted.TryRemove(identity, out _);
@@ -216,13 +249,14 @@ internal sealed class PeerClient(IPeerTransport transport, TimeProvider time, Fu
     }
 
     /// <summary>The hash of the sender's slot map, and whether the sender refuses the slot; null if the reply names no slot map.</summary>
-    private static (ulong Hash, bool IsNotMine)? SlotMapOf(PeerReply reply) => reply switch
-    {
-        ReadReply read => (read.SlotMapHash, read.Outcome == ReadOutcome.NotMine),
-        WriteReply write => (write.SlotMapHash, write.Outcome == WriteOutcome.NotMine),
-        ChangeReply change => (change.SlotMapHash, change.Outcome == ChangeOutcome.NotMine),
-        ReplicateReply replicate => (replicate.SlotMapHash, replicate.Outcome == ReplicateOutcome.NotMine),
-        SlotInventoryReply holdings => (holdings.SlotMapHash, false),
-        _ => null,
-    };
+    private static (ulong Hash, bool IsNotMine)? SlotMapOf(PeerReply reply) =>
+        reply switch
+        {
+            ReadReply read => (read.SlotMapHash, read.Outcome == ReadOutcome.NotMine),
+            WriteReply write => (write.SlotMapHash, write.Outcome == WriteOutcome.NotMine),
+            ChangeReply change => (change.SlotMapHash, change.Outcome == ChangeOutcome.NotMine),
+            ReplicateReply replicate => (replicate.SlotMapHash, replicate.Outcome == ReplicateOutcome.NotMine),
+            SlotInventoryReply holdings => (holdings.SlotMapHash, false),
+            _ => null,
+        };
 }

@@ -1,8 +1,8 @@
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
-using DistCache.Protocol;
 using DistCache.Partitioning;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Routing;
@@ -89,7 +89,12 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
             pauseLength = length;
             old = _current;
             departed.RecordPause(pauseLength, _members);
-            routing = new RoutingSnapshot(old.View, old.SlotMap, ImportFor(old, old.View, old.SlotMap, revalidatesAll: true), departed.IsDataPossiblyStale);
+            routing = new RoutingSnapshot(
+                old.View,
+                old.SlotMap,
+                ImportFor(old, old.View, old.SlotMap, revalidatesAll: true),
+                departed.IsDataPossiblyStale
+            );
             silent.Follow(old, routing);
             _current = routing;
             noted();
@@ -111,9 +116,12 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         // new identity it holds nothing.
         var (self, before) = (view.Self.Record, old.View.Self.Record);
         var revalidatesAll = self.Identity != before.Identity || self.Refutation > before.Refutation;
-        var asksReturned = view.Members.Any(member => HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old)));
+        var asksReturned = view.Members.Any(member =>
+            HasReturned(member, old) && (old.Knows(member.Record.Identity) || IsOfSmallerSide(view, old))
+        );
         var slotMap = IsSameSlotMap(old.SlotMap, settled, replicaCount) ? old.SlotMap : BuildSlotMap(settled, replicaCount);
-        var isNews = revalidatesAll || asksReturned || slotMap != old.SlotMap || settled.Exists(member => !old.Knows(member.Record.Identity));
+        var isNews =
+            revalidatesAll || asksReturned || slotMap != old.SlotMap || settled.Exists(member => !old.Knows(member.Record.Identity));
         isNews = isNews || StandsInForMoreSlots(old, view, slotMap);
         var asksNewcomers = old.MissingOwners > 0 && old.SelfIndex >= 0 && view.Members.Any(member => IsNewcomer(member, old));
         var import = isNews || asksNewcomers ? ImportFor(old, view, slotMap, revalidatesAll, onlyNewcomers: !isNews) : old.Import;
@@ -146,10 +154,11 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         return settled.Exists(CanHoldData) ? settled : [view.Self];
     }
 
-    private static int ReplicaCountOf(IEnumerable<Member> settled, int own) => settled.Max(member => Math.Max(own, member.Record.ReplicaCount));
+    private static int ReplicaCountOf(IEnumerable<Member> settled, int own) =>
+        settled.Max(member => Math.Max(own, member.Record.ReplicaCount));
 
-    private static SlotMap BuildSlotMap(List<Member> settled, int own) => SlotMap.Build(
-        [.. settled.Select(member => new RingNode(member.Name, member.Record.Zone))], ReplicaCountOf(settled, own));
+    private static SlotMap BuildSlotMap(List<Member> settled, int own) =>
+        SlotMap.Build([.. settled.Select(member => new RingNode(member.Name, member.Record.Zone))], ReplicaCountOf(settled, own));
 
     private static bool IsSameSlotMap(SlotMap slotMap, List<Member> settled, int own) =>
         slotMap.Nodes.Length == settled.Count
@@ -170,14 +179,18 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// answers "not found".
     /// </summary>
     private static bool IsNewcomer(Member member, RoutingSnapshot old) =>
-        CanHoldData(member) && (old.View.Find(member.Name) is not { } before || before.Record.Identity != member.Record.Identity || !CanHoldData(before));
+        CanHoldData(member)
+        && (old.View.Find(member.Name) is not { } before || before.Record.Identity != member.Record.Identity || !CanHoldData(before));
 
     /// <summary>
     /// The member was declared dead and is back with the same incarnation. If it was away so briefly that the slot map did not change,
     /// imports that ran meanwhile did not ask it.
     /// </summary>
     private static bool HasReturned(Member member, RoutingSnapshot old) =>
-        CanHoldData(member) && old.View.Find(member.Name) is { } before && before.Record.Identity == member.Record.Identity && !CanHoldData(before);
+        CanHoldData(member)
+        && old.View.Find(member.Name) is { } before
+        && before.Record.Identity == member.Record.Identity
+        && !CanHoldData(before);
 
     /// <summary>
     /// At least half of the live members are not in the slot map yet, so this node was on the smaller side of a partition. It imports from
@@ -193,27 +206,45 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// dead: they may have been on the other side of a partition, or have accepted writes before they joined. A temporary replica imports
     /// its slots as if it owned them.
     /// </summary>
-    private SlotImportState ImportFor(RoutingSnapshot old, MembershipView view, SlotMap slotMap, bool revalidatesAll, bool onlyNewcomers = false)
+    private SlotImportState ImportFor(
+        RoutingSnapshot old,
+        MembershipView view,
+        SlotMap slotMap,
+        bool revalidatesAll,
+        bool onlyNewcomers = false
+    )
     {
         var next = new RoutingSnapshot(view, slotMap, SlotImportState.Nothing());
-        var held = next.IsTemporaryReplica ? [.. SlotSet.All().Where(slot => next.TemporaryReplicas(slot).Any(next.IsSelf))] : next.OwnSlots();
+        var held = next.IsTemporaryReplica
+            ? [.. SlotSet.All().Where(slot => next.TemporaryReplicas(slot).Any(next.IsSelf))]
+            : next.OwnSlots();
         var taken = next.IsTemporaryReplica ? held : [.. held.Where(IsTaken)];
 
         // Members that are not in the slot map yet are asked only for what they own in a slot map of such members alone, and for the rest
         // when they enter. After a long partition they may be half of the cluster, and each read would ask all of them until then.
         List<Member> waiting = revalidatesAll || old.MissingOwners > 0 ? [] : [.. next.LiveMembers.Where(IsWaiting)];
         var theirMap = waiting.Count == 0 ? slotMap : BuildSlotMap(waiting, replicaCount);
-        return new SlotImportState(next.Others.Select(member =>
-            (member, IsCurrent(member) ? taken : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held) : held)));
+        return new SlotImportState(
+            next.Others.Select(member =>
+                (
+                    member,
+                    IsCurrent(member) ? taken
+                    : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held)
+                    : held
+                )
+            )
+        );
 
-        bool IsTaken(Slot slot) => old.RoleOf(slot) switch
-        {
-            SlotRole.Primary => false,
-            SlotRole.Replica => next.RoleOf(slot) == SlotRole.Primary,
-            _ => true,
-        };
+        bool IsTaken(Slot slot) =>
+            old.RoleOf(slot) switch
+            {
+                SlotRole.Primary => false,
+                SlotRole.Replica => next.RoleOf(slot) == SlotRole.Primary,
+                _ => true,
+            };
 
-        bool IsWaiting(Member member) => member.State != MemberState.Leaving && slotMap.IndexOf(member.Name) < 0 && !old.Knows(member.Record.Identity);
+        bool IsWaiting(Member member) =>
+            member.State != MemberState.Leaving && slotMap.IndexOf(member.Name) < 0 && !old.Knows(member.Record.Identity);
 
         bool IsCurrent(Member member) =>
             onlyNewcomers ? !IsNewcomer(member, old) : old.Knows(member.Record.Identity) && !HasReturned(member, old) && !revalidatesAll;

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using DistCache.Entries;
 using DistCache.Membership;
-using DistCache.Protocol;
 using DistCache.Partitioning;
+using DistCache.Protocol;
 
 namespace DistCache.Routing;
 
@@ -28,8 +28,13 @@ internal sealed class RoutingSnapshot
         Owners = [.. slotMap.Nodes.Select(node => view.Find(node.Name)!)];
         LiveMembers = [.. view.Members.Where(RoutingManager.CanHoldData)];
         Others = LiveMembers.RemoveAll(IsSelf);
-        Waiting = [.. LiveMembers.Where(member => member.State != MemberState.Leaving && !member.IsHeldBack && slotMap.IndexOf(member.Name) < 0)];
-        _waitingRing = new Lazy<HashRing>(() => HashRing.Build([.. Waiting.Select(static member => new RingNode(member.Name, member.Record.Zone))]));
+        Waiting =
+        [
+            .. LiveMembers.Where(member => member.State != MemberState.Leaving && !member.IsHeldBack && slotMap.IndexOf(member.Name) < 0),
+        ];
+        _waitingRing = new Lazy<HashRing>(() =>
+            HashRing.Build([.. Waiting.Select(static member => new RingNode(member.Name, member.Record.Zone))])
+        );
         _tokenLane = new Lazy<ushort>(() => TokenLanes.Of(view));
         HasDeadOwners = Owners.Any(static owner => owner.State == MemberState.Dead);
         IsAlone = SelfIndex >= 0 && !isPossiblyStale && Others.IsEmpty;
@@ -99,7 +104,8 @@ internal sealed class RoutingSnapshot
     public bool IsAlone { get; }
 
     /// <summary>Whether the slot map has this node with exactly this incarnation.</summary>
-    public bool Knows(NodeIdentity identity) => SlotMap.IndexOf(identity.Name) is >= 0 and var index && Owners[index].Record.Identity == identity;
+    public bool Knows(NodeIdentity identity) =>
+        SlotMap.IndexOf(identity.Name) is >= 0 and var index && Owners[index].Record.Identity == identity;
 
     public Member this[ushort index] => Owners[index];
 
@@ -115,7 +121,9 @@ internal sealed class RoutingSnapshot
             return SlotRole.NonOwner;
         }
 
-        return Import.IsPending(slot) ? SlotRole.Importing : position == 0 ? SlotRole.Primary : SlotRole.Replica;
+        return Import.IsPending(slot) ? SlotRole.Importing
+            : position == 0 ? SlotRole.Primary
+            : SlotRole.Replica;
     }
 
     /// <summary>

@@ -49,8 +49,8 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     public SlotDoubt? DoubtOf(Slot slot, RoutingSnapshot routing)
     {
         // An import may have ended only because its source has died. And one that has just begun has not heard the other members yet.
-        var isUninformed = routing.HasDeadOwners
-            || (routing.Import.IsPending(slot) && routing.Import != _informed && routing.View.Members.Any(IsDead));
+        var isUninformed =
+            routing.HasDeadOwners || (routing.Import.IsPending(slot) && routing.Import != _informed && routing.View.Members.Any(IsDead));
         if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
         {
             return null;
@@ -62,7 +62,11 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             if (awaited.Count > 0)
             {
                 var since = awaited.Max(static absence => absence.Owner.Since);
-                return new SlotDoubt([.. awaited.Select(static absence => absence.Owner.Identity)], since, awaited.Exists(static absence => absence.IsSilent));
+                return new SlotDoubt(
+                    [.. awaited.Select(static absence => absence.Owner.Identity)],
+                    since,
+                    awaited.Exists(static absence => absence.IsSilent)
+                );
             }
         }
 
@@ -75,7 +79,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         lock (_lock)
         {
             ForgetImportedLocked(old);
-            var hasNewDeath = next.View.Members.Any(member => member.State == MemberState.Dead && old.View.Find(member.Name)?.State != MemberState.Dead);
+            var hasNewDeath = next.View.Members.Any(member =>
+                member.State == MemberState.Dead && old.View.Find(member.Name)?.State != MemberState.Dead
+            );
             if (hasNewDeath || old.Import != next.Import)
             {
                 _imported = ImportedLocked(old, next);
@@ -222,7 +228,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             {
                 // The owners import from it now, so the other absent members are not needed for its slots either.
                 _absences.Remove(absence);
-                _absences.ForEach(other => other.Owner = other.Owner with { Slots = [.. other.Owner.Slots.Where(slot => !absence.Owner.Slots.Contains(slot))] });
+                _absences.ForEach(other =>
+                    other.Owner = other.Owner with { Slots = [.. other.Owner.Slots.Where(slot => !absence.Owner.Slots.Contains(slot))] }
+                );
             }
             else if (time.GetElapsedTime(absence.NotedAt) > 3 * Limit)
             {
@@ -231,8 +239,13 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             }
             else
             {
-                absence.HasEnded |= routing.LiveMembers.Any(member => member.Record.Identity != identity
-                    && (member.Address == address || (member.Name == identity.Name && member.Record.Identity.Incarnation > identity.Incarnation)));
+                absence.HasEnded |= routing.LiveMembers.Any(member =>
+                    member.Record.Identity != identity
+                    && (
+                        member.Address == address
+                        || (member.Name == identity.Name && member.Record.Identity.Incarnation > identity.Incarnation)
+                    )
+                );
             }
         }
 
@@ -242,7 +255,11 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     private bool IsAwaited(Absence absence) => !absence.HasEnded && MillisecondsLeft(absence) > 0 && !absence.Owner.Slots.IsEmpty;
 
     private long MillisecondsLeft(Absence absence) =>
-        Math.Max(0, Math.Min(absence.Owner.Milliseconds, (long)Limit.TotalMilliseconds) - (long)time.GetElapsedTime(absence.NotedAt).TotalMilliseconds);
+        Math.Max(
+            0,
+            Math.Min(absence.Owner.Milliseconds, (long)Limit.TotalMilliseconds)
+                - (long)time.GetElapsedTime(absence.NotedAt).TotalMilliseconds
+        );
 
     private static bool IsBack(NodeIdentity identity, RoutingSnapshot routing) =>
         StateOf(identity, routing.View) is var state && (state == MemberState.Left || (!IsGone(state) && routing.Knows(identity)));

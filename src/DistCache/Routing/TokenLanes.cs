@@ -18,8 +18,8 @@ internal static class TokenLanes
     {
         HashSet<int> taken = [];
         var self = view.Self.Record.Identity;
-        var older = view.Members
-            .Where(static member => member.State != MemberState.Left)
+        var older = view
+            .Members.Where(static member => member.State != MemberState.Left)
             .Select(static member => member.Record.Identity)
             .OrderBy(static identity => identity.Incarnation)
             .ThenBy(static identity => identity.Name)
@@ -32,7 +32,9 @@ internal static class TokenLanes
         return (ushort)(((int)self.Origin & ~LowByte) | FirstFree(self.Origin, taken));
     }
 
-    private static int FirstFree(uint origin, HashSet<int> taken) => Enumerable.Range((int)(origin & LowByte), LowByte + 1)
-        .Select(static number => number & LowByte)
-        .FirstOrDefault(number => !taken.Contains(number), (int)(origin & LowByte));
+    private static int FirstFree(uint origin, HashSet<int> taken) =>
+        Enumerable
+            .Range((int)(origin & LowByte), LowByte + 1)
+            .Select(static number => number & LowByte)
+            .FirstOrDefault(number => !taken.Contains(number), (int)(origin & LowByte));
 }

@@ -25,7 +25,8 @@ internal sealed class ComparedField
         IsVisible = field.IsPublic
             ? !field.IsDefined(typeof(JsonIgnoreAttribute))
             : Array.Exists(field.DeclaringType!.GetProperties(Members.Declared), property =>
-                property.Name == name && property.GetMethod is { IsPublic: true } && !property.IsDefined(typeof(JsonIgnoreAttribute)));
+                property.Name == name && property.GetMethod is { IsPublic: true } && !property.IsDefined(typeof(JsonIgnoreAttribute))
+            );
         _names = [name, field.Name, Member, $"{Members.NameOf(field.DeclaringType!)}.{name}"];
     }
 
@@ -41,13 +42,16 @@ internal sealed class ComparedField
         !Members.IsOfFramework(Field.DeclaringType!) && (IsVisible || Members.IsAutomatic(Field)) && !IsNamed(nameof(ICollection.Count));
 
     /// <summary>The fields of a type that hold data. Of a collection only those count that the application has added beside its elements.</summary>
-    public static ComparedField[] Of(Type type) => Known.GetOrAdd(type, static type =>
-    [
-        .. Members.FieldsOf(type)
-            .Where(IsData)
-            .Select(field => new ComparedField(type, field))
-            .Where(field => !type.IsAssignableTo(typeof(IEnumerable)) || field.IsBesideElements),
-    ]);
+    public static ComparedField[] Of(Type type) =>
+        Known.GetOrAdd(type, static type =>
+            [
+                .. Members
+                    .FieldsOf(type)
+                    .Where(IsData)
+                    .Select(field => new ComparedField(type, field))
+                    .Where(field => !type.IsAssignableTo(typeof(IEnumerable)) || field.IsBesideElements),
+            ]
+        );
 
     public bool IsNamed(string name) => _names.Contains(name);
 

@@ -60,7 +60,11 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         (original, copy) = (Unwrap(original), Unwrap(copy));
         var type = TypeOf(original);
         var isCollection = original is IEnumerable and not (string or JsonNode) && copy is IEnumerable;
-        if (type != TypeOf(copy) && original is not JsonNode && (!isCollection || (original is not IEnumerator && ComparedField.Of(type).Length > 0)))
+        if (
+            type != TypeOf(copy)
+            && original is not JsonNode
+            && (!isCollection || (original is not IEnumerator && ComparedField.Of(type).Length > 0))
+        )
         {
             return DataLoss.OfType(member, type, copy.GetType());
         }
@@ -90,30 +94,38 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         }
 
         // Other comparers are not asked: Entity Framework Core gives its sets one by identity, which no reader depends on.
-        return Members.ComparerOf(original) is StringComparer comparer && !comparer.Equals(StringComparer.Ordinal) && !comparer.Equals(Members.ComparerOf(copy))
-            ? DataLoss.OfComparer(member)
-            : HaveEqualElements((IEnumerable)original, (IEnumerable)copy, member) ? null : DataLoss.OfValue(member);
+        return Members.ComparerOf(original) is StringComparer comparer
+            && !comparer.Equals(StringComparer.Ordinal)
+            && !comparer.Equals(Members.ComparerOf(copy))
+                ? DataLoss.OfComparer(member)
+            : HaveEqualElements((IEnumerable)original, (IEnumerable)copy, member) ? null
+            : DataLoss.OfValue(member);
     }
 
     private static bool IsQuery(object sequence) => sequence is IQueryable or IEnumerator || sequence.GetType().Namespace == "System.Linq";
 
     /// <summary>Null for objects that must be compared by what they contain.</summary>
-    private static bool? AreEqualValues(object original, object copy) => (original, copy) switch
-    {
-        (string or Enum or int or long or bool or decimal or double or Guid, _) => original.Equals(copy),
-        (DateTime first, DateTime second) => first == second && first.Kind == second.Kind,
-        (DateTimeOffset first, DateTimeOffset second) => first.EqualsExact(second),
-        (byte[] first, byte[] second) => first.AsSpan().SequenceEqual(second),
-        (JsonNode first, _) => copy is JsonNode second && JsonNode.DeepEquals(first, second),
-        (JsonElement first, JsonElement second) =>
-            first.ValueKind == second.ValueKind && (first.ValueKind == JsonValueKind.Undefined || JsonElement.DeepEquals(first, second)),
-        _ => original is not IEnumerable && HasValueEquality(original.GetType()) ? original.Equals(copy) : null,
-    };
+    private static bool? AreEqualValues(object original, object copy) =>
+        (original, copy) switch
+        {
+            (string or Enum or int or long or bool or decimal or double or Guid, _) => original.Equals(copy),
+            (DateTime first, DateTime second) => first == second && first.Kind == second.Kind,
+            (DateTimeOffset first, DateTimeOffset second) => first.EqualsExact(second),
+            (byte[] first, byte[] second) => first.AsSpan().SequenceEqual(second),
+            (JsonNode first, _) => copy is JsonNode second && JsonNode.DeepEquals(first, second),
+            (JsonElement first, JsonElement second) => first.ValueKind == second.ValueKind
+                && (first.ValueKind == JsonValueKind.Undefined || JsonElement.DeepEquals(first, second)),
+            _ => original is not IEnumerable && HasValueEquality(original.GetType()) ? original.Equals(copy) : null,
+        };
 
     /// <summary>Tuples and other generic types would ask the <c>Equals</c> of what they contain.</summary>
     private static bool HasValueEquality(Type type) =>
         type.IsPrimitive
-        || (Members.IsOfFramework(type) && !type.IsGenericType && type.GetMethod(nameof(Equals), [typeof(object)])?.DeclaringType != typeof(object));
+        || (
+            Members.IsOfFramework(type)
+            && !type.IsGenericType
+            && type.GetMethod(nameof(Equals), [typeof(object)])?.DeclaringType != typeof(object)
+        );
 
     private static object Unwrap(object value) =>
         value is JsonDocument document ? document.RootElement
@@ -122,11 +134,13 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         : value;
 
     /// <summary>A proxy for lazy loading counts as the entity from which it derives.</summary>
-    private static Type TypeOf(object value) => value.GetType() is { Namespace: "Castle.Proxies", BaseType: { } entity } ? entity : value.GetType();
+    private static Type TypeOf(object value) =>
+        value.GetType() is { Namespace: "Castle.Proxies", BaseType: { } entity } ? entity : value.GetType();
 
     private bool HaveEqualElements(IEnumerable original, IEnumerable copy, string member)
     {
-        List<object?> originals = [.. original.Cast<object?>()], copies = [.. copy.Cast<object?>()];
+        List<object?> originals = [.. original.Cast<object?>()],
+            copies = [.. copy.Cast<object?>()];
         if (originals.Count != copies.Count)
         {
             return false;
@@ -160,7 +174,9 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         !Members.IsMadeOf(type, typeof(HashSet<>))
         && !Members.IsMadeOf(type, typeof(SortedSet<>))
         && !Members.IsMadeOf(type, typeof(ImmutableSortedSet<>))
-        && Array.Exists(type.GetInterfaces(), static other => Members.IsMadeOf(other, typeof(IReadOnlySet<>)) || Members.IsMadeOf(other, typeof(ISet<>)));
+        && Array.Exists(type.GetInterfaces(), static other =>
+            Members.IsMadeOf(other, typeof(IReadOnlySet<>)) || Members.IsMadeOf(other, typeof(ISet<>))
+        );
 
     /// <summary>Puts each copy beside its original: that which it equals, or else the first one whose contents it has.</summary>
     private List<object?> InOrderOf(List<object?> originals, List<object?> copies)
@@ -173,8 +189,12 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
 
         return originals.ConvertAll(original =>
         {
-            var match = rest.TryGetValue(original, out var equal) ? equal
-                : rest.FirstOrDefault(copy => CanNest() && new CopyComparison(mayBeLost, runsQueries).FindLoss(original, copy, "") is null, rest.First());
+            var match = rest.TryGetValue(original, out var equal)
+                ? equal
+                : rest.FirstOrDefault(
+                    copy => CanNest() && new CopyComparison(mayBeLost, runsQueries).FindLoss(original, copy, "") is null,
+                    rest.First()
+                );
             rest.Remove(match);
             return match;
         });

@@ -14,39 +14,53 @@ internal sealed record DataLoss(string Member, string Reason, string Remedy, Exc
     /// <summary>The path of a cycle repeats itself 64 times.</summary>
     private const int LongestPath = 3;
 
-    public static DataLoss OfValue(string member) => new(
-        member,
-        "has another value after serialization",
-        "Check that its type can be read from JSON, that no constructor or setter changes the value, and that it is no stack and no collection "
-        + $"with members of its own. A JsonConverter mends each of these. {OwnSerializer}");
+    public static DataLoss OfValue(string member) =>
+        new(
+            member,
+            "has another value after serialization",
+            "Check that its type can be read from JSON, that no constructor or setter changes the value, and that it is no stack and no collection "
+                + $"with members of its own. A JsonConverter mends each of these. {OwnSerializer}"
+        );
 
-    public static DataLoss OfHiddenValue(string member) => new(
-        member,
-        "is not serialized",
-        $"Remove its [JsonIgnore]; or for a private field, add a public property of the same name or [JsonInclude]. {OwnSerializer}");
+    public static DataLoss OfHiddenValue(string member) =>
+        new(
+            member,
+            "is not serialized",
+            $"Remove its [JsonIgnore]; or for a private field, add a public property of the same name or [JsonInclude]. {OwnSerializer}"
+        );
 
-    public static DataLoss OfType(string member, Type written, Type read) => new(
-        member,
-        $"holds a value of the type {Members.NameOf(written)}, which would be read as {Members.NameOf(read)}",
-        "Declare it with that type instead of object or a base type, or name the derived types on the base class with [JsonDerivedType]. "
-        + OwnSerializer);
+    public static DataLoss OfType(string member, Type written, Type read) =>
+        new(
+            member,
+            $"holds a value of the type {Members.NameOf(written)}, which would be read as {Members.NameOf(read)}",
+            "Declare it with that type instead of object or a base type, or name the derived types on the base class with [JsonDerivedType]. "
+                + OwnSerializer
+        );
 
-    public static DataLoss OfComparer(string member) => new(
-        member, "loses its StringComparer", $"Make it a property that is initialized with a collection with that comparer. {OwnSerializer}");
+    public static DataLoss OfComparer(string member) =>
+        new(
+            member,
+            "loses its StringComparer",
+            $"Make it a property that is initialized with a collection with that comparer. {OwnSerializer}"
+        );
 
-    public static DataLoss OfWriting(Type type, Exception exception) => new(
-        PathOf(type, exception),
-        "cannot be serialized",
-        "If objects refer to each other, mark the back-reference with [JsonIgnore], or register JsonSerializerOptions with "
-        + $"ReferenceHandler.Preserve under the service key typeof(IHybridCacheSerializer<>). {OwnSerializer}",
-        exception);
+    public static DataLoss OfWriting(Type type, Exception exception) =>
+        new(
+            PathOf(type, exception),
+            "cannot be serialized",
+            "If objects refer to each other, mark the back-reference with [JsonIgnore], or register JsonSerializerOptions with "
+                + $"ReferenceHandler.Preserve under the service key typeof(IHybridCacheSerializer<>). {OwnSerializer}",
+            exception
+        );
 
-    public static DataLoss OfReading(Type type, Exception exception) => new(
-        Members.NameOf(type),
-        "cannot be read again after serialization",
-        "The exception names the type that cannot be read. An abstract class or interface needs [JsonDerivedType], a class needs a "
-        + $"constructor without parameters, which may be private, and any other type needs a JsonConverter. {OwnSerializer}",
-        exception);
+    public static DataLoss OfReading(Type type, Exception exception) =>
+        new(
+            Members.NameOf(type),
+            "cannot be read again after serialization",
+            "The exception names the type that cannot be read. An abstract class or interface needs [JsonDerivedType], a class needs a "
+                + $"constructor without parameters, which may be private, and any other type needs a JsonConverter. {OwnSerializer}",
+            exception
+        );
 
     public override string ToString() => $"{Member} {Reason}. {Remedy}";
 

@@ -57,15 +57,20 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
     /// <summary>Whether System.Text.Json can make the object by itself.</summary>
     private static bool HasFittingConstructor(JsonTypeInfo type) =>
         type.CreateObject is not null
-        || (type.ConstructorAttributeProvider is ConstructorInfo chosen
-            && chosen.GetParameters().Length == type.Properties.Count(static property => property.AssociatedParameter is { IsMemberInitializer: false }));
+        || (
+            type.ConstructorAttributeProvider is ConstructorInfo chosen
+            && chosen.GetParameters().Length
+                == type.Properties.Count(static property => property.AssociatedParameter is { IsMemberInitializer: false })
+        );
 
     /// <summary>An enumeration class: it has only its constants, which are compared by identity. A copy would equal none of them.</summary>
     private static bool HasIdentity(Type type) =>
         type.IsClass
         && type.GetConstructors().Length == 0
         && type.GetMethod(nameof(Equals), [typeof(object)])?.DeclaringType == typeof(object)
-        && Array.Exists(type.GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic), field => field.FieldType == type);
+        && Array.Exists(type.GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic), field =>
+            field.FieldType == type
+        );
 
     /// <summary>A better way to make the object than that of System.Text.Json; null if there is none.</summary>
     /// <param name="type">The object's type.</param>
@@ -73,9 +78,14 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
     private Func<object>? FindConstructor(JsonTypeInfo type, HashSet<Type> seen)
     {
         var made = type.Type;
-        if (type.CreateObject is not null || made.IsAbstract || Members.IsOfFramework(made) || HasIdentity(made)
+        if (
+            type.CreateObject is not null
+            || made.IsAbstract
+            || Members.IsOfFramework(made)
+            || HasIdentity(made)
             || type.ConstructorAttributeProvider?.IsDefined(typeof(JsonConstructorAttribute), inherit: false) == true
-            || type.Properties.Any(static property => property.AssociatedParameter is { IsMemberInitializer: true }))
+            || type.Properties.Any(static property => property.AssociatedParameter is { IsMemberInitializer: true })
+        )
         {
             return null;
         }
@@ -84,10 +94,13 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         var unfilled = Members.FieldsOf(made).Except(filled.Select(MemberSetter.FieldOf).OfType<FieldInfo>()).ToList();
 
         // System.Text.Json cannot preserve the references of members if it calls a constructor with parameters.
-        var fits = HasFittingConstructor(type)
-            && (plain.ReferenceHandler is null
+        var fits =
+            HasFittingConstructor(type)
+            && (
+                plain.ReferenceHandler is null
                 || plain.ReferenceHandler == ReferenceHandler.IgnoreCycles
-                || type.Properties.All(static property => property.PropertyType.IsValueType || property.PropertyType == typeof(string)));
+                || type.Properties.All(static property => property.PropertyType.IsValueType || property.PropertyType == typeof(string))
+            );
         if (made.GetConstructor(Members.Declared, Type.EmptyTypes) is not { } constructor)
         {
             // If the JSON has a value for each field, a constructor has nothing to add.
@@ -97,9 +110,14 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         // The public constructor of an entity makes a new one, and may raise an event for that. It is used only if the object would
         // otherwise lack a parameter's value, or a value that the constructor may compute. A list of an abstract type is
         // taken for the list of those events.
-        var isNeeded = fits
-            && (type.Properties.Any(property => property.AssociatedParameter is not null && !filled.Contains(property))
-                || unfilled.Exists(static field => ComparedField.IsData(field) && Members.ElementOf(field.FieldType) is not { IsAbstract: true }));
+        var isNeeded =
+            fits
+            && (
+                type.Properties.Any(property => property.AssociatedParameter is not null && !filled.Contains(property))
+                || unfilled.Exists(static field =>
+                    ComparedField.IsData(field) && Members.ElementOf(field.FieldType) is not { IsAbstract: true }
+                )
+            );
         return isNeeded ? null : () => constructor.Invoke(null);
     }
 
@@ -122,16 +140,23 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
             return true;
         }
 
-        var isReadable = plain.TryGetTypeInfo(declared, out var type) && (type.PolymorphismOptions is not null || type.Kind switch
-        {
-            JsonTypeInfoKind.None => true,
-            JsonTypeInfoKind.Object =>
-                !HasIdentity(declared)
-                && (HasFittingConstructor(type) || FindConstructor(type, seen) is not null)
-                && type.Properties.All(property =>
-                    property.CustomConverter is not null || (property.Set is null && property.AssociatedParameter is null) || IsReadable(property.PropertyType, seen)),
-            _ => CanBeEmpty(type) && IsReadable(type.ElementType!, seen),
-        });
+        var isReadable =
+            plain.TryGetTypeInfo(declared, out var type)
+            && (
+                type.PolymorphismOptions is not null
+                || type.Kind switch
+                {
+                    JsonTypeInfoKind.None => true,
+                    JsonTypeInfoKind.Object => !HasIdentity(declared)
+                        && (HasFittingConstructor(type) || FindConstructor(type, seen) is not null)
+                        && type.Properties.All(property =>
+                            property.CustomConverter is not null
+                            || (property.Set is null && property.AssociatedParameter is null)
+                            || IsReadable(property.PropertyType, seen)
+                        ),
+                    _ => CanBeEmpty(type) && IsReadable(type.ElementType!, seen),
+                }
+            );
         if (!isReadable)
         {
             seen.Remove(declared);

@@ -19,7 +19,11 @@ internal sealed class JsonFormat
 
     /// <param name="own">The application's options, which stay unchanged; null for the default ones.</param>
     /// <exception cref="InvalidOperationException">Reflection is off, and the options have no metadata.</exception>
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Only where reflection is on, which it is not in a trimmed application.")]
+    [UnconditionalSuppressMessage(
+        "Trimming",
+        "IL2026",
+        Justification = "Only where reflection is on, which it is not in a trimmed application."
+    )]
     [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The same.")]
     public JsonFormat(JsonSerializerOptions? own)
     {
@@ -36,7 +40,8 @@ internal sealed class JsonFormat
         {
             throw new InvalidOperationException(
                 "Reflection is off, so JSON needs metadata: register a JsonSerializerOptions with a TypeInfoResolver as a keyed service, "
-                + "whose key is typeof(IHybridCacheSerializer<>).");
+                    + "whose key is typeof(IHybridCacheSerializer<>)."
+            );
         }
 
         _plain.MakeReadOnly();

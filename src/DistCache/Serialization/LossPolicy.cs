@@ -38,7 +38,11 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
         }
 
         var checks = _checks.GetOrAdd(typeof(T), static _ => new Checks());
-        if (checks.IsDue() && RoundTrip.FindLoss(value, payload, serializer, FrozenSet<string>.Empty, runsQueries: false) is { } loss && checks.TryWarn())
+        if (
+            checks.IsDue()
+            && RoundTrip.FindLoss(value, payload, serializer, FrozenSet<string>.Empty, runsQueries: false) is { } loss
+            && checks.TryWarn()
+        )
         {
             Log.TypeLosesData(logger, typeof(T), loss.Member, loss.Reason, loss.Remedy, loss.Exception);
         }
@@ -55,7 +59,10 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
         private long _values;
         private bool _hasWarned;
 
-        public bool IsDue() => !Volatile.Read(ref _hasWarned) && Interlocked.Increment(ref _values) is var count && (count <= FirstValues || count % SampleInterval == 0);
+        public bool IsDue() =>
+            !Volatile.Read(ref _hasWarned)
+            && Interlocked.Increment(ref _values) is var count
+            && (count <= FirstValues || count % SampleInterval == 0);
 
         public bool TryWarn() => !Interlocked.Exchange(ref _hasWarned, true);
     }

@@ -14,9 +14,10 @@ namespace DistCache.Serialization;
 internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
 {
     /// <summary>The field that holds a property's value; null if none is known.</summary>
-    public static FieldInfo? FieldOf(JsonPropertyInfo property) => property.AttributeProvider is PropertyInfo member
-        ? Members.AutomaticFieldOf(member) ?? Members.NamedFieldOf(member)
-        : property.AttributeProvider as FieldInfo;
+    public static FieldInfo? FieldOf(JsonPropertyInfo property) =>
+        property.AttributeProvider is PropertyInfo member
+            ? Members.AutomaticFieldOf(member) ?? Members.NamedFieldOf(member)
+            : property.AttributeProvider as FieldInfo;
 
     /// <summary>Null for a property that only computes its value.</summary>
     public static MemberSetter? For(JsonPropertyInfo property)
@@ -44,7 +45,12 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
         }
 
         var setter = Into(isCollection ? field.FieldType : type, KeepingSubscribers(field, KeepingComparer(field, field.SetValue)));
-        return field.IsPublic || Members.IsAutomatic(field) ? setter : setter with { Set = BehindGetter(field, get, setter.Set, isCollection) };
+        return field.IsPublic || Members.IsAutomatic(field)
+            ? setter
+            : setter with
+            {
+                Set = BehindGetter(field, get, setter.Set, isCollection),
+            };
     }
 
     private static MemberSetter Into(Type target, Action<object, object?> set)
@@ -58,7 +64,8 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
         return Members.IsMadeOf(target, typeof(ReadOnlyCollection<>)) || Members.IsMadeOf(target, typeof(ReadOnlyDictionary<,>))
             ? new MemberSetter(
                 (arguments.Length == 1 ? typeof(List<>) : typeof(Dictionary<,>)).MakeGenericType(arguments),
-                (owner, value) => set(owner, value is null ? null : Activator.CreateInstance(target, value)))
+                (owner, value) => set(owner, value is null ? null : Activator.CreateInstance(target, value))
+            )
             : new MemberSetter(target, set);
     }
 
@@ -66,7 +73,12 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
     /// A getter may compute its result from the field of its name, as <c>Price => _price * 1.19m</c> does. So the field is written only
     /// if the getter does not show the value yet, and is restored if the getter does not show the value afterwards.
     /// </summary>
-    private static Action<object, object?> BehindGetter(FieldInfo field, Func<object, object?> get, Action<object, object?> set, bool isCollection)
+    private static Action<object, object?> BehindGetter(
+        FieldInfo field,
+        Func<object, object?> get,
+        Action<object, object?> set,
+        bool isCollection
+    )
     {
         return (owner, value) =>
         {
@@ -112,7 +124,11 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
     /// </summary>
     private static Action<object, object?> KeepingComparer(FieldInfo field, Action<object, object?> set)
     {
-        if (Members.ElementOf(field.FieldType) is not { } element || field.FieldType.IsArray || Members.IsMadeOf(field.FieldType, typeof(List<>)))
+        if (
+            Members.ElementOf(field.FieldType) is not { } element
+            || field.FieldType.IsArray
+            || Members.IsMadeOf(field.FieldType, typeof(List<>))
+        )
         {
             return set;
         }
@@ -122,7 +138,10 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
         {
             var initial = field.GetValue(owner);
             var comparer = initial is null || value is null ? null : Members.ComparerOf(initial);
-            var constructor = comparer is null || comparer.Equals(Members.ComparerOf(value!)) ? null : initial!.GetType().GetConstructor([comparer.GetType()]);
+            var constructor =
+                comparer is null || comparer.Equals(Members.ComparerOf(value!))
+                    ? null
+                    : initial!.GetType().GetConstructor([comparer.GetType()]);
             set(owner, constructor?.Invoke([comparer]) is { } alike && fill(alike, value) ? alike : value);
         };
     }
@@ -146,8 +165,10 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
     }
 
     private static Func<object?, object?, bool> FillerOf(Type element) =>
-        typeof(MemberSetter).GetMethod(nameof(TryFill), BindingFlags.Static | BindingFlags.NonPublic)!
-            .MakeGenericMethod(element).CreateDelegate<Func<object?, object?, bool>>();
+        typeof(MemberSetter)
+            .GetMethod(nameof(TryFill), BindingFlags.Static | BindingFlags.NonPublic)!
+            .MakeGenericMethod(element)
+            .CreateDelegate<Func<object?, object?, bool>>();
 
     private static bool TryFill<T>(object? collection, object? elements)
     {

@@ -30,7 +30,8 @@ internal static class Members
     }
 
     /// <summary>The field that the compiler has made for an automatic property; null if there is none.</summary>
-    public static FieldInfo? AutomaticFieldOf(PropertyInfo property) => property.DeclaringType!.GetField($"<{property.Name}>k__BackingField", Declared);
+    public static FieldInfo? AutomaticFieldOf(PropertyInfo property) =>
+        property.DeclaringType!.GetField($"<{property.Name}>k__BackingField", Declared);
 
     public static bool IsAutomatic(FieldInfo field) => field.Name.EndsWith(">k__BackingField", StringComparison.Ordinal);
 
@@ -39,35 +40,48 @@ internal static class Members
     /// <c>m_lines</c> or <c>lines</c>. A parameter of a primary constructor counts too. Null if there is none.
     /// </summary>
     public static FieldInfo? NamedFieldOf(PropertyInfo property) =>
-        Array.Find(
-            property.DeclaringType!.GetFields(Declared),
-            field => !field.IsPublic && !IsAutomatic(field) && StemOf(field).Equals(property.Name, StringComparison.OrdinalIgnoreCase));
+        Array.Find(property.DeclaringType!.GetFields(Declared), field =>
+            !field.IsPublic && !IsAutomatic(field) && StemOf(field).Equals(property.Name, StringComparison.OrdinalIgnoreCase)
+        );
 
     /// <summary>The name under which the application knows a field: that of its property, if it has one.</summary>
     public static string NameOf(FieldInfo field) =>
-        Array.Find(field.DeclaringType!.GetProperties(Declared), property => property.Name.Equals(StemOf(field), StringComparison.OrdinalIgnoreCase))?.Name
+        Array
+            .Find(field.DeclaringType!.GetProperties(Declared), property =>
+                property.Name.Equals(StemOf(field), StringComparison.OrdinalIgnoreCase)
+            )
+            ?.Name
         ?? (field.Name[0] == '<' ? StemOf(field) : field.Name);
 
     /// <summary>The name of a type as source code has it, without its namespace and type arguments.</summary>
     public static string NameOf(Type type) => type.Name.Split('`')[0];
 
     /// <summary>The type of the elements of a collection; null for a string, and for what is no collection.</summary>
-    public static Type? ElementOf(Type type) => type == typeof(string) ? null
-        : type.GetInterfaces().Prepend(type).FirstOrDefault(static other => IsMadeOf(other, typeof(IEnumerable<>)))?.GenericTypeArguments[0];
+    public static Type? ElementOf(Type type) =>
+        type == typeof(string)
+            ? null
+            : type.GetInterfaces()
+                .Prepend(type)
+                .FirstOrDefault(static other => IsMadeOf(other, typeof(IEnumerable<>)))
+                ?.GenericTypeArguments[0];
 
     /// <summary>The comparer of a set or a dictionary; null for anything else.</summary>
     public static object? ComparerOf(object collection) =>
-        Comparers.GetOrAdd(collection.GetType(), static type => IsOfFramework(type) ? type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer") : null)
+        Comparers
+            .GetOrAdd(collection.GetType(), static type =>
+                IsOfFramework(type) ? type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer") : null
+            )
             ?.GetValue(collection);
 
     /// <summary>Whether a type is a generic type with the given definition.</summary>
     public static bool IsMadeOf(Type type, Type definition) => type.IsGenericType && type.GetGenericTypeDefinition() == definition;
 
-    private static string StemOf(FieldInfo field) => field.Name switch
-    {
-        ['<', .. var generated] => generated[..generated.LastIndexOf('>')],
-        ['_', .. var stem] => stem,
-        ['m', '_', .. var stem] => stem,
-        var name => name,
-    };
+    private static string StemOf(FieldInfo field) =>
+        field.Name switch
+        {
+            ['<', .. var generated] => generated[..generated.LastIndexOf('>')],
+            ['_', .. var stem] => stem,
+            ['m', '_', .. var stem] => stem,
+            var name => name,
+        };
 }

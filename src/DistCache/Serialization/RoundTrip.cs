@@ -14,7 +14,12 @@ internal static class RoundTrip
     /// <param name="mayBeLost">The members that do not count, each as <c>Member</c> or <c>Type.Member</c>.</param>
     /// <param name="runsQueries">Whether a sequence that is computed at each enumeration, such as a query, is compared too.</param>
     public static DataLoss? FindLoss<T>(
-        T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer, IReadOnlySet<string> mayBeLost, bool runsQueries = true)
+        T value,
+        ReadOnlyMemory<byte> payload,
+        IHybridCacheSerializer<T> serializer,
+        IReadOnlySet<string> mayBeLost,
+        bool runsQueries = true
+    )
     {
         try
         {
@@ -31,7 +36,8 @@ internal static class RoundTrip
     public static bool HasMember(Type type, string name) => FieldsBelow(type, FrozenSet<string>.Empty).Any(member => member.IsNamed(name));
 
     /// <summary>Whether a type, or a type that its members are declared with, has data that JSON does not show.</summary>
-    public static bool HasHiddenMember(Type type, IReadOnlySet<string> mayBeLost) => FieldsBelow(type, mayBeLost).Any(static member => !member.IsVisible);
+    public static bool HasHiddenMember(Type type, IReadOnlySet<string> mayBeLost) =>
+        FieldsBelow(type, mayBeLost).Any(static member => !member.IsVisible);
 
     private static IEnumerable<ComparedField> FieldsBelow(Type type, IReadOnlySet<string> skipped)
     {
@@ -46,7 +52,11 @@ internal static class RoundTrip
                 continue;
             }
 
-            foreach (var member in (Members.IsOfFramework(next) || next.IsEnum ? [] : ComparedField.Of(next)).Where(member => !member.IsAmong(skipped)))
+            foreach (
+                var member in (Members.IsOfFramework(next) || next.IsEnum ? [] : ComparedField.Of(next)).Where(member =>
+                    !member.IsAmong(skipped)
+                )
+            )
             {
                 open.Enqueue(member.Field.FieldType);
                 yield return member;

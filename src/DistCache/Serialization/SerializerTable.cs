@@ -14,11 +14,16 @@ namespace DistCache.Serialization;
 /// <param name="findJsonOptions">Finds the application's <see cref="JsonSerializerOptions"/> for a type of serializer.</param>
 /// <param name="factories">The application's factories, in the order of their registration.</param>
 internal sealed class SerializerTable(
-    Func<Type, object?> find, Func<Type, JsonSerializerOptions?> findJsonOptions, IEnumerable<IHybridCacheSerializerFactory> factories)
+    Func<Type, object?> find,
+    Func<Type, JsonSerializerOptions?> findJsonOptions,
+    IEnumerable<IHybridCacheSerializerFactory> factories
+)
 {
     /// <summary>Without the JSON factory that <c>AddHybridCache</c> registers: it takes every type, and loses private setters.</summary>
     private readonly IHybridCacheSerializerFactory[] _factories =
-        [.. factories.Where(static factory => factory.GetType().Assembly != typeof(HybridCacheOptions).Assembly).Reverse()];
+    [
+        .. factories.Where(static factory => factory.GetType().Assembly != typeof(HybridCacheOptions).Assembly).Reverse(),
+    ];
 
     private readonly ConcurrentDictionary<Type, object> _known = new();
     private readonly Lazy<JsonFormat> _json = new(() => new JsonFormat(findJsonOptions(typeof(IHybridCacheSerializer<>))));

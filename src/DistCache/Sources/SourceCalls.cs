@@ -7,7 +7,8 @@ internal sealed record SourceCalls<TKey, TValue>(
     IServiceScopeFactory Scopes,
     Func<IServiceProvider, TKey, CancellationToken, ValueTask<TValue?>> Load,
     Func<IServiceProvider, TKey, TValue, CacheVersion, CancellationToken, ValueTask>? Save,
-    Func<IServiceProvider, TKey, CacheVersion, CancellationToken, ValueTask>? Delete)
+    Func<IServiceProvider, TKey, CacheVersion, CancellationToken, ValueTask>? Delete
+)
     where TValue : class
 {
     public async ValueTask<TValue?> RunAsync(Func<IServiceProvider, ValueTask<TValue?>> load)

@@ -7,8 +7,13 @@ internal static class SourceKey<TKey>
     where TKey : notnull, ISpanParsable<TKey>
 {
     /// <summary>The default format of a date leaves out parts of it, and equal decimal numbers may have different texts.</summary>
-    private static readonly string? Format = typeof(TKey) == typeof(decimal) ? "G29"
-        : typeof(TKey) == typeof(DateTime) || typeof(TKey) == typeof(DateTimeOffset) || typeof(TKey) == typeof(DateOnly) || typeof(TKey) == typeof(TimeOnly) ? "O"
+    private static readonly string? Format =
+        typeof(TKey) == typeof(decimal) ? "G29"
+        : typeof(TKey) == typeof(DateTime)
+        || typeof(TKey) == typeof(DateTimeOffset)
+        || typeof(TKey) == typeof(DateOnly)
+        || typeof(TKey) == typeof(TimeOnly)
+            ? "O"
         : null;
 
     /// <exception cref="ArgumentException">The text does not have the whole key, so two keys could share a value.</exception>
@@ -28,10 +33,14 @@ internal static class SourceKey<TKey>
         };
         return TryParse(text, out var parsed) && parsed.Equals(key)
             ? text
-            : throw new ArgumentException($"The key becomes the text \"{text}\", from which {typeof(TKey)} cannot read the same key again. Use a type whose text has the whole key, such as int, Guid or string.", nameof(key));
+            : throw new ArgumentException(
+                $"The key becomes the text \"{text}\", from which {typeof(TKey)} cannot read the same key again. Use a type whose text has the whole key, such as int, Guid or string.",
+                nameof(key)
+            );
     }
 
-    public static TKey Parse(string text) => TryParse(text, out var key) ? key : throw new FormatException($"\"{text}\" is no {typeof(TKey)}.");
+    public static TKey Parse(string text) =>
+        TryParse(text, out var key) ? key : throw new FormatException($"\"{text}\" is no {typeof(TKey)}.");
 
     private static bool TryParse(string text, out TKey key)
     {

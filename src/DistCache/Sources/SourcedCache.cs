@@ -46,7 +46,12 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         SourceOptions options,
         TimeProvider time,
         ILogger logger,
-        Func<Func<string, ReadOnlyMemory<byte>?, CacheVersion, CancellationToken, Task>, Func<string, CancellationToken, ValueTask>, SourceWriter> makeWriter)
+        Func<
+            Func<string, ReadOnlyMemory<byte>?, CacheVersion, CancellationToken, Task>,
+            Func<string, CancellationToken, ValueTask>,
+            SourceWriter
+        > makeWriter
+    )
     {
         (_name, _cache, _rows, _serializer, _calls, _write) = (name, cache, rows, serializer, calls, options.Write);
         _mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
@@ -76,7 +81,10 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>The values by key, without the keys that have no value. If one read throws, the call throws that exception.</returns>
     /// <exception cref="ArgumentException">A key is null, or its text does not have the whole key. Nothing was loaded.</exception>
-    public async ValueTask<IReadOnlyDictionary<TKey, TValue>> GetManyAsync(IEnumerable<TKey> keys, CancellationToken cancellationToken = default)
+    public async ValueTask<IReadOnlyDictionary<TKey, TValue>> GetManyAsync(
+        IEnumerable<TKey> keys,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         (TKey Key, string Text)[] all = [.. keys.Distinct().Select(static key => (key, SourceKey<TKey>.ToText(key)))];
@@ -84,14 +92,20 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         var found = new ConcurrentDictionary<TKey, TValue>();
 
         // A second connection at the same time would make the transaction a distributed one.
-        var limits = new ParallelOptions { MaxDegreeOfParallelism = transaction is null ? ManyAtOnce : 1, CancellationToken = cancellationToken };
-        await Parallel.ForEachAsync(all, limits, async (one, token) =>
+        var limits = new ParallelOptions
         {
-            if (await ReadAsync(one.Key, one.Text, transaction, token).ConfigureAwait(false) is { } value)
+            MaxDegreeOfParallelism = transaction is null ? ManyAtOnce : 1,
+            CancellationToken = cancellationToken,
+        };
+        await Parallel
+            .ForEachAsync(all, limits, async (one, token) =>
             {
-                found[one.Key] = value;
-            }
-        }).ConfigureAwait(false);
+                if (await ReadAsync(one.Key, one.Text, transaction, token).ConfigureAwait(false) is { } value)
+                {
+                    found[one.Key] = value;
+                }
+            })
+            .ConfigureAwait(false);
         return found;
     }
 
@@ -115,7 +129,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         if (_calls.Save is null)
         {
             throw new InvalidOperationException(
-                $"The source \"{_name}\" can only be read: pass a save function to AddSourcedCache, or a type that implements IWritableCacheSource.");
+                $"The source \"{_name}\" can only be read: pass a save function to AddSourcedCache, or a type that implements IWritableCacheSource."
+            );
         }
 
         var text = SourceKey<TKey>.ToText(key);
@@ -136,7 +151,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         if (_calls.Delete is null)
         {
             throw new InvalidOperationException(
-                $"The source \"{_name}\" cannot delete: pass a delete function to AddSourcedCache, or a type that implements IWritableCacheSource.");
+                $"The source \"{_name}\" cannot delete: pass a delete function to AddSourcedCache, or a type that implements IWritableCacheSource."
+            );
         }
 
         var text = SourceKey<TKey>.ToText(key);
@@ -172,11 +188,17 @@ public sealed class SourcedCache<TKey, TValue> : ISource
                 static (state, token) => state.Source.LoadAsync(state.Key, state.Text, transaction: null, token),
                 _entryOptions,
                 tags: null,
-                cancellationToken)
+                cancellationToken
+            )
             : ReadInTransactionAsync(key, text, transaction, cancellationToken);
 
     // A load in a transaction may see uncommitted rows or an old snapshot, so neither the cache nor another caller gets its value.
-    private async ValueTask<TValue?> ReadInTransactionAsync(TKey key, string text, Transaction transaction, CancellationToken cancellationToken)
+    private async ValueTask<TValue?> ReadInTransactionAsync(
+        TKey key,
+        string text,
+        Transaction transaction,
+        CancellationToken cancellationToken
+    )
     {
         cancellationToken.ThrowIfCancellationRequested();
         var writes = _transactions.GetValueOrDefault(transaction);
@@ -188,12 +210,15 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         if (writes?.HasChanged(text) == true)
         {
             // A value that waits for write-behind is older than the transaction's own save.
-            return await (writes.HasSaved(text)
-                ? LoadRowAsync(key, transaction, cancellationToken)
-                : LoadAsync(key, text, transaction, cancellationToken)).ConfigureAwait(false);
+            return await (
+                writes.HasSaved(text)
+                    ? LoadRowAsync(key, transaction, cancellationToken)
+                    : LoadAsync(key, text, transaction, cancellationToken)
+            ).ConfigureAwait(false);
         }
 
-        var cached = await _cache.GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken)
+        var cached = await _cache
+            .GetOrCreateAsync<TValue?>(text, static _ => default, OnlyCached, tags: null, cancellationToken)
             .ConfigureAwait(false);
         if (cached is not null || await _rows.IsKnownAbsentAsync(text, cancellationToken).ConfigureAwait(false))
         {
@@ -295,13 +320,18 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         Task Write(CacheVersion version, CancellationToken token) => WriteDatabaseAsync(key, value, version, token);
 
         // On another thread, since the application's code may block it. The caller may be in a completed scope without a transaction.
-        Task WriteOutside(CacheVersion version, CancellationToken token) => Task.Run(
-            () => AmbientTransaction.RunOutsideAsync(async () =>
-            {
-                await Write(version, token).ConfigureAwait(false);
-                return true;
-            }).AsTask(),
-            token);
+        Task WriteOutside(CacheVersion version, CancellationToken token) =>
+            Task.Run(
+                () =>
+                    AmbientTransaction
+                        .RunOutsideAsync(async () =>
+                        {
+                            await Write(version, token).ConfigureAwait(false);
+                            return true;
+                        })
+                        .AsTask(),
+                token
+            );
 
         async ValueTask Update()
         {
@@ -327,8 +357,11 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             await WritesOf(transaction).ForgetAtEndAsync(text, cancellationToken).ConfigureAwait(false);
         }
 
-        await (text == TransactionWrites.AllKeys ? ForgetAllCachedAsync(cancellationToken) : _writer.ForgetChangedAsync(text, cancellationToken))
-            .ConfigureAwait(false);
+        await (
+            text == TransactionWrites.AllKeys
+                ? ForgetAllCachedAsync(cancellationToken)
+                : _writer.ForgetChangedAsync(text, cancellationToken)
+        ).ConfigureAwait(false);
     }
 
     private ValueTask ForgetCachedAsync(string text, CancellationToken cancellationToken) =>
@@ -375,34 +408,44 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             ? bytes.WrittenMemory
             : throw new InvalidOperationException(
                 $"Nothing was written to \"{_name}\", because write-behind saves a deserialized copy of the value, and {loss} "
-                + "If the database does not need a member, add it to SourceOptions.MayBeLost. SourceWrite.Through saves the object itself.",
-                loss.Exception);
+                    + "If the database does not need a member, add it to SourceOptions.MayBeLost. SourceWrite.Through saves the object itself.",
+                loss.Exception
+            );
     }
 
-    private TValue? Deserialize(ReadOnlyMemory<byte>? value) => value is { } bytes ? _serializer.Deserialize(new ReadOnlySequence<byte>(bytes)) : null;
+    private TValue? Deserialize(ReadOnlyMemory<byte>? value) =>
+        value is { } bytes ? _serializer.Deserialize(new ReadOnlySequence<byte>(bytes)) : null;
 
     // Writes what this node or another one has recorded. On another thread, since the application's code may block it.
-    private Task SaveRecordAsync(string text, ReadOnlyMemory<byte>? bytes, CacheVersion version, CancellationToken cancellationToken) => Task.Run(
-        () =>
-        {
-            var value = bytes is null
-                ? null
-                : Deserialize(bytes) ?? throw new InvalidOperationException($"The serializer has read a value of \"{_name}\" as null.");
-            return WriteDatabaseAsync(SourceKey<TKey>.Parse(text), value, version, cancellationToken);
-        },
-        CancellationToken.None);
+    private Task SaveRecordAsync(string text, ReadOnlyMemory<byte>? bytes, CacheVersion version, CancellationToken cancellationToken) =>
+        Task.Run(
+            () =>
+            {
+                var value = bytes is null
+                    ? null
+                    : Deserialize(bytes) ?? throw new InvalidOperationException($"The serializer has read a value of \"{_name}\" as null.");
+                return WriteDatabaseAsync(SourceKey<TKey>.Parse(text), value, version, cancellationToken);
+            },
+            CancellationToken.None
+        );
 
     // A null value is deleted.
     private async Task WriteDatabaseAsync(TKey key, TValue? value, CacheVersion version, CancellationToken cancellationToken)
     {
         if (value is not null)
         {
-            var save = _calls.Save ?? throw new InvalidOperationException($"Another node has written to \"{_name}\", but here the source has no save function.");
+            var save = _calls.Save
+                ?? throw new InvalidOperationException(
+                    $"Another node has written to \"{_name}\", but here the source has no save function."
+                );
             await _calls.RunAsync(services => save(services, key, value, version, cancellationToken)).ConfigureAwait(false);
         }
         else
         {
-            var delete = _calls.Delete ?? throw new InvalidOperationException($"Another node has deleted from \"{_name}\", but here the source has no delete function.");
+            var delete = _calls.Delete
+                ?? throw new InvalidOperationException(
+                    $"Another node has deleted from \"{_name}\", but here the source has no delete function."
+                );
             await _calls.RunAsync(services => delete(services, key, version, cancellationToken)).ConfigureAwait(false);
         }
     }

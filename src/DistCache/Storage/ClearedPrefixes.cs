@@ -56,7 +56,8 @@ internal sealed class ClearedPrefixes(long lifetime)
                 if (_count >= Maximum)
                 {
                     throw new InvalidOperationException(
-                        $"{Maximum} different prefixes were cleared within {TimeSpan.FromMilliseconds(lifetime)} (Replication.TombstoneLifetime), which is as many as a node remembers. Clear a shorter prefix that they have in common.");
+                        $"{Maximum} different prefixes were cleared within {TimeSpan.FromMilliseconds(lifetime)} (Replication.TombstoneLifetime), which is as many as a node remembers. Clear a shorter prefix that they have in common."
+                    );
                 }
 
                 _count++;
@@ -94,12 +95,16 @@ internal sealed class ClearedPrefixes(long lifetime)
     {
         lock (_lock)
         {
-            return number >= LastNumber ? [] :
-            [
-                .. _clears.Where(clear => clear.Value.Number > number)
-                    .Select(static clear => (clear.Value.Number, Clear: new PrefixClear(clear.Key, clear.Value.Version)))
-                    .Concat(Tags.Since(number)).OrderBy(static clear => clear.Number),
-            ];
+            return number >= LastNumber
+                ? []
+                :
+                [
+                    .. _clears
+                        .Where(clear => clear.Value.Number > number)
+                        .Select(static clear => (clear.Value.Number, Clear: new PrefixClear(clear.Key, clear.Value.Version)))
+                        .Concat(Tags.Since(number))
+                        .OrderBy(static clear => clear.Number),
+                ];
         }
     }
 

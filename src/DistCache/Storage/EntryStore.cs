@@ -48,12 +48,21 @@ internal sealed class EntryStore : IDisposable
     /// older copy: then there are no tombstones.
     /// </param>
     public EntryStore(
-        long sizeLimit, Eviction eviction, TimeProvider time, ILogger? logger = null, StoreTestOptions tuning = default, TimeSpan tombstoneLifetime = default)
+        long sizeLimit,
+        Eviction eviction,
+        TimeProvider time,
+        ILogger? logger = null,
+        StoreTestOptions tuning = default,
+        TimeSpan tombstoneLifetime = default
+    )
     {
         if (sizeLimit < MinimumSizeLimit || sizeLimit > MaximumSizeLimit)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(sizeLimit), sizeLimit, $"The memory budget must be from {MinimumSizeLimit} to {MaximumSizeLimit} bytes.");
+                nameof(sizeLimit),
+                sizeLimit,
+                $"The memory budget must be from {MinimumSizeLimit} to {MaximumSizeLimit} bytes."
+            );
         }
 
         SizeLimit = sizeLimit;
@@ -97,7 +106,10 @@ internal sealed class EntryStore : IDisposable
                 sum = shard.AddTo(sum);
             }
 
-            return sum with { Bytes = state.Pool.ChargedBytes };
+            return sum with
+            {
+                Bytes = state.Pool.ChargedBytes,
+            };
         }
     }
 
@@ -142,7 +154,13 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>The same if <paramref name="condition"/> allows it to replace the stored version; otherwise <see cref="ApplyOutcome.Older"/>.</summary>
     public ApplyOutcome Apply(
-        ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, out EntryVersion held, Admission admission = Admission.New)
+        ReadOnlySpan<byte> key,
+        in EntryInfo info,
+        in ReadOnlySequence<byte> value,
+        in ReplaceCondition condition,
+        out EntryVersion held,
+        Admission admission = Admission.New
+    )
     {
         var outcome = Store(key, info, value, condition, admission, out held);
         if (outcome == ApplyOutcome.Applied)
@@ -163,7 +181,12 @@ internal sealed class EntryStore : IDisposable
         if (!isLive || Store(key, info, value, ReplaceCondition.None, Admission.Restored, out _) == ApplyOutcome.TooLarge)
         {
             // Below the version of a live entry, which another owner may bring later.
-            var tombstone = new EntryInfo(isLive ? info.Version.Previous() : info.Version, new Expiration(Now + _tombstoneLifetime, 0), 0, EntryFlags.Tombstone);
+            var tombstone = new EntryInfo(
+                isLive ? info.Version.Previous() : info.Version,
+                new Expiration(Now + _tombstoneLifetime, 0),
+                0,
+                EntryFlags.Tombstone
+            );
             Store(key, tombstone, default, ReplaceCondition.None, Admission.Restored, out _);
         }
     }
@@ -172,7 +195,13 @@ internal sealed class EntryStore : IDisposable
     public bool IsEvictable(ReadOnlySpan<byte> key) => Eviction != Eviction.None && !EntryKey.IsPinned(key);
 
     private ApplyOutcome Store(
-        ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value, in ReplaceCondition condition, Admission admission, out EntryVersion held)
+        ReadOnlySpan<byte> key,
+        in EntryInfo info,
+        in ReadOnlySequence<byte> value,
+        in ReplaceCondition condition,
+        Admission admission,
+        out EntryVersion held
+    )
     {
         if (Cleared.TryFind(key, out held) && info.Version < held)
         {
@@ -346,16 +375,19 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>Removes what counts as removed since a prefix was cleared.</summary>
-    public void RemoveCleared() => _state?.RemoveWhere((key, version) =>
-    {
-        var isCleared = Cleared.TryFind(key, out var cleared) && version < cleared;
-        if (isCleared)
-        {
-            Journal?.Forgotten(key, version);
-        }
+    public void RemoveCleared() =>
+        _state?.RemoveWhere(
+            (key, version) =>
+            {
+                var isCleared = Cleared.TryFind(key, out var cleared) && version < cleared;
+                if (isCleared)
+                {
+                    Journal?.Forgotten(key, version);
+                }
 
-        return isCleared;
-    });
+                return isCleared;
+            }
+        );
 
     /// <summary>For tests; null before the first write.</summary>
     internal StoreState? Memory => _state;

@@ -118,9 +118,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         for (var page = _memory.Geometry.FirstPage; page < pages; page++)
         {
             var owner = _memory.Info(page).Shard;
-            while (_memory.Info(page).MayBeDue(owner, until) && SweepPage(state.Shards[owner], page, now, until))
-            {
-            }
+            while (_memory.Info(page).MayBeDue(owner, until) && SweepPage(state.Shards[owner], page, now, until)) { }
         }
 
         foreach (var shard in state.Shards)
@@ -131,7 +129,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
                 shard.Store.Departures.LeaveTombstones(now);
             }
 
-            for (var isMore = true; isMore;)
+            for (var isMore = true; isMore; )
             {
                 using var change = shard.Lock.Change();
                 isMore = shard.Store.Evictor.TryCompact();
@@ -189,7 +187,12 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         }
 
         // Explains hash tags once if many entries are in one slot: they cannot be spread over the nodes.
-        if (!_hasWarnedOfSlot && now.Entries >= EntriesForSlotCheck && store.KeepsTombstones && state.SlotCounts.Max() > now.Entries / CrowdedPart)
+        if (
+            !_hasWarnedOfSlot
+            && now.Entries >= EntriesForSlotCheck
+            && store.KeepsTombstones
+            && state.SlotCounts.Max() > now.Entries / CrowdedPart
+        )
         {
             _hasWarnedOfSlot = true;
             Log.SlotCrowded(logger, state.SlotCounts.Max(), now.Entries);

@@ -64,7 +64,8 @@ internal sealed class RemovedTags
 
     /// <summary>Whether the tag was removed after <paramref name="clock"/>.</summary>
     public bool IsRemovedSince(ulong tag, ulong clock) =>
-        (_removals.TryGetValue(tag, out var removal) && removal.Version.Clock > clock) || (!IsEverything(tag) && Volatile.Read(ref _anyClock) > clock);
+        (_removals.TryGetValue(tag, out var removal) && removal.Version.Clock > clock)
+        || (!IsEverything(tag) && Volatile.Read(ref _anyClock) > clock);
 
     /// <summary>Remembers a removal. False if a later one is known.</summary>
     public bool Add(in PrefixClear clear, long number)
@@ -76,7 +77,10 @@ internal sealed class RemovedTags
         }
 
         var tag = BinaryPrimitives.ReadUInt64LittleEndian(clear.Prefix.Span[1..]);
-        if ((clear.Version <= _any.Version && !IsEverything(tag)) || (_removals.TryGetValue(tag, out var known) && known.Version >= clear.Version))
+        if (
+            (clear.Version <= _any.Version && !IsEverything(tag))
+            || (_removals.TryGetValue(tag, out var known) && known.Version >= clear.Version)
+        )
         {
             return false;
         }
@@ -85,7 +89,11 @@ internal sealed class RemovedTags
         _removals[tag] = removal;
         if (Count > Maximum)
         {
-            var last = _removals.Where(static removal => !IsEverything(removal.Key)).Select(static removal => removal.Value.Version).Order().ElementAt(ReplacedAtOnce - 1);
+            var last = _removals
+                .Where(static removal => !IsEverything(removal.Key))
+                .Select(static removal => removal.Value.Version)
+                .Order()
+                .ElementAt(ReplacedAtOnce - 1);
             TryReplaceOldest(new Removal(last, number));
         }
 
@@ -96,7 +104,9 @@ internal sealed class RemovedTags
     /// <summary>The removals with a higher number, for other members.</summary>
     public IEnumerable<(long Number, PrefixClear Clear)> Since(long number)
     {
-        var removals = _removals.Where(removal => removal.Value.Number > number).Select(static removal => (removal.Value.Number, new PrefixClear(ToRecord(removal.Key), removal.Value.Version)));
+        var removals = _removals
+            .Where(removal => removal.Value.Number > number)
+            .Select(static removal => (removal.Value.Number, new PrefixClear(ToRecord(removal.Key), removal.Value.Version)));
         return _any.Number > number ? removals.Append((_any.Number, new PrefixClear(AnyTag, _any.Version))) : removals;
     }
 

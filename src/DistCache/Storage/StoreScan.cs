@@ -25,7 +25,9 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     private readonly List<uint> _handles = [];
     private readonly List<(ulong Position, uint Handle)> _found = [];
     private readonly Comparison<(ulong Position, uint Handle)> _byPositionAndKey = (left, right) =>
-        left.Position != right.Position ? left.Position.CompareTo(right.Position) : store.Index.KeyOf(left.Handle).SequenceCompareTo(store.Index.KeyOf(right.Handle));
+        left.Position != right.Position
+            ? left.Position.CompareTo(right.Position)
+            : store.Index.KeyOf(left.Handle).SequenceCompareTo(store.Index.KeyOf(right.Handle));
 
     /// <summary>
     /// Passes on the entries from <paramref name="position"/> on. False if the visitor has no more room; the position is then that of the
@@ -59,7 +61,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     /// <summary>Removes the entries that match, without tombstones. The predicate runs under the lock, which is held for one bucket.</summary>
     public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches)
     {
-        for (var position = 0UL; position < store.Index.EndPosition;)
+        for (var position = 0UL; position < store.Index.EndPosition; )
         {
             using var change = shardLock.Change();
             position = store.Index.Read(position, slots: null, _handles);
@@ -120,7 +122,11 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         var next = store.Index.Read(position >> RankBits, slots, _handles) << RankBits;
         foreach (var handle in _handles)
         {
-            if (slots.Contains(memory.Header(handle).Shape.Slot) && ((store.Index.PositionOf(handle) + 1) << RankBits) - 1 is var at && at >= position)
+            if (
+                slots.Contains(memory.Header(handle).Shape.Slot)
+                && ((store.Index.PositionOf(handle) + 1) << RankBits) - 1 is var at
+                && at >= position
+            )
             {
                 _found.Add((at, handle));
                 if (store.Departures.ExpireIfDue(handle, now))

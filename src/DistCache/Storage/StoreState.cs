@@ -60,7 +60,8 @@ internal sealed class StoreState : IDisposable
         ShardCount = shardCount;
         // One granule extra: the descriptors of the first region may begin inside a granule, and then take one more than each region is
         // charged for.
-        FixedBytes = TierBytes
+        FixedBytes =
+            TierBytes
             + geometry.GranuleBytes
             + (Slot.Count * (sizeof(int) + sizeof(long)))
             + (_confirmed.Length * sizeof(uint))
@@ -179,12 +180,14 @@ internal sealed class StoreState : IDisposable
     /// <summary>Treats all entries as unconfirmed from now on.</summary>
     public void ForgetConfirmations() => Array.Clear(_confirmed);
 
-    public bool IsConfirmed(Slot slot, ulong clock) => _confirmed.Length == 0 || clock >> ConfirmedShift < Volatile.Read(ref _confirmed[slot.Number]);
+    public bool IsConfirmed(Slot slot, ulong clock) =>
+        _confirmed.Length == 0 || clock >> ConfirmedShift < Volatile.Read(ref _confirmed[slot.Number]);
 
     public Shard ShardOf(ulong keyHash) => Shards[HashBits.Shard(keyHash, Shards.Length)];
 
     /// <inheritdoc cref="StoreScan.RemoveWhere"/>
-    public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches) => Array.ForEach(Shards, shard => shard.Scan.RemoveWhere(matches));
+    public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches) =>
+        Array.ForEach(Shards, shard => shard.Scan.RemoveWhere(matches));
 
     public void Dispose()
     {

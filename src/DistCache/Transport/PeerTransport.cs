@@ -28,8 +28,13 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     /// <param name="time">For deadlines.</param>
     /// <param name="logger">For refusals and connections that come and go.</param>
     public PeerTransport(
-        TransportSettings settings, Func<NodeIdentity> identity, HybridClock clock, IPeerHandler handler, TimeProvider time, ILogger logger) =>
-        _context = new TransportContext(settings, identity, clock, handler, time, logger);
+        TransportSettings settings,
+        Func<NodeIdentity> identity,
+        HybridClock clock,
+        IPeerHandler handler,
+        TimeProvider time,
+        ILogger logger
+    ) => _context = new TransportContext(settings, identity, clock, handler, time, logger);
 
     public event Action<PeerAddress>? Broken;
 
@@ -64,9 +69,10 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     }
 
     /// <summary>By the connection to the peer's latest incarnation: it may have been upgraded since, or taken back.</summary>
-    public PeerFeatures? FeaturesOf(PeerAddress address) => _peers.TryGetValue(address, out var connections)
-        ? connections.Select(static connection => connection.Peer).MaxBy(static peer => peer?.Identity.Incarnation ?? 0)?.Features
-        : null;
+    public PeerFeatures? FeaturesOf(PeerAddress address) =>
+        _peers.TryGetValue(address, out var connections)
+            ? connections.Select(static connection => connection.Peer).MaxBy(static peer => peer?.Identity.Incarnation ?? 0)?.Features
+            : null;
 
     public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
     {

@@ -23,27 +23,34 @@ internal sealed class ProtocolViolationException(StatusCode status, string cause
 
     /// <summary>What the MessagePack package throws at bytes that are none, end too soon, or hold a number that is too large.</summary>
     public static bool IsUnreadable(Exception exception) =>
-        exception is ProtocolViolationException or MessagePackSerializationException or EndOfStreamException or OverflowException or ArgumentOutOfRangeException;
+        exception
+            is ProtocolViolationException
+                or MessagePackSerializationException
+                or EndOfStreamException
+                or OverflowException
+                or ArgumentOutOfRangeException;
 
     /// <summary>Null for what ends a stream for other reasons. The gRPC package throws at frames that are none, are cut off or too long.</summary>
-    public static ProtocolViolationException? OfStream(Exception exception) => exception switch
-    {
-        ProtocolViolationException violation => violation,
-        RpcException { StatusCode: StatusCode.ResourceExhausted } over => OverLimit(over.Status.Detail),
-        RpcException other => Malformed(other.Status.Detail),
-        InvalidDataException data => Malformed(data.Message),
+    public static ProtocolViolationException? OfStream(Exception exception) =>
+        exception switch
+        {
+            ProtocolViolationException violation => violation,
+            RpcException { StatusCode: StatusCode.ResourceExhausted } over => OverLimit(over.Status.Detail),
+            RpcException other => Malformed(other.Status.Detail),
+            InvalidDataException data => Malformed(data.Message),
 
-        // Of two gigabytes and more the package says it the same way as Kestrel does the end of a connection.
-        IOException { Source: "Grpc.AspNetCore.Server" } length => OverLimit(length.Message),
-        _ => null,
-    };
+            // Of two gigabytes and more the package says it the same way as Kestrel does the end of a connection.
+            IOException { Source: "Grpc.AspNetCore.Server" } length => OverLimit(length.Message),
+            _ => null,
+        };
 
     /// <summary>The same as one of ours.</summary>
-    public static ProtocolViolationException Of(Exception exception) => exception switch
-    {
-        ProtocolViolationException violation => violation,
-        EndOfStreamException => Malformed("The message ends before what it announces."),
-        OverflowException => Malformed("A negative integer, where none is negative."),
-        _ => Malformed(exception.Message),
-    };
+    public static ProtocolViolationException Of(Exception exception) =>
+        exception switch
+        {
+            ProtocolViolationException violation => violation,
+            EndOfStreamException => Malformed("The message ends before what it announces."),
+            OverflowException => Malformed("A negative integer, where none is negative."),
+            _ => Malformed(exception.Message),
+        };
 }

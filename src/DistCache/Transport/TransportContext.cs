@@ -9,7 +9,13 @@ namespace DistCache.Transport;
 
 /// <summary>What all connections of a node share, those it dials and those it serves.</summary>
 internal sealed class TransportContext(
-    TransportSettings settings, Func<NodeIdentity> identity, HybridClock clock, IPeerHandler handler, TimeProvider time, ILogger logger)
+    TransportSettings settings,
+    Func<NodeIdentity> identity,
+    HybridClock clock,
+    IPeerHandler handler,
+    TimeProvider time,
+    ILogger logger
+)
 {
     private bool _hasPartner;
 
@@ -49,27 +55,32 @@ internal sealed class TransportContext(
         return timeout == Timeout.InfiniteTimeSpan || ticks >= long.MaxValue - now ? long.MaxValue : now + (long)ticks;
     }
 
-    public Hello CreateHello(PeerChannel channel, ReadOnlyMemory<byte> nonce) => new(
-        TransportLimits.ProtocolVersion, Settings.Cluster, identity(), nonce, Clock.Current, channel, Settings.Secret is not null)
-    {
-        Features = Settings.Features,
-        Application = Settings.Application,
-        SeedHashes = Settings.SeedHashes(),
-    };
+    public Hello CreateHello(PeerChannel channel, ReadOnlyMemory<byte> nonce) =>
+        new(TransportLimits.ProtocolVersion, Settings.Cluster, identity(), nonce, Clock.Current, channel, Settings.Secret is not null)
+        {
+            Features = Settings.Features,
+            Application = Settings.Application,
+            SeedHashes = Settings.SeedHashes(),
+        };
 
     /// <summary>What both sides ask of the other's Hello, in the order in which it is told.</summary>
     public void Check(Hello hello)
     {
         if (hello.Cluster != Settings.Cluster)
         {
-            throw ProtocolViolationException.Mismatch("cluster", $"The cluster \"{LogSanitizer.Clean(hello.Cluster)}\", where this node belongs to \"{Settings.Cluster}\" (Cluster.Name).");
+            throw ProtocolViolationException.Mismatch(
+                "cluster",
+                $"The cluster \"{LogSanitizer.Clean(hello.Cluster)}\", where this node belongs to \"{Settings.Cluster}\" (Cluster.Name)."
+            );
         }
 
         if (hello.HasSecret != Settings.Secret is not null)
         {
-            throw ProtocolViolationException.WrongSecret(hello.HasSecret
-                ? "A shared secret, where this node has none (Cluster.SharedSecret)."
-                : "No shared secret, where this node has one (Cluster.SharedSecret).");
+            throw ProtocolViolationException.WrongSecret(
+                hello.HasSecret
+                    ? "A shared secret, where this node has none (Cluster.SharedSecret)."
+                    : "No shared secret, where this node has one (Cluster.SharedSecret)."
+            );
         }
     }
 
@@ -91,7 +102,10 @@ internal sealed class TransportContext(
     {
         if (!Clock.TryMerge(clock))
         {
-            throw ProtocolViolationException.Mismatch("clock", $"A clock more than {HybridClock.MaximumLead.TotalHours} hours ahead of this node's.");
+            throw ProtocolViolationException.Mismatch(
+                "clock",
+                $"A clock more than {HybridClock.MaximumLead.TotalHours} hours ahead of this node's."
+            );
         }
     }
 
@@ -103,7 +117,8 @@ internal sealed class TransportContext(
         {
             throw ProtocolViolationException.Mismatch(
                 "application",
-                $"The application \"{LogSanitizer.Clean(hello.Application)}\", where this node belongs to \"{Settings.Application}\". Their seeds have nothing in common. If they are meant to share a cluster, set the same Cluster.Name in both.");
+                $"The application \"{LogSanitizer.Clean(hello.Application)}\", where this node belongs to \"{Settings.Application}\". Their seeds have nothing in common. If they are meant to share a cluster, set the same Cluster.Name in both."
+            );
         }
 
         if (!Interlocked.Exchange(ref _hasPartner, true))

@@ -126,5 +126,6 @@ internal static class TransportLimits
     public const int ClientWindowBytes = 1 << 20;
 
     /// <summary>The longest message on <paramref name="channel"/>; on the bulk channel longer ones go in chunks.</summary>
-    public static int MessageBytes(PeerChannel channel) => channel == PeerChannel.Bulk ? PeerLimits.ChunkBytes + ChunkOverheadBytes : InlineMessageBytes;
+    public static int MessageBytes(PeerChannel channel) =>
+        channel == PeerChannel.Bulk ? PeerLimits.ChunkBytes + ChunkOverheadBytes : InlineMessageBytes;
 }

@@ -40,5 +40,9 @@ internal sealed record TransportSettings(string Cluster)
 /// <param name="Timeout">Without an answer for so long either gives the connection up.</param>
 internal sealed record KeepAlive(TimeSpan DiallerDelay, TimeSpan ListenerDelay, TimeSpan Timeout)
 {
-    public static readonly KeepAlive Default = new(TransportLimits.KeepAliveDelay, TransportLimits.ListenerKeepAliveDelay, TransportLimits.KeepAliveTimeout);
+    public static readonly KeepAlive Default = new(
+        TransportLimits.KeepAliveDelay,
+        TransportLimits.ListenerKeepAliveDelay,
+        TransportLimits.KeepAliveTimeout
+    );
 }

@@ -14,15 +14,22 @@ internal static class Entries
     public static string KeyOf(int number) => string.Create(CultureInfo.InvariantCulture, $"key:{number:D17}");
 
     /// <summary>All bytes of the values are <paramref name="filling"/>.</summary>
-    public static Task FillAsync(IBufferDistributedCache cache, int count, byte filling = 0) => Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => Task.Run(async () =>
-    {
-        var value = new byte[ValueBytes];
-        value.AsSpan().Fill(filling);
-        for (var number = writer; number < count; number += Writers)
-        {
-            await SetAsync(cache, KeyOf(number), value);
-        }
-    })));
+    public static Task FillAsync(IBufferDistributedCache cache, int count, byte filling = 0) =>
+        Task.WhenAll(
+            Enumerable
+                .Range(0, Writers)
+                .Select(writer =>
+                    Task.Run(async () =>
+                    {
+                        var value = new byte[ValueBytes];
+                        value.AsSpan().Fill(filling);
+                        for (var number = writer; number < count; number += Writers)
+                        {
+                            await SetAsync(cache, KeyOf(number), value);
+                        }
+                    })
+                )
+        );
 
     /// <summary>How many values are not filled with this, or are not there; and how many reads nobody answered.</summary>
     public static async Task<(int Older, int Unanswered)> CountOlderAsync(IBufferDistributedCache cache, int count, byte filling)
@@ -55,9 +62,7 @@ internal static class Entries
                 await cache.SetAsync(key, value, Forever);
                 return;
             }
-            catch (DistCacheUnavailableException) when (attempt < 10)
-            {
-            }
+            catch (DistCacheUnavailableException) when (attempt < 10) { }
         }
     }
 

@@ -58,14 +58,21 @@ internal sealed class FaultNode : IAsyncDisposable
             if (line.Split(' ') is ["older", var count, var filling])
             {
                 var (older, unanswered) = await Entries.CountOlderAsync(
-                    node.Cache, int.Parse(count, CultureInfo.InvariantCulture), byte.Parse(filling, CultureInfo.InvariantCulture));
+                    node.Cache,
+                    int.Parse(count, CultureInfo.InvariantCulture),
+                    byte.Parse(filling, CultureInfo.InvariantCulture)
+                );
                 Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{older} {unanswered}"));
                 continue;
             }
 
             var reading = node.Reading;
-            Console.WriteLine(string.Create(
-                CultureInfo.InvariantCulture, $"{node.View.TableHash} {reading.ImportingSlots} {reading.Entries} {reading.UsedBytes}"));
+            Console.WriteLine(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"{node.View.TableHash} {reading.ImportingSlots} {reading.Entries} {reading.UsedBytes}"
+                )
+            );
         }
     }
 

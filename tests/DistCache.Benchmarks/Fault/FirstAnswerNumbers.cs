@@ -32,7 +32,9 @@ internal static class FirstAnswerNumbers
                 writes.Add(write);
             }
 
-            Console.WriteLine($"{name,-8}  first read {Measure.Spread(reads, "F1")} ms (to reach {readBound})   first write {Measure.Spread(writes, "F1")} ms (to reach {writeBound})");
+            Console.WriteLine(
+                $"{name, -8}  first read {Measure.Spread(reads, "F1")} ms (to reach {readBound})   first write {Measure.Spread(writes, "F1")} ms (to reach {writeBound})"
+            );
         }
     }
 
@@ -40,7 +42,11 @@ internal static class FirstAnswerNumbers
     {
         await Entries.FillAsync(trio.Node.Cache, Keys);
         var view = trio.Node.View;
-        var keys = Enumerable.Range(0, Keys).Select(Entries.KeyOf).Where(key => view.OwnersOf(key)[0] == FaultNode.NameOf(Victim)).ToArray();
+        var keys = Enumerable
+            .Range(0, Keys)
+            .Select(Entries.KeyOf)
+            .Where(key => view.OwnersOf(key)[0] == FaultNode.NameOf(Victim))
+            .ToArray();
         var clock = Stopwatch.StartNew();
         begin(trio);
         var read = FirstAsync(clock, keys, async key =>
@@ -65,9 +71,7 @@ internal static class FirstAnswerNumbers
                 await operation(key);
                 return clock.Elapsed.TotalMilliseconds;
             }
-            catch (DistCacheUnavailableException)
-            {
-            }
+            catch (DistCacheUnavailableException) { }
         }
 
         throw new InvalidOperationException("Nothing succeeded.");

@@ -23,7 +23,9 @@ internal static class HealNumbers
         await using var trio = await Trio.StartAsync(place, arguments);
         await Entries.FillAsync(trio.Node.Cache, Keys);
         byte value = 0;
-        foreach (var seconds in arguments.Text("cuts", "0.5,1,2,5").Split(',').Select(text => double.Parse(text, CultureInfo.InvariantCulture)))
+        foreach (
+            var seconds in arguments.Text("cuts", "0.5,1,2,5").Split(',').Select(text => double.Parse(text, CultureInfo.InvariantCulture))
+        )
         {
             List<(double Older, double WhileAgreed, double Unanswered)> rounds = [];
             for (var round = 0; round < arguments.Number("rounds", 5); round++)
@@ -31,15 +33,24 @@ internal static class HealNumbers
                 rounds.Add(await MeasureAsync(trio, network, seconds, ++value));
             }
 
-            Console.WriteLine(FormattableString.Invariant(
-                $"cut for {seconds} s: older values until {Of(round => round.Older)} ms after the link is whole, {Of(round => round.WhileAgreed)} ms after all members agree; reads without an answer until {Of(round => round.Unanswered)} ms"));
+            Console.WriteLine(
+                FormattableString.Invariant(
+                    $"cut for {seconds} s: older values until {Of(round => round.Older)} ms after the link is whole, {Of(round => round.WhileAgreed)} ms after all members agree; reads without an answer until {Of(round => round.Unanswered)} ms"
+                )
+            );
 
-            string Of(Func<(double Older, double WhileAgreed, double Unanswered), double> part) => Measure.Spread([.. rounds.Select(part)], "F0");
+            string Of(Func<(double Older, double WhileAgreed, double Unanswered), double> part) =>
+                Measure.Spread([.. rounds.Select(part)], "F0");
         }
     }
 
     /// <summary>Until when the node showed older values, how long after all agreed that was, and until when nobody answered a read; after the link was whole.</summary>
-    private static async Task<(double Older, double WhileAgreed, double Unanswered)> MeasureAsync(Trio trio, SwitchedNetwork network, double seconds, byte value)
+    private static async Task<(double Older, double WhileAgreed, double Unanswered)> MeasureAsync(
+        Trio trio,
+        SwitchedNetwork network,
+        double seconds,
+        byte value
+    )
     {
         trio.Cut(Victim);
         var cut = Stopwatch.StartNew();

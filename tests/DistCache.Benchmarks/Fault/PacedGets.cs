@@ -10,35 +10,45 @@ internal sealed class PacedGets
     private const int Callers = 4;
 
     private readonly Task _callers;
-    private readonly List<(long StartedAt, double Milliseconds)>[] _gets = [.. Enumerable.Range(0, Callers).Select(_ => new List<(long, double)>())];
+    private readonly List<(long StartedAt, double Milliseconds)>[] _gets =
+    [
+        .. Enumerable.Range(0, Callers).Select(_ => new List<(long, double)>()),
+    ];
     private volatile bool _isStopped;
     private int _failed;
 
-    public PacedGets(IBufferDistributedCache cache, int keys) => _callers = Task.WhenAll(Enumerable.Range(0, Callers).Select(caller => Task.Run(async () =>
-    {
-        var random = new Random(caller);
-        var buffer = new ArrayBufferWriter<byte>(1_000);
-        while (!_isStopped)
-        {
-            buffer.ResetWrittenCount();
-            var key = Entries.KeyOf(random.Next(keys));
-            var start = Stopwatch.GetTimestamp();
-            try
-            {
-                if (!await cache.TryGetAsync(key, buffer))
-                {
-                    Interlocked.Increment(ref _failed);
-                }
-            }
-            catch (DistCacheUnavailableException)
-            {
-                Interlocked.Increment(ref _failed);
-            }
+    public PacedGets(IBufferDistributedCache cache, int keys) =>
+        _callers = Task.WhenAll(
+            Enumerable
+                .Range(0, Callers)
+                .Select(caller =>
+                    Task.Run(async () =>
+                    {
+                        var random = new Random(caller);
+                        var buffer = new ArrayBufferWriter<byte>(1_000);
+                        while (!_isStopped)
+                        {
+                            buffer.ResetWrittenCount();
+                            var key = Entries.KeyOf(random.Next(keys));
+                            var start = Stopwatch.GetTimestamp();
+                            try
+                            {
+                                if (!await cache.TryGetAsync(key, buffer))
+                                {
+                                    Interlocked.Increment(ref _failed);
+                                }
+                            }
+                            catch (DistCacheUnavailableException)
+                            {
+                                Interlocked.Increment(ref _failed);
+                            }
 
-            _gets[caller].Add((start, Stopwatch.GetElapsedTime(start).TotalMilliseconds));
-            await Task.Delay(3);
-        }
-    })));
+                            _gets[caller].Add((start, Stopwatch.GetElapsedTime(start).TotalMilliseconds));
+                            await Task.Delay(3);
+                        }
+                    })
+                )
+        );
 
     public static async Task<PacedGetsResult> ForAsync(TimeSpan time, IBufferDistributedCache cache, int keys)
     {
@@ -58,8 +68,22 @@ internal sealed class PacedGets
     /// <summary>After <see cref="StopAsync"/>: those that began between two timestamps; failures are not told apart.</summary>
     public PacedGetsResult Between(long from, long to)
     {
-        var all = _gets.SelectMany(list => list).Where(get => get.StartedAt >= from && get.StartedAt < to).Select(get => get.Milliseconds).Order().ToArray();
-        return all.Length == 0 ? default : new PacedGetsResult(all.Length, 0, all[all.Length / 2], all[all.Length * 99 / 100], all.Count(static time => time > PacedGetsResult.SlowMilliseconds), all[^1]);
+        var all = _gets
+            .SelectMany(list => list)
+            .Where(get => get.StartedAt >= from && get.StartedAt < to)
+            .Select(get => get.Milliseconds)
+            .Order()
+            .ToArray();
+        return all.Length == 0
+            ? default
+            : new PacedGetsResult(
+                all.Length,
+                0,
+                all[all.Length / 2],
+                all[all.Length * 99 / 100],
+                all.Count(static time => time > PacedGetsResult.SlowMilliseconds),
+                all[^1]
+            );
     }
 }
 
@@ -74,6 +98,8 @@ internal readonly record struct PacedGetsResult(int Count, int Failed, double P5
     /// <summary>As long as a silent owner is waited for before the next is asked: what takes longer waited for that, or for a processor.</summary>
     public const double SlowMilliseconds = 20;
 
-    public override string ToString() => FormattableString.Invariant(
-        $"{Count:N0} gets, {Failed} failed, p50 {P50:F2} ms, p99 {P99:F2} ms, {Slow} over {SlowMilliseconds:F0} ms, longest {Longest:F1} ms");
+    public override string ToString() =>
+        FormattableString.Invariant(
+            $"{Count:N0} gets, {Failed} failed, p50 {P50:F2} ms, p99 {P99:F2} ms, {Slow} over {SlowMilliseconds:F0} ms, longest {Longest:F1} ms"
+        );
 }

@@ -25,7 +25,10 @@ internal sealed class Place
     {
         if (arguments.Text("network", "") is { Length: > 0 } name)
         {
-            var inside = new Place(new SwitchedNetwork(name, Nodes), [.. Enumerable.Range(0, Nodes).Select(index => $"{SwitchedNetwork.AddressOf(index)}:{SwitchedPort}")]);
+            var inside = new Place(
+                new SwitchedNetwork(name, Nodes),
+                [.. Enumerable.Range(0, Nodes).Select(index => $"{SwitchedNetwork.AddressOf(index)}:{SwitchedPort}")]
+            );
             EndWithStarter();
             run(inside, arguments).GetAwaiter().GetResult();
         }
@@ -37,14 +40,23 @@ internal sealed class Place
         else
         {
             using var network = new SwitchedNetwork(Nodes);
-            using var process = Start(network.LauncherOf(0), ["fault", command, $"network={network.Name}", .. arguments.Words], isAsked: true);
+            using var process = Start(
+                network.LauncherOf(0),
+                ["fault", command, $"network={network.Name}", .. arguments.Words],
+                isAsked: true
+            );
             process.WaitForExit();
         }
     }
 
     /// <summary>Starts this program again as a node.</summary>
-    public Process StartNode(int index, Arguments arguments) => Start(
-        Network?.LauncherOf(index) ?? [], ["fault", "node", $"index={index}", $"addresses={string.Join(',', Addresses)}", .. arguments.Words], isAsked: true, isAnswering: true);
+    public Process StartNode(int index, Arguments arguments) =>
+        Start(
+            Network?.LauncherOf(index) ?? [],
+            ["fault", "node", $"index={index}", $"addresses={string.Join(',', Addresses)}", .. arguments.Words],
+            isAsked: true,
+            isAnswering: true
+        );
 
     /// <summary>Ports that somebody just left may be in use for a while.</summary>
     public void Refresh() => Addresses = Network is null ? FreeAddresses() : Addresses;
@@ -52,18 +64,22 @@ internal sealed class Place
     private static string[] FreeAddresses() => [.. Peers.BenchmarkNode.FreePorts(Nodes).Select(port => $"127.0.0.1:{port}")];
 
     /// <summary>The standard input ends with the process that started this one: nothing may be left behind.</summary>
-    private static void EndWithStarter() => new Thread(static () =>
-    {
-        while (Console.In.ReadLine() is not null)
+    private static void EndWithStarter() =>
+        new Thread(static () =>
         {
-        }
+            while (Console.In.ReadLine() is not null) { }
 
-        Environment.Exit(1);
-    }) { IsBackground = true }.Start();
+            Environment.Exit(1);
+        })
+        {
+            IsBackground = true,
+        }.Start();
 
     private static Process Start(string[] launcher, string[] words, bool isAsked = false, bool isAnswering = false)
     {
         string[] all = [.. launcher, Environment.ProcessPath!, .. words];
-        return Process.Start(new ProcessStartInfo(all[0], all[1..]) { RedirectStandardInput = isAsked, RedirectStandardOutput = isAnswering })!;
+        return Process.Start(
+            new ProcessStartInfo(all[0], all[1..]) { RedirectStandardInput = isAsked, RedirectStandardOutput = isAnswering }
+        )!;
     }
 }

@@ -42,13 +42,19 @@ internal static class RestNumbers
         var processor = (used.Processor - (rest.Processor * (used.At / rest.At))) / rounds;
         var bytes = (used.Sent - (rest.Sent * (used.At / rest.At))) / rounds;
         var interval = DistCache.Replication.AntiEntropy.Interval;
-        Console.WriteLine(FormattableString.Invariant(
-            $"a round of anti-entropy, at all three nodes together, without what they do at rest: {processor.TotalMilliseconds:F2} ms of a processor, {bytes:F0} bytes; a node's share of one each {interval.TotalSeconds:F0} s: {processor / interval:P3} of a core, {bytes / interval.TotalSeconds:F0} bytes/s"));
+        Console.WriteLine(
+            FormattableString.Invariant(
+                $"a round of anti-entropy, at all three nodes together, without what they do at rest: {processor.TotalMilliseconds:F2} ms of a processor, {bytes:F0} bytes; a node's share of one each {interval.TotalSeconds:F0} s: {processor / interval:P3} of a core, {bytes / interval.TotalSeconds:F0} bytes/s"
+            )
+        );
     }
 
     /// <summary>Of all three nodes.</summary>
-    private static Use All(Trio trio) => Enumerable.Range(0, Place.Nodes).Select(index => Look(trio.ProcessOf(index)))
-        .Aggregate((sum, one) => new Use(one.At, sum.Sent + one.Sent, sum.Processor + one.Processor));
+    private static Use All(Trio trio) =>
+        Enumerable
+            .Range(0, Place.Nodes)
+            .Select(index => Look(trio.ProcessOf(index)))
+            .Aggregate((sum, one) => new Use(one.At, sum.Sent + one.Sent, sum.Processor + one.Processor));
 
     private static async Task<Use> PrintAsync(string what, Trio trio, TimeSpan time)
     {
@@ -59,8 +65,11 @@ internal static class RestNumbers
         for (var index = 0; index < Place.Nodes; index++)
         {
             var seconds = (after[index].At - before[index].At).TotalSeconds;
-            Console.WriteLine(FormattableString.Invariant(
-                $"{what}: node-{index} sends {(after[index].Sent - before[index].Sent) / seconds:F0} bytes/s, takes {(after[index].Processor - before[index].Processor).TotalSeconds / seconds:P2} of a core"));
+            Console.WriteLine(
+                FormattableString.Invariant(
+                    $"{what}: node-{index} sends {(after[index].Sent - before[index].Sent) / seconds:F0} bytes/s, takes {(after[index].Processor - before[index].Processor).TotalSeconds / seconds:P2} of a core"
+                )
+            );
         }
 
         return All(trio) - all;
@@ -69,14 +78,19 @@ internal static class RestNumbers
     /// <summary>All bytes that left by the link of the process's namespace, headers and all.</summary>
     private static Use Look(int process)
     {
-        var line = File.ReadLines($"/proc/{process}/net/dev").Select(text => text.Trim()).FirstOrDefault(text => text.StartsWith("eth0:", StringComparison.Ordinal));
-        var sent = line is null ? 0 : long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[9], System.Globalization.CultureInfo.InvariantCulture);
+        var line = File.ReadLines($"/proc/{process}/net/dev")
+            .Select(text => text.Trim())
+            .FirstOrDefault(text => text.StartsWith("eth0:", StringComparison.Ordinal));
+        var sent = line is null
+            ? 0
+            : long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[9], System.Globalization.CultureInfo.InvariantCulture);
         using var running = Process.GetProcessById(process);
         return new Use(Stopwatch.GetElapsedTime(0), sent, running.TotalProcessorTime);
     }
 
     private readonly record struct Use(TimeSpan At, long Sent, TimeSpan Processor)
     {
-        public static Use operator -(Use after, Use before) => new(after.At - before.At, after.Sent - before.Sent, after.Processor - before.Processor);
+        public static Use operator -(Use after, Use before) =>
+            new(after.At - before.At, after.Sent - before.Sent, after.Processor - before.Processor);
     }
 }

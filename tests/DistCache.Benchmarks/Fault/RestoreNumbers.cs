@@ -25,7 +25,9 @@ internal static class RestoreNumbers
             await LoseOneAsync(trio);
             clock.Restart();
             await trio.AgreeAsync(2);
-            Console.WriteLine($"Nobody reads: all copies were there {clock.Elapsed.TotalSeconds:F2} s after the table changed. {trio.Node.Reading.Entries:N0} entries here.");
+            Console.WriteLine(
+                $"Nobody reads: all copies were there {clock.Elapsed.TotalSeconds:F2} s after the table changed. {trio.Node.Reading.Entries:N0} entries here."
+            );
             return;
         }
 
@@ -40,7 +42,9 @@ internal static class RestoreNumbers
         var meanwhile = await restoring.StopAsync();
         Console.WriteLine($"detecting:  {detecting}");
         Console.WriteLine($"restoring:  {meanwhile}: p99 {meanwhile.P99 / quiet.P99:F1} x quiet (to reach 3)");
-        Console.WriteLine($"The table changed {changed.TotalSeconds:F2} s after the kill; all copies were there {(restored - changed).TotalSeconds:F2} s after that. {trio.Node.Reading.Entries:N0} entries here.");
+        Console.WriteLine(
+            $"The table changed {changed.TotalSeconds:F2} s after the kill; all copies were there {(restored - changed).TotalSeconds:F2} s after that. {trio.Node.Reading.Entries:N0} entries here."
+        );
     }
 
     /// <summary>Until the others own everything.</summary>

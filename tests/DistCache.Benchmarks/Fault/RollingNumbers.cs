@@ -38,7 +38,11 @@ internal static class RollingNumbers
         Console.WriteLine($"restarting: {restarting}");
         foreach (var (part, next) in parts.Zip(parts.Skip(1)))
         {
-            Console.WriteLine(FormattableString.Invariant($"  {part.What}, {Stopwatch.GetElapsedTime(part.At, next.At).TotalSeconds:F1} s: {gets.Between(part.At, next.At)}"));
+            Console.WriteLine(
+                FormattableString.Invariant(
+                    $"  {part.What}, {Stopwatch.GetElapsedTime(part.At, next.At).TotalSeconds:F1} s: {gets.Between(part.At, next.At)}"
+                )
+            );
         }
 
         return restarting.P99 / quiet.P99;

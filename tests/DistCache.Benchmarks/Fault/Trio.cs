@@ -99,7 +99,8 @@ internal sealed partial class Trio : IAsyncDisposable
     }
 
     /// <summary>In the eyes of the node in this process.</summary>
-    public bool IsAlive(int index) => Node.View.Members.Any(member => member.NodeName == FaultNode.NameOf(index) && member.State == MemberState.Alive);
+    public bool IsAlive(int index) =>
+        Node.View.Members.Any(member => member.NodeName == FaultNode.NameOf(index) && member.State == MemberState.Alive);
 
     public bool Owns(int count) => Node.View.Members.Count(member => member.ShareOfSlots > 0) == count;
 

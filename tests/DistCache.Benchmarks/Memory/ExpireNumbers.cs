@@ -48,8 +48,9 @@ internal static class ExpireNumbers
 
         Console.WriteLine(
             $"{tier.Statistics.Expired:N0} of {entries:N0} entries gone {gone.TotalSeconds:F1} s after the last was due; "
-            + $"{full >> 20} MiB before, {tier.Statistics.Bytes >> 20} MiB now; longest stall of a set {watch.Longest}, "
-            + $"of an idle loop {watch.LongestIdle}");
+                + $"{full >> 20} MiB before, {tier.Statistics.Bytes >> 20} MiB now; longest stall of a set {watch.Longest}, "
+                + $"of an idle loop {watch.LongestIdle}"
+        );
     }
 
     private static void Put(EntryStore tier, byte[] key, ulong clock, byte[] value, Expiration expiration) =>

@@ -17,5 +17,6 @@ internal static class KeyDraw
         return random => byRank[zipf.Next(random)];
     }
 
-    public static int[] Order(int operations, Func<Random, int> draw, Random random) => [.. Enumerable.Range(0, operations).Select(_ => draw(random))];
+    public static int[] Order(int operations, Func<Random, int> draw, Random random) =>
+        [.. Enumerable.Range(0, operations).Select(_ => draw(random))];
 }

@@ -25,10 +25,12 @@ internal static class LoadNumbers
         var seconds = Stopwatch.GetElapsedTime(started).TotalSeconds;
         var statistics = tier.Statistics;
         Console.WriteLine(
-            $"{entries:N0} entries of 16 + 32 bytes: {entries / seconds / 1e6:F2} M/s, {statistics.Entries:N0} held, {statistics.EvictedForSize:N0} evicted");
+            $"{entries:N0} entries of 16 + 32 bytes: {entries / seconds / 1e6:F2} M/s, {statistics.Entries:N0} held, {statistics.EvictedForSize:N0} evicted"
+        );
         Console.WriteLine(
             $"budget {budget >> 20} MiB, counted {statistics.Bytes >> 20} MiB, resident set grew by {(Measure.ResidentBytes() - resident) >> 20} MiB, "
-            + $"{statistics.Bytes / (double)statistics.Entries:F1} bytes an entry");
+                + $"{statistics.Bytes / (double)statistics.Entries:F1} bytes an entry"
+        );
         Console.WriteLine($"longest stall {watch.Longest}, of an idle loop {watch.LongestIdle}");
     }
 

@@ -13,7 +13,11 @@ internal static class ObjectNumbers
     public static void Run(Arguments arguments)
     {
         var (rounds, operations) = (arguments.Number("rounds", 7), arguments.Number("operations", 5_000_000));
-        using var provider = new ServiceCollection().AddLogging().AddDistCache(static _ => { }).AddDistCacheHybridCache().BuildServiceProvider();
+        using var provider = new ServiceCollection()
+            .AddLogging()
+            .AddDistCache(static _ => { })
+            .AddDistCacheHybridCache()
+            .BuildServiceProvider();
         var hybrid = provider.GetRequiredService<HybridCache>();
         using var memory = new MemoryCache(new MemoryCacheOptions());
         string[] keys = [.. Enumerable.Range(0, Keys).Select(static i => $"product:{i}")];
@@ -22,7 +26,10 @@ internal static class ObjectNumbers
             memory.Set(key, key, TimeSpan.FromHours(1));
         }
 
-        List<double> ours = [], theirs = [], factors = [], bytes = [];
+        List<double> ours = [],
+            theirs = [],
+            factors = [],
+            bytes = [];
         for (var round = -1; round < rounds; round++)
         {
             var (own, allocated) = Time(operations, i => Get(hybrid, keys[i % Keys]));
@@ -55,6 +62,9 @@ internal static class ObjectNumbers
             get(i);
         }
 
-        return (Stopwatch.GetElapsedTime(started).TotalNanoseconds / operations, (GC.GetAllocatedBytesForCurrentThread() - allocated) / (double)operations);
+        return (
+            Stopwatch.GetElapsedTime(started).TotalNanoseconds / operations,
+            (GC.GetAllocatedBytesForCurrentThread() - allocated) / (double)operations
+        );
     }
 }

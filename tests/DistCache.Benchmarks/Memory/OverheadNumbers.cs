@@ -42,7 +42,8 @@ internal static class OverheadNumbers
         var counted = side is TierSide tier ? $", counted towards the budget {tier.Tier.Statistics.Bytes / (double)entries:F1}" : "";
         Console.WriteLine(
             $"{side.Name}: {entries:N0} entries of {KeyBytes} + {valueBytes} bytes: {(growth - payload) / (double)entries:F1} bytes of overhead an entry, "
-            + $"{growth / (double)payload:F3} x payload (resident {growth / (double)entries:F1} an entry{counted})");
+                + $"{growth / (double)payload:F3} x payload (resident {growth / (double)entries:F1} an entry{counted})"
+        );
     }
 
     private static void WaitUntilGivenBack()

@@ -17,22 +17,21 @@ internal abstract class Side : IDisposable
     /// <param name="name">Of ours "cache", the public face of a node, or "tier", its memory alone.</param>
     /// <param name="budget">What ours may take.</param>
     /// <param name="shards">How many shards the tier has; 0 for as many as it chooses.</param>
-    public static Side Create(string name, long budget, int shards = 0) => name switch
-    {
-        "cache" => new CacheSide(budget),
-        "tier" => new TierSide(budget, shards),
-        "microsoft" => new MicrosoftSide(),
-        _ => throw new ArgumentException($"There is no side {name}."),
-    };
+    public static Side Create(string name, long budget, int shards = 0) =>
+        name switch
+        {
+            "cache" => new CacheSide(budget),
+            "tier" => new TierSide(budget, shards),
+            "microsoft" => new MicrosoftSide(),
+            _ => throw new ArgumentException($"There is no side {name}."),
+        };
 
     public abstract void Set(string key, byte[] value);
 
     /// <summary>Reads into a buffer, or as an array if that is all the side can do; the value's length, -1 for a miss.</summary>
     public abstract int Get(string key, byte[] buffer);
 
-    public virtual void Dispose()
-    {
-    }
+    public virtual void Dispose() { }
 
     /// <summary>Who gets a value looks at it: at its first and last byte at least.</summary>
     protected static int Consume(ReadOnlySpan<byte> value) => value[0] == value[^1] ? value.Length : 0;
@@ -100,7 +99,12 @@ internal sealed class TierSide(long budget, int shards) : Side
     {
         Span<byte> buffer = stackalloc byte[64];
         var version = new EntryVersion(_clock.Next(), 1);
-        Tier.Apply(EntryKey.Encode(key, buffer, 64), new EntryInfo(version, Expiration.None, 0, EntryFlags.None), new ReadOnlySequence<byte>(value), out _);
+        Tier.Apply(
+            EntryKey.Encode(key, buffer, 64),
+            new EntryInfo(version, Expiration.None, 0, EntryFlags.None),
+            new ReadOnlySequence<byte>(value),
+            out _
+        );
     }
 
     public override int Get(string key, byte[] buffer)

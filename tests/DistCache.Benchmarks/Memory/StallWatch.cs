@@ -24,14 +24,17 @@ internal sealed class StallWatch : IDisposable
         _control = new Thread(() =>
         {
             _idle.Start();
-            for (var last = Stopwatch.GetTimestamp(); !_isOver;)
+            for (var last = Stopwatch.GetTimestamp(); !_isOver; )
             {
                 Thread.SpinWait(20);
                 var now = Stopwatch.GetTimestamp();
                 _idle.Note(last, now);
                 last = now;
             }
-        }) { IsBackground = true };
+        })
+        {
+            IsBackground = true,
+        };
         _control.Start();
     }
 

@@ -70,7 +70,8 @@ internal static class ThroughputNumbers
 
         Console.WriteLine(
             $"{what}: {Measure.Spread(costs[0], "F0")} against {Measure.Spread(costs[1], "F0")}; ratio {Measure.Spread(ratios)}; "
-            + $"{string.Join(" against ", allocated.Select(bytes => (bytes / (double)operations / threads).ToString("F1", CultureInfo.InvariantCulture)))} bytes allocated an operation");
+                + $"{string.Join(" against ", allocated.Select(bytes => (bytes / (double)operations / threads).ToString("F1", CultureInfo.InvariantCulture)))} bytes allocated an operation"
+        );
     }
 
     /// <summary>What each thread asks for in a round.</summary>
@@ -82,11 +83,16 @@ internal static class ThroughputNumbers
     {
         var times = new TimeSpan[orders.Length];
         using var start = new Barrier(orders.Length);
-        var threads = orders.Select((order, number) => new Thread(() =>
-        {
-            start.SignalAndWait();
-            times[number] = work(order);
-        })).ToArray();
+        var threads = orders
+            .Select(
+                (order, number) =>
+                    new Thread(() =>
+                    {
+                        start.SignalAndWait();
+                        times[number] = work(order);
+                    })
+            )
+            .ToArray();
         Array.ForEach(threads, thread => thread.Start());
         Array.ForEach(threads, thread => thread.Join());
         return times.Average(time => time.TotalNanoseconds) / orders[0].Length;

@@ -12,8 +12,17 @@ internal static class TraceNumbers
 {
     private static readonly (string Trace, int Capacity)[] Cases =
     [
-        ("glimpse", 500), ("glimpse", 1_000), ("multi2", 1_000), ("multi2", 3_000), ("sprite", 500), ("sprite", 1_000),
-        ("two_pools", 100), ("two_pools", 1_000), ("loop", 512), ("web07", 512), ("web07", 2_048),
+        ("glimpse", 500),
+        ("glimpse", 1_000),
+        ("multi2", 1_000),
+        ("multi2", 3_000),
+        ("sprite", 500),
+        ("sprite", 1_000),
+        ("two_pools", 100),
+        ("two_pools", 1_000),
+        ("loop", 512),
+        ("web07", 512),
+        ("web07", 2_048),
     ];
 
     public static void Run(Arguments arguments)
@@ -23,14 +32,14 @@ internal static class TraceNumbers
         foreach (var shards in new[] { 1, arguments.Number("shards", 4) })
         {
             var gains = new List<double>();
-            Console.WriteLine($"{"trace",-10} {"entries",8} {"shards",6} {"LRU",7} {"LFU",7} {"gain",7}");
+            Console.WriteLine($"{"trace", -10} {"entries", 8} {"shards", 6} {"LRU", 7} {"LFU", 7} {"gain", 7}");
             foreach (var (trace, capacity) in Cases)
             {
                 var keys = Read(Path.Combine(folder, trace + ".txt.gz"));
                 var lru = HitRatio(keys, capacity, shards, Eviction.Lru);
                 var lfu = Enumerable.Range(0, 3).Average(_ => HitRatio(keys, capacity, shards, Eviction.Lfu));
                 gains.Add(lfu - lru);
-                Console.WriteLine($"{trace,-10} {capacity,8} {shards,6} {lru,7:F2} {lfu,7:F2} {lfu - lru,7:F2}");
+                Console.WriteLine($"{trace, -10} {capacity, 8} {shards, 6} {lru, 7:F2} {lfu, 7:F2} {lfu - lru, 7:F2}");
             }
 
             Console.WriteLine($"gain: mean {gains.Average():F2}, worst {gains.Min():F2} points");
@@ -53,7 +62,8 @@ internal static class TraceNumbers
         }
 
         throw new DirectoryNotFoundException(
-            $"There is no folder shared/traces above {Environment.CurrentDirectory} or {AppContext.BaseDirectory}. Name the one with the .txt.gz files: path=…");
+            $"There is no folder shared/traces above {Environment.CurrentDirectory} or {AppContext.BaseDirectory}. Name the one with the .txt.gz files: path=…"
+        );
     }
 
     private static List<byte[]> Read(string path)

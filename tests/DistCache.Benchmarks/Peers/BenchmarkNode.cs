@@ -31,7 +31,15 @@ internal sealed class BenchmarkNode : IDisposable
     /// <param name="nearBytes">The room for near copies; without it there are none, and each read of another node's key asks that node.</param>
     /// <param name="folder">Where it keeps its entries; null for nowhere.</param>
     public static async Task<BenchmarkNode> StartAsync(
-        int index, IReadOnlyList<int> ports, int replicas, WriteAck ack, string tls = "", ClusterProfile profile = ClusterProfile.Fast, long? nearBytes = null, string? folder = null)
+        int index,
+        IReadOnlyList<int> ports,
+        int replicas,
+        WriteAck ack,
+        string tls = "",
+        ClusterProfile profile = ClusterProfile.Fast,
+        long? nearBytes = null,
+        string? folder = null
+    )
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.ClearProviders();
@@ -76,13 +84,20 @@ internal sealed class BenchmarkNode : IDisposable
     {
         var ports = arguments.Text("ports", "").Split(',').Select(port => int.Parse(port, CultureInfo.InvariantCulture)).ToArray();
         var first = arguments.Number("index", 1);
-        var nodes = await Task.WhenAll(Enumerable.Range(first, arguments.Number("count", 1)).Select(index => StartAsync(
-            index,
-            ports,
-            arguments.Number("replicas", 0),
-            Enum.Parse<WriteAck>(arguments.Text("ack", "Majority")),
-            arguments.Text("tls", ""),
-            Enum.Parse<ClusterProfile>(arguments.Text("profile", "Fast")))));
+        var nodes = await Task.WhenAll(
+            Enumerable
+                .Range(first, arguments.Number("count", 1))
+                .Select(index =>
+                    StartAsync(
+                        index,
+                        ports,
+                        arguments.Number("replicas", 0),
+                        Enum.Parse<WriteAck>(arguments.Text("ack", "Majority")),
+                        arguments.Text("tls", ""),
+                        Enum.Parse<ClusterProfile>(arguments.Text("profile", "Fast"))
+                    )
+                )
+        );
         Console.WriteLine("ready");
 
         // Reading the console blocks, also by its asynchronous methods: not on a thread of the pool, which the node needs.
@@ -96,14 +111,28 @@ internal sealed class BenchmarkNode : IDisposable
 
     /// <summary>Starts this program again as another node.</summary>
     public static OtherNode StartProcess(
-        int index, IReadOnlyList<int> ports, int replicas, WriteAck ack, string tls = "", int count = 1, ClusterProfile profile = ClusterProfile.Fast)
+        int index,
+        IReadOnlyList<int> ports,
+        int replicas,
+        WriteAck ack,
+        string tls = "",
+        int count = 1,
+        ClusterProfile profile = ClusterProfile.Fast
+    )
     {
-        var start = new ProcessStartInfo(Environment.ProcessPath!)
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-        };
-        string[] words = ["peer", "node", $"index={index}", $"ports={string.Join(',', ports)}", $"replicas={replicas}", $"ack={ack}", $"tls={tls}", $"count={count}", $"profile={profile}"];
+        var start = new ProcessStartInfo(Environment.ProcessPath!) { RedirectStandardInput = true, RedirectStandardOutput = true };
+        string[] words =
+        [
+            "peer",
+            "node",
+            $"index={index}",
+            $"ports={string.Join(',', ports)}",
+            $"replicas={replicas}",
+            $"ack={ack}",
+            $"tls={tls}",
+            $"count={count}",
+            $"profile={profile}",
+        ];
         foreach (var word in words)
         {
             start.ArgumentList.Add(word);

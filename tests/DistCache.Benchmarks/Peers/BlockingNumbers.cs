@@ -29,9 +29,12 @@ internal static class BlockingNumbers
         for (var round = 1; round <= rounds; round++)
         {
             var awaiting = await Callers.RunAsync(callers, time, (caller, i) => node.Cache.TryGetAsync(Next(caller, i), buffers[caller]));
-            var blocking = await Callers.RunAsync(callers, time, (caller, i) => new ValueTask<bool>(node.Cache.TryGet(Next(caller, i), buffers[caller])));
+            var blocking = await Callers.RunAsync(callers, time, (caller, i) =>
+                new ValueTask<bool>(node.Cache.TryGet(Next(caller, i), buffers[caller]))
+            );
             Console.WriteLine(
-                $"round {round}, {callers} callers   awaiting {awaiting.PerSecond,9:N0} gets/s  p99 {awaiting.P99,8:N1} µs   blocking {blocking.PerSecond,9:N0} gets/s  p99 {blocking.P99,8:N1} µs   {blocking.PerSecond / awaiting.PerSecond:N2} ×");
+                $"round {round}, {callers} callers   awaiting {awaiting.PerSecond, 9:N0} gets/s  p99 {awaiting.P99, 8:N1} µs   blocking {blocking.PerSecond, 9:N0} gets/s  p99 {blocking.P99, 8:N1} µs   {blocking.PerSecond / awaiting.PerSecond:N2} ×"
+            );
         }
 
         string Next(int caller, int i)
@@ -48,25 +51,28 @@ internal static class BlockingNumbers
         var turn = 0;
         var wakes = 0L;
         var clock = Stopwatch.StartNew();
-        var threads = Enumerable.Range(0, 2).Select(own => new Thread(() =>
-        {
-            lock (gate)
+        var threads = Enumerable
+            .Range(0, 2)
+            .Select(own => new Thread(() =>
             {
-                while (clock.Elapsed < time)
+                lock (gate)
                 {
-                    if (turn == own)
+                    while (clock.Elapsed < time)
                     {
-                        turn = 1 - own;
-                        wakes++;
-                        Monitor.Pulse(gate);
+                        if (turn == own)
+                        {
+                            turn = 1 - own;
+                            wakes++;
+                            Monitor.Pulse(gate);
+                        }
+
+                        Monitor.Wait(gate, time);
                     }
 
-                    Monitor.Wait(gate, time);
+                    Monitor.PulseAll(gate);
                 }
-
-                Monitor.PulseAll(gate);
-            }
-        })).ToList();
+            }))
+            .ToList();
         threads.ForEach(thread => thread.Start());
         threads.ForEach(thread => thread.Join());
         return wakes / clock.Elapsed.TotalSeconds;

@@ -33,33 +33,39 @@ internal static class Callers
         var before = Cost.OfThisProcess();
         var clock = Stopwatch.StartNew();
         var end = Stopwatch.GetTimestamp() + (long)(time.TotalSeconds * Stopwatch.Frequency);
-        var counts = await Task.WhenAll(Enumerable.Range(0, callers).Select(caller => Task.Run(async () =>
-        {
-            for (var i = 0; ; i++)
-            {
-                var isSample = i % SampleEvery == 0;
-                var start = isSample ? Stopwatch.GetTimestamp() : 0;
-                if (start >= end)
-                {
-                    return (long)i;
-                }
+        var counts = await Task.WhenAll(
+            Enumerable
+                .Range(0, callers)
+                .Select(caller =>
+                    Task.Run(async () =>
+                    {
+                        for (var i = 0; ; i++)
+                        {
+                            var isSample = i % SampleEvery == 0;
+                            var start = isSample ? Stopwatch.GetTimestamp() : 0;
+                            if (start >= end)
+                            {
+                                return (long)i;
+                            }
 
-                if (!await operation(caller, i))
-                {
-                    throw new InvalidOperationException("A miss, where nothing was evicted.");
-                }
+                            if (!await operation(caller, i))
+                            {
+                                throw new InvalidOperationException("A miss, where nothing was evicted.");
+                            }
 
-                if (isSample)
-                {
-                    samples[caller].Add(Stopwatch.GetTimestamp() - start);
-                }
+                            if (isSample)
+                            {
+                                samples[caller].Add(Stopwatch.GetTimestamp() - start);
+                            }
 
-                if (i % YieldEvery == YieldEvery - 1)
-                {
-                    await Task.Yield();
-                }
-            }
-        })));
+                            if (i % YieldEvery == YieldEvery - 1)
+                            {
+                                await Task.Yield();
+                            }
+                        }
+                    })
+                )
+        );
         var seconds = clock.Elapsed.TotalSeconds;
         var cost = Cost.OfThisProcess() - before;
         var all = samples.SelectMany(list => list).Order().ToArray();

@@ -27,11 +27,16 @@ internal static class ChangeNumbers
         {
             foreach (var callers in new[] { 1, 32, 256 })
             {
-                var set = await Callers.RunAsync(callers, time, (caller, i) => TrueAfterAsync(node.Cache.SetAsync($"set:{((caller * 7_919) + i) % Keys}", value, options)));
+                var set = await Callers.RunAsync(callers, time, (caller, i) =>
+                    TrueAfterAsync(node.Cache.SetAsync($"set:{((caller * 7_919) + i) % Keys}", value, options))
+                );
                 var one = await Callers.RunAsync(callers, time, (_, _) => TrueAfterAsync(node.Items.IncrementAsync(hot)));
-                var many = await Callers.RunAsync(callers, time, (caller, i) => TrueAfterAsync(node.Items.IncrementAsync(keys[((caller * 7_919) + i) % Keys])));
+                var many = await Callers.RunAsync(callers, time, (caller, i) =>
+                    TrueAfterAsync(node.Items.IncrementAsync(keys[((caller * 7_919) + i) % Keys]))
+                );
                 Console.WriteLine(
-                    $"round {round}, {callers,3} callers   {set.PerSecond,9:N0} sets/s   {one.PerSecond,9:N0} increments/s of one key, p50 {one.P50,7:N1} µs, {one.PerSecond / set.PerSecond:N2} × the sets   {many.PerSecond,9:N0} of many keys, p50 {many.P50,7:N1} µs, {many.PerSecond / set.PerSecond:N2} ×");
+                    $"round {round}, {callers, 3} callers   {set.PerSecond, 9:N0} sets/s   {one.PerSecond, 9:N0} increments/s of one key, p50 {one.P50, 7:N1} µs, {one.PerSecond / set.PerSecond:N2} × the sets   {many.PerSecond, 9:N0} of many keys, p50 {many.P50, 7:N1} µs, {many.PerSecond / set.PerSecond:N2} ×"
+                );
             }
         }
     }

@@ -25,8 +25,18 @@ internal static class DashboardNumbers
     {
         var count = arguments.Number("members", 100);
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 20));
-        using var others = Process.Start(new ProcessStartInfo(Environment.ProcessPath!, ["peer", "members", $"count={count - 1}"]) { RedirectStandardInput = true, RedirectStandardOutput = true })!;
-        var ports = others.StandardOutput.ReadLine()!.Split(',').Select(static port => int.Parse(port, CultureInfo.InvariantCulture)).ToArray();
+        using var others = Process.Start(
+            new ProcessStartInfo(Environment.ProcessPath!, ["peer", "members", $"count={count - 1}"])
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+            }
+        )!;
+        var ports = others
+            .StandardOutput.ReadLine()!
+            .Split(',')
+            .Select(static port => int.Parse(port, CultureInfo.InvariantCulture))
+            .ToArray();
 
         var builder = WebApplication.CreateBuilder(["--environment=Development", "--urls=http://127.0.0.1:0"]);
         builder.Logging.ClearProviders();
@@ -38,7 +48,13 @@ internal static class DashboardNumbers
         var self = routingManager.Current.View.Self;
 
         // They own nothing, so that the node has nothing else to do with them.
-        var members = ports.Select(static (port, index) => new Member(new MemberRecord(IdentityOf(index), 0, MemberState.Alive, new PeerAddress("127.0.0.1", port), "zone-a", 1), IsSettled: false));
+        var members = ports.Select(
+            static (port, index) =>
+                new Member(
+                    new MemberRecord(IdentityOf(index), 0, MemberState.Alive, new PeerAddress("127.0.0.1", port), "zone-a", 1),
+                    IsSettled: false
+                )
+        );
         routingManager.Update(new MembershipView(self, [.. members.Append(self).OrderBy(static member => member.Name)]));
 
         // The connections, and the compiler.
@@ -61,13 +77,23 @@ internal static class DashboardNumbers
     /// <summary>The other process, until its standard input ends.</summary>
     public static async Task ServeAsync(Arguments arguments)
     {
-        var addresses = await Task.WhenAll(Enumerable.Range(0, arguments.Number("count", 99)).Select(static index =>
-        {
-            var identity = IdentityOf(index);
-            var settings = new TransportSettings(Cluster) { IsClusterNamed = true };
-            return new PeerTransport(settings, () => identity, new HybridClock(TimeProvider.System), new BusyMember(), TimeProvider.System, NullLogger.Instance)
-                .StartAsync(new PeerAddress("127.0.0.1", 0), CancellationToken.None);
-        }));
+        var addresses = await Task.WhenAll(
+            Enumerable
+                .Range(0, arguments.Number("count", 99))
+                .Select(static index =>
+                {
+                    var identity = IdentityOf(index);
+                    var settings = new TransportSettings(Cluster) { IsClusterNamed = true };
+                    return new PeerTransport(
+                        settings,
+                        () => identity,
+                        new HybridClock(TimeProvider.System),
+                        new BusyMember(),
+                        TimeProvider.System,
+                        NullLogger.Instance
+                    ).StartAsync(new PeerAddress("127.0.0.1", 0), CancellationToken.None);
+                })
+        );
         Console.WriteLine(string.Join(',', addresses.Select(static address => address.Port)));
         await Task.Factory.StartNew(Console.ReadLine, TaskCreationOptions.LongRunning);
     }
@@ -79,7 +105,7 @@ internal static class DashboardNumbers
         var reading = Task.Run(async () =>
         {
             var buffer = new byte[64 << 10];
-            for (int read; (read = await stream.ReadAsync(buffer)) > 0;)
+            for (int read; (read = await stream.ReadAsync(buffer)) > 0; )
             {
                 Interlocked.Add(ref bytes, read);
             }
@@ -97,31 +123,53 @@ internal static class DashboardNumbers
         var (cost, sent) = (Cost.OfThisProcess(), bytes());
         await Task.Delay(time);
         cost = Cost.OfThisProcess() - cost;
-        Console.WriteLine($"{when}: {cost.Processor / time.TotalSeconds:P2} of a core, {(bytes() - sent) / time.TotalSeconds / 1_000:N1} kB/s to the browser");
+        Console.WriteLine(
+            $"{when}: {cost.Processor / time.TotalSeconds:P2} of a core, {(bytes() - sent) / time.TotalSeconds / 1_000:N1} kB/s to the browser"
+        );
     }
 
     /// <summary>Says what a node under load does, with a new line in its log each time.</summary>
     private sealed class BusyMember : IPeerHandler
     {
-        private static readonly long[] Times = [.. Enumerable.Range(0, OperationRecorder.Buckets).Select(static bucket => 1_234_567L >> Math.Abs(bucket - 8))];
+        private static readonly long[] Times =
+        [
+            .. Enumerable.Range(0, OperationRecorder.Buckets).Select(static bucket => 1_234_567L >> Math.Abs(bucket - 8)),
+        ];
 
         private long _asked;
 
-        public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) => new(request switch
-        {
-            StatusRequest => Tell(),
-            RecallRequest recall => new RecallReply(recall.Number, recall.SlotMapHash),
-            SlotInventoryRequest inventory => new SlotInventoryReply(inventory.SlotMapHash, new SlotSet(), [], IsWhole: true),
-            _ => Ack.Instance,
-        });
+        public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
+            new(
+                request switch
+                {
+                    StatusRequest => Tell(),
+                    RecallRequest recall => new RecallReply(recall.Number, recall.SlotMapHash),
+                    SlotInventoryRequest inventory => new SlotInventoryReply(inventory.SlotMapHash, new SlotSet(), [], IsWhole: true),
+                    _ => Ack.Instance,
+                }
+            );
 
         private StatusReply Tell()
         {
             var asked = Interlocked.Increment(ref _asked);
             var line = new LoggedEvent(DateTimeOffset.UtcNow, 300, IsWarning: false, new string('x', 120));
             var status = new NodeStatus(
-                "0.2.0", 1_234_567, 234_567_890, 268_435_456, 0, 65_432, 12_345_678, 9_876_543, 3, 12, new NodeLoad(1_234_567, 234_567_890, 345_678), null,
-                new OperationCounts(123_456_789 + asked, 98_765_432, 12_345_678, 0, Times), asked, [line]);
+                "0.2.0",
+                1_234_567,
+                234_567_890,
+                268_435_456,
+                0,
+                65_432,
+                12_345_678,
+                9_876_543,
+                3,
+                12,
+                new NodeLoad(1_234_567, 234_567_890, 345_678),
+                null,
+                new OperationCounts(123_456_789 + asked, 98_765_432, 12_345_678, 0, Times),
+                asked,
+                [line]
+            );
             return status.ToReply();
         }
     }

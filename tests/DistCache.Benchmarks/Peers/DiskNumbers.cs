@@ -18,7 +18,12 @@ internal static class DiskNumbers
         var folder = Directory.CreateTempSubdirectory("distcache-");
         try
         {
-            await CompareSetsAsync(folder, arguments.Number("rounds", 7), TimeSpan.FromSeconds(arguments.Number("seconds", 3)), arguments.Number("sets", 10_000));
+            await CompareSetsAsync(
+                folder,
+                arguments.Number("rounds", 7),
+                TimeSpan.FromSeconds(arguments.Number("seconds", 3)),
+                arguments.Number("sets", 10_000)
+            );
             await RestartAsync(folder, arguments.Number("restarts", 3), arguments.Number("entries", 1_000_000));
         }
         finally
@@ -46,7 +51,8 @@ internal static class DiskNumbers
                 times.Add(with.P50 / without.P50);
                 costs.Add(with.Processor / without.Processor);
                 Console.WriteLine(
-                    $"round {round}   without a folder {without.PerSecond,7:N0} sets/s, p50 {without.P50,6:N0} µs, p99 {without.P99,7:N0} µs, processors {without.Processor,3:N0} µs each   with one {with.PerSecond,7:N0} sets/s, p50 {with.P50,6:N0} µs, p99 {with.P99,7:N0} µs, processors {with.Processor,3:N0} µs each");
+                    $"round {round}   without a folder {without.PerSecond, 7:N0} sets/s, p50 {without.P50, 6:N0} µs, p99 {without.P99, 7:N0} µs, processors {without.Processor, 3:N0} µs each   with one {with.PerSecond, 7:N0} sets/s, p50 {with.P50, 6:N0} µs, p99 {with.P99, 7:N0} µs, processors {with.Processor, 3:N0} µs each"
+                );
             }
         }
 
@@ -54,7 +60,11 @@ internal static class DiskNumbers
     }
 
     /// <summary>Sets begin on schedule, however long the earlier ones take.</summary>
-    private static async Task<(double PerSecond, double P50, double P99, double Processor)> SetAsync(BenchmarkNode node, TimeSpan time, int perSecond)
+    private static async Task<(double PerSecond, double P50, double P99, double Processor)> SetAsync(
+        BenchmarkNode node,
+        TimeSpan time,
+        int perSecond
+    )
     {
         var times = new ConcurrentBag<double>();
         List<Task> sets = [];
@@ -62,7 +72,7 @@ internal static class DiskNumbers
         var clock = Stopwatch.StartNew();
         while (clock.Elapsed < time)
         {
-            for (var due = (int)(clock.Elapsed.TotalSeconds * perSecond); sets.Count < due;)
+            for (var due = (int)(clock.Elapsed.TotalSeconds * perSecond); sets.Count < due; )
             {
                 sets.Add(SetOneAsync(sets.Count));
             }
@@ -109,12 +119,20 @@ internal static class DiskNumbers
                 missing += await node.Cache.GetAsync(Key(i)) is null ? 1 : 0;
             }
 
-            Console.WriteLine($"restart {restart} with {entries:N0} entries of 16 + 100 bytes: {seconds:F1} s until it answers, {missing:N0} missing");
+            Console.WriteLine(
+                $"restart {restart} with {entries:N0} entries of 16 + 100 bytes: {seconds:F1} s until it answers, {missing:N0} missing"
+            );
         }
     }
 
     private static Task<BenchmarkNode> StartAsync(int index, int[] ports, DirectoryInfo? folder = null) =>
-        BenchmarkNode.StartAsync(index, ports, replicas: 1, WriteAck.All, folder: folder is null ? null : Path.Combine(folder.FullName, $"{index}"));
+        BenchmarkNode.StartAsync(
+            index,
+            ports,
+            replicas: 1,
+            WriteAck.All,
+            folder: folder is null ? null : Path.Combine(folder.FullName, $"{index}")
+        );
 
     private static string Key(int i) => string.Create(CultureInfo.InvariantCulture, $"key:{i:D12}");
 }

@@ -19,6 +19,7 @@ internal static class IdleNumbers
         await Task.Delay(time);
         (here, there) = (Cost.OfThisProcess() - here, others.Cost() - there);
         Console.WriteLine(
-            $"{Others + 1} nodes, idle: the node here {here.Processor / time.TotalSeconds:P2} of a core and {here.Bytes / time.TotalSeconds:N0} B/s allocated; each of {Others} in the other process {there.Processor / time.TotalSeconds / Others:P2}");
+            $"{Others + 1} nodes, idle: the node here {here.Processor / time.TotalSeconds:P2} of a core and {here.Bytes / time.TotalSeconds:N0} B/s allocated; each of {Others} in the other process {there.Processor / time.TotalSeconds / Others:P2}"
+        );
     }
 }

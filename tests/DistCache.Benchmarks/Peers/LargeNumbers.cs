@@ -19,7 +19,10 @@ internal static class LargeNumbers
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 0, WriteAck.Majority);
         await node.WaitForOwnersAsync(2);
         var keys = await GetNumbers.FillAsync(node);
-        var large = Enumerable.Range(0, int.MaxValue).Select(i => $"large:{i}").First(key => node.Cluster.View.OwnersOf(key)[0] == "node-1");
+        var large = Enumerable
+            .Range(0, int.MaxValue)
+            .Select(i => $"large:{i}")
+            .First(key => node.Cluster.View.OwnersOf(key)[0] == "node-1");
         for (var round = 1; round <= rounds; round++)
         {
             var without = await GetAsync(node, keys, callers, time);
@@ -29,7 +32,8 @@ internal static class LargeNumbers
             await stop.CancelAsync();
             var moved = await moving;
             Console.WriteLine(
-                $"round {round}, {callers} callers   without {without.PerSecond,9:N0} gets/s  p50 {without.P50,6:N1}  p99 {without.P99,7:N1} µs   while {moved.Count} × 64 MiB moved at {moved.Bytes / time.TotalSeconds / 1e6:N0} MB/s   {with.PerSecond,9:N0} gets/s  p50 {with.P50,6:N1}  p99 {with.P99,7:N1} µs   p99 {with.P99 / without.P99:N2} ×");
+                $"round {round}, {callers} callers   without {without.PerSecond, 9:N0} gets/s  p50 {without.P50, 6:N1}  p99 {without.P99, 7:N1} µs   while {moved.Count} × 64 MiB moved at {moved.Bytes / time.TotalSeconds / 1e6:N0} MB/s   {with.PerSecond, 9:N0} gets/s  p50 {with.P50, 6:N1}  p99 {with.P99, 7:N1} µs   p99 {with.P99 / without.P99:N2} ×"
+            );
         }
 
         Console.WriteLine($"resident here {Measure.ResidentBytes() >> 20} MiB");

@@ -22,7 +22,10 @@ internal static class NearNumbers
     {
         var rounds = arguments.Number("rounds", 7);
         var time = TimeSpan.FromMilliseconds(arguments.Number("milliseconds", 1_000));
-        using var redis = RedisSide.TryStart() ?? throw new InvalidOperationException("There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\".");
+        using var redis = RedisSide.TryStart()
+            ?? throw new InvalidOperationException(
+                "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
+            );
         await using var services = redis.CreateClient();
         var theirs = services.GetRequiredService<IDistributedCache>();
         foreach (var (count, room) in Cases)
@@ -33,7 +36,8 @@ internal static class NearNumbers
             using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 1, WriteAck.Majority, nearBytes: room);
             await node.WaitForOwnersAsync(3);
             var ours = (IDistributedCache)node.Cache;
-            var keys = Enumerable.Range(0, int.MaxValue)
+            var keys = Enumerable
+                .Range(0, int.MaxValue)
                 .Select(static i => string.Create(CultureInfo.InvariantCulture, $"key:{i:D12}"))
                 .Where(key => !node.Cluster.View.OwnersOf(key).Contains("node-0"))
                 .Take(count)
@@ -47,7 +51,9 @@ internal static class NearNumbers
             // The first reads of a node lead to a lease, and the next ones to copies.
             for (var pass = 0; pass < 2; pass++)
             {
-                await Parallel.ForEachAsync(keys, new ParallelOptions { MaxDegreeOfParallelism = 256 }, async (key, _) => await GetAsync(ours, key));
+                await Parallel.ForEachAsync(keys, new ParallelOptions { MaxDegreeOfParallelism = 256 }, async (key, _) =>
+                    await GetAsync(ours, key)
+                );
             }
 
             var (zipf, random) = (new Zipf(count, 0.99), new Random(1));
@@ -64,11 +70,15 @@ internal static class NearNumbers
                     if (round > 0)
                     {
                         ratios.Add(result.PerSecond / redisResult.PerSecond);
-                        Console.WriteLine($"round {round}, {callers,3} callers   {result.PerSecond,9:N0} gets/s   p50 {result.P50,7:N1} µs   p99 {result.P99,8:N1} µs   Redis {redisResult.PerSecond,9:N0} gets/s   p50 {redisResult.P50,7:N1} µs   p99 {redisResult.P99,8:N1} µs");
+                        Console.WriteLine(
+                            $"round {round}, {callers, 3} callers   {result.PerSecond, 9:N0} gets/s   p50 {result.P50, 7:N1} µs   p99 {result.P99, 8:N1} µs   Redis {redisResult.PerSecond, 9:N0} gets/s   p50 {redisResult.P50, 7:N1} µs   p99 {redisResult.P99, 8:N1} µs"
+                        );
                     }
                 }
 
-                Console.WriteLine($"{count} keys, room for {room >> 20} MiB of copies, {callers} callers: {Measure.Spread(ratios)} × Redis");
+                Console.WriteLine(
+                    $"{count} keys, room for {room >> 20} MiB of copies, {callers} callers: {Measure.Spread(ratios)} × Redis"
+                );
             }
 
             string KeyOf(int caller, int i) => drawn[((caller * 7_919) + i) % ManyDraws];

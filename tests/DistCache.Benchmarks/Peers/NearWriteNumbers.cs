@@ -25,7 +25,8 @@ internal static class NearWriteNumbers
         using var reader = await BenchmarkNode.StartAsync(3, ports, replicas: 1, WriteAck.Majority, nearBytes: CopyBytes);
         await writer.WaitForOwnersAsync(4);
         await reader.WaitForOwnersAsync(4);
-        var keys = Enumerable.Range(0, int.MaxValue)
+        var keys = Enumerable
+            .Range(0, int.MaxValue)
             .Select(static i => string.Create(CultureInfo.InvariantCulture, $"key:{i:D12}"))
             .Where(key => writer.Cluster.View.OwnersOf(key).All(owner => owner is "node-0" or "node-1"))
             .Take(Keys)
@@ -45,7 +46,9 @@ internal static class NearWriteNumbers
             // The first round warms both up.
             if (round > 0)
             {
-                Console.WriteLine($"round {round}   nobody has copies: p50 {alone.P50,7:N1} µs   p99 {alone.P99,8:N1} µs   another node has: p50 {copied.P50,7:N1} µs   p99 {copied.P99,8:N1} µs");
+                Console.WriteLine(
+                    $"round {round}   nobody has copies: p50 {alone.P50, 7:N1} µs   p99 {alone.P99, 8:N1} µs   another node has: p50 {copied.P50, 7:N1} µs   p99 {copied.P99, 8:N1} µs"
+                );
             }
         }
     }

@@ -14,7 +14,10 @@ internal static class RedisPortNumbers
     {
         // As redis-benchmark does by itself.
         var valueBytes = arguments.Number("bytes", 3);
-        using var redis = RedisSide.TryStart() ?? throw new InvalidOperationException("There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\".");
+        using var redis = RedisSide.TryStart()
+            ?? throw new InvalidOperationException(
+                "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
+            );
         var port = BenchmarkNode.FreePorts(1)[0];
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.ClearProviders();
@@ -23,7 +26,8 @@ internal static class RedisPortNumbers
         await host.StartAsync();
         foreach (var (pipelined, requests) in new[] { (1, 200_000), (16, 1_000_000) })
         {
-            List<double> sets = [], gets = [];
+            List<double> sets = [],
+                gets = [];
             for (var round = 0; round <= arguments.Number("rounds", 7); round++)
             {
                 var theirs = RedisSide.Benchmark(redis.Port, Clients, requests, pipelined, valueBytes);
@@ -34,7 +38,9 @@ internal static class RedisPortNumbers
                 {
                     sets.Add(ours.Sets / theirs.Sets);
                     gets.Add(ours.Gets / theirs.Gets);
-                    Console.WriteLine($"-P {pipelined,2}, round {round}   {ours.Sets,9:N0} sets/s   {ours.Gets,9:N0} gets/s   redis-server {theirs.Sets,9:N0} sets/s   {theirs.Gets,9:N0} gets/s");
+                    Console.WriteLine(
+                        $"-P {pipelined, 2}, round {round}   {ours.Sets, 9:N0} sets/s   {ours.Gets, 9:N0} gets/s   redis-server {theirs.Sets, 9:N0} sets/s   {theirs.Gets, 9:N0} gets/s"
+                    );
                 }
             }
 

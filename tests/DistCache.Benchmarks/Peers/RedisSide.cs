@@ -30,10 +30,12 @@ internal sealed partial class RedisSide : IDisposable
         var port = BenchmarkNode.FreePorts(1)[0];
         try
         {
-            var server = Process.Start(new ProcessStartInfo("redis-server", $"--port {port} --bind 127.0.0.1 --save \"\" --appendonly no")
-            {
-                RedirectStandardOutput = true,
-            })!;
+            var server = Process.Start(
+                new ProcessStartInfo("redis-server", $"--port {port} --bind 127.0.0.1 --save \"\" --appendonly no")
+                {
+                    RedirectStandardOutput = true,
+                }
+            )!;
             server.OutputDataReceived += static (_, _) => { };
             server.BeginOutputReadLine();
             for (var i = 0; i < 100; i++)
@@ -74,18 +76,23 @@ internal sealed partial class RedisSide : IDisposable
     /// <summary>Sets and gets a second at any Redis port of this machine, by <c>redis-benchmark</c>.</summary>
     public static (double Sets, double Gets) Benchmark(int port, int clients, int requests, int pipelined, int valueBytes)
     {
-        using var process = Process.Start(new ProcessStartInfo(
-            "redis-benchmark", $"-p {port} -c {clients} -n {requests} -P {pipelined} -d {valueBytes} -r 10000 -t set,get -q")
-        {
-            RedirectStandardOutput = true,
-        })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(
+                "redis-benchmark",
+                $"-p {port} -c {clients} -n {requests} -P {pipelined} -d {valueBytes} -r 10000 -t set,get -q"
+            )
+            {
+                RedirectStandardOutput = true,
+            }
+        )!;
         var output = process.StandardOutput.ReadToEnd();
         process.WaitForExit();
         return (Last("SET"), Last("GET"));
 
-        double Last(string command) => RateLine().Matches(output).LastOrDefault(match => match.Groups[1].Value == command) is { } match
-            ? double.Parse(match.Groups[2].Value, CultureInfo.InvariantCulture)
-            : throw new InvalidOperationException($"redis-benchmark said: {output}");
+        double Last(string command) =>
+            RateLine().Matches(output).LastOrDefault(match => match.Groups[1].Value == command) is { } match
+                ? double.Parse(match.Groups[2].Value, CultureInfo.InvariantCulture)
+                : throw new InvalidOperationException($"redis-benchmark said: {output}");
     }
 
     /// <summary>The median time of a get of 1 KiB by one caller with its own socket, in microseconds.</summary>
@@ -119,7 +126,7 @@ internal sealed partial class RedisSide : IDisposable
     {
         Span<byte> reply = stackalloc byte[2_048];
         socket.Send(request);
-        for (var received = 0; received < replyLength;)
+        for (var received = 0; received < replyLength; )
         {
             var count = socket.Receive(reply);
             if (count == 0)

@@ -44,10 +44,12 @@ internal static class SetNumbers
                 });
                 var (before, beforeThird) = (second.Cost(), third.Cost());
                 var set = await Callers.RunAsync(callers, time, (caller, i) =>
-                    TrueAfterAsync(node.Cache.SetAsync(keys[((caller * 7_919) + i) % keys.Length], value, options)));
+                    TrueAfterAsync(node.Cache.SetAsync(keys[((caller * 7_919) + i) % keys.Length], value, options))
+                );
                 var others = (second.Cost() - before) + (third.Cost() - beforeThird);
                 Console.WriteLine(
-                    $"round {round}, {callers,3} callers   {get.PerSecond,9:N0} gets/s   {set.PerSecond,9:N0} sets/s   p50 {set.P50,7:N1} µs   p99 {set.P99,8:N1} µs   {set.BytesPerOperation,5:N0} B/set here  {(double)others.Bytes / set.Count,5:N0} B/set there   {set.Cost.Processor * 1e6 / set.Count,5:N1} + {others.Processor * 1e6 / set.Count,5:N1} µs of a processor   {set.PerSecond / get.PerSecond:N2} × the gets");
+                    $"round {round}, {callers, 3} callers   {get.PerSecond, 9:N0} gets/s   {set.PerSecond, 9:N0} sets/s   p50 {set.P50, 7:N1} µs   p99 {set.P99, 8:N1} µs   {set.BytesPerOperation, 5:N0} B/set here  {(double)others.Bytes / set.Count, 5:N0} B/set there   {set.Cost.Processor * 1e6 / set.Count, 5:N1} + {others.Processor * 1e6 / set.Count, 5:N1} µs of a processor   {set.PerSecond / get.PerSecond:N2} × the gets"
+                );
             }
         }
     }

@@ -15,7 +15,11 @@ internal static class TlsNumbers
     {
         var rounds = arguments.Number("rounds", 3);
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 3));
-        var callerCounts = arguments.Text("callers", "1,32,256").Split(',').Select(text => int.Parse(text, CultureInfo.InvariantCulture)).ToArray();
+        var callerCounts = arguments
+            .Text("callers", "1,32,256")
+            .Split(',')
+            .Select(text => int.Parse(text, CultureInfo.InvariantCulture))
+            .ToArray();
         var folder = Directory.CreateTempSubdirectory("distcache-tls-").FullName;
         try
         {
@@ -29,7 +33,8 @@ internal static class TlsNumbers
                     var without = await plain.GetAsync(callers, time);
                     var with = await secure.GetAsync(callers, time);
                     Console.WriteLine(
-                        $"  {callers,3} callers   plain {without.PerSecond,10:N0} gets/s  p50 {without.P50,7:N1} µs   TLS {with.PerSecond,10:N0} gets/s  p50 {with.P50,7:N1} µs   TLS costs {1 - (with.PerSecond / without.PerSecond),6:P1}");
+                        $"  {callers, 3} callers   plain {without.PerSecond, 10:N0} gets/s  p50 {without.P50, 7:N1} µs   TLS {with.PerSecond, 10:N0} gets/s  p50 {with.P50, 7:N1} µs   TLS costs {1 - (with.PerSecond / without.PerSecond), 6:P1}"
+                    );
                 }
             }
         }

@@ -21,9 +21,16 @@ internal static class VersusNumbers
     {
         var rounds = arguments.Number("rounds", 7);
         var time = TimeSpan.FromMilliseconds(arguments.Number("milliseconds", 1_000));
-        var callerCounts = arguments.Text("callers", "1,32,256").Split(',').Select(static count => int.Parse(count, CultureInfo.InvariantCulture)).ToArray();
+        var callerCounts = arguments
+            .Text("callers", "1,32,256")
+            .Split(',')
+            .Select(static count => int.Parse(count, CultureInfo.InvariantCulture))
+            .ToArray();
         var only = arguments.Text("only", "sets,gets").Split(',');
-        using var redis = RedisSide.TryStart() ?? throw new InvalidOperationException("There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\".");
+        using var redis = RedisSide.TryStart()
+            ?? throw new InvalidOperationException(
+                "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
+            );
         await using var services = redis.CreateClient();
         var theirs = services.GetRequiredService<IDistributedCache>();
 
@@ -39,7 +46,8 @@ internal static class VersusNumbers
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: nodes - 2, WriteAck.Majority);
         await node.WaitForOwnersAsync(nodes);
         var ours = (IDistributedCache)node.Cache;
-        var keys = Enumerable.Range(0, int.MaxValue)
+        var keys = Enumerable
+            .Range(0, int.MaxValue)
             .Select(static i => string.Create(CultureInfo.InvariantCulture, $"key:{i:D12}"))
             .Where(key => !node.Cluster.View.OwnersOf(key).Contains("node-0"))
             .Take(Keys)
@@ -63,8 +71,12 @@ internal static class VersusNumbers
                     // The first round warms both up.
                     if (round > 0)
                     {
-                        (ratios.TryGetValue((name, callers), out var list) ? list : ratios[(name, callers)] = []).Add(result.PerSecond / redisResult.PerSecond);
-                        Console.WriteLine($"round {round}, {callers,3} callers   {result.PerSecond,9:N0} {name}/s   p50 {result.P50,7:N1} µs   p99 {result.P99,8:N1} µs   Redis {redisResult.PerSecond,9:N0} {name}/s   p50 {redisResult.P50,7:N1} µs   p99 {redisResult.P99,8:N1} µs");
+                        (ratios.TryGetValue((name, callers), out var list) ? list : ratios[(name, callers)] = []).Add(
+                            result.PerSecond / redisResult.PerSecond
+                        );
+                        Console.WriteLine(
+                            $"round {round}, {callers, 3} callers   {result.PerSecond, 9:N0} {name}/s   p50 {result.P50, 7:N1} µs   p99 {result.P99, 8:N1} µs   Redis {redisResult.PerSecond, 9:N0} {name}/s   p50 {redisResult.P50, 7:N1} µs   p99 {redisResult.P99, 8:N1} µs"
+                        );
                     }
                 }
             }
@@ -72,7 +84,7 @@ internal static class VersusNumbers
 
         foreach (var ((operation, callers), list) in ratios)
         {
-            Console.WriteLine($"{operation}, {callers,3} callers: {Measure.Spread(list)} × Redis");
+            Console.WriteLine($"{operation}, {callers, 3} callers: {Measure.Spread(list)} × Redis");
         }
     }
 

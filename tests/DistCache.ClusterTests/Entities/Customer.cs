@@ -9,9 +9,7 @@ internal sealed class Customer
 
     public Customer(int id, string name, Address address) => (Id, Name, Address) = (id, name, address);
 
-    private Customer()
-    {
-    }
+    private Customer() { }
 
     public int Id { get; private set; }
 
@@ -41,9 +39,7 @@ internal sealed class Purchase
 {
     internal Purchase(Customer customer, string article, decimal price) => (Customer, Article, Price) = (customer, article, price);
 
-    private Purchase()
-    {
-    }
+    private Purchase() { }
 
     /// <summary>Given by the database.</summary>
     public long Id { get; private set; }

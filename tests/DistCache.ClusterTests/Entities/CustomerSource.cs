@@ -8,8 +8,11 @@ internal sealed class CustomerContext(DbContextOptions<CustomerContext> options)
 {
     public DbSet<Customer> Customers => Set<Customer>();
 
-    public Task<Customer?> ReadAsync(int id, CancellationToken cancellationToken) => Customers
-        .AsNoTracking().Include(static customer => customer.Purchases).SingleOrDefaultAsync(customer => customer.Id == id, cancellationToken);
+    public Task<Customer?> ReadAsync(int id, CancellationToken cancellationToken) =>
+        Customers
+            .AsNoTracking()
+            .Include(static customer => customer.Purchases)
+            .SingleOrDefaultAsync(customer => customer.Id == id, cancellationToken);
 
     protected override void OnModelCreating(ModelBuilder modelBuilder)
     {
@@ -31,7 +34,8 @@ internal sealed class CustomerSource(CustomerContext database, SaveFaults faults
 {
     public const string CreateVersions = """CREATE TABLE versions (id integer PRIMARY KEY, version text COLLATE "C" NOT NULL)""";
 
-    public async ValueTask<Customer?> LoadAsync(int key, CancellationToken cancellationToken) => await database.ReadAsync(key, cancellationToken);
+    public async ValueTask<Customer?> LoadAsync(int key, CancellationToken cancellationToken) =>
+        await database.ReadAsync(key, cancellationToken);
 
     public ValueTask SaveAsync(int key, Customer value, CacheVersion version, CancellationToken cancellationToken) =>
         ReplaceAsync(key, value, version, cancellationToken);
@@ -55,7 +59,8 @@ internal sealed class CustomerSource(CustomerContext database, SaveFaults faults
             INSERT INTO versions VALUES ({key}, {version.ToString()})
             ON CONFLICT (id) DO UPDATE SET version = excluded.version WHERE versions.version < excluded.version
             """,
-            cancellationToken);
+            cancellationToken
+        );
         if (raised == 0)
         {
             return;

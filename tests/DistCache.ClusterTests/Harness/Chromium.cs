@@ -16,7 +16,12 @@ internal sealed class Chromium : IAsyncDisposable
     /// <summary>So that it asks nothing of the network.</summary>
     private static readonly string[] Switches =
     [
-        "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
+        "--disable-gpu",
+        "--disable-quic",
+        "--no-first-run",
+        "--disable-background-networking",
+        "--disable-component-update",
+        "--disable-sync",
     ];
 
     private readonly IPlaywright _playwright;
@@ -30,14 +35,27 @@ internal sealed class Chromium : IAsyncDisposable
     {
         var program = Environment.GetEnvironmentVariable("CHROMIUM") is { Length: > 0 } named
             ? named
-            : (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).SelectMany(static folder => Names.Select(name => Path.Combine(folder, name))).FirstOrDefault(File.Exists);
+            : (Environment.GetEnvironmentVariable("PATH") ?? "")
+                .Split(Path.PathSeparator)
+                .SelectMany(static folder => Names.Select(name => Path.Combine(folder, name)))
+                .FirstOrDefault(File.Exists);
         if (program is null)
         {
             Assert.Ignore("There is no Chromium on the PATH, and CHROMIUM names none.");
         }
 
         var playwright = await Playwright.CreateAsync();
-        return new Chromium(playwright, await playwright.Chromium.LaunchAsync(new() { ExecutablePath = program, Args = Switches, Timeout = PatienceMilliseconds }));
+        return new Chromium(
+            playwright,
+            await playwright.Chromium.LaunchAsync(
+                new()
+                {
+                    ExecutablePath = program,
+                    Args = Switches,
+                    Timeout = PatienceMilliseconds,
+                }
+            )
+        );
     }
 
     public static async Task TakePictureAsync(IPage page, string name)

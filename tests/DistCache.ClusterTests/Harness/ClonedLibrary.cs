@@ -33,19 +33,38 @@ internal sealed class ClonedLibrary : IDisposable
         await DotNet.PackAsync(Project, Feed, _version);
     }
 
-    public Task PackRedisAsync() => DotNet.PackAsync(Path.Combine(Root, "src", "DistCache.Redis", "DistCache.Redis.csproj"), Feed, _version);
+    public Task PackRedisAsync() =>
+        DotNet.PackAsync(Path.Combine(Root, "src", "DistCache.Redis", "DistCache.Redis.csproj"), Feed, _version);
 
     /// <summary>The value that MSBuild computes for a property of a project in the clone.</summary>
     public async Task<string> ReadPropertyAsync(string project, string name) =>
-        (await DotNet.RunAsync(DotNet.Program, ["msbuild", Path.Combine(Root, project), $"-getProperty:{name}", "-nodeReuse:false"])).Output.Trim();
+        (
+            await DotNet.RunAsync(DotNet.Program, ["msbuild", Path.Combine(Root, project), $"-getProperty:{name}", "-nodeReuse:false"])
+        ).Output.Trim();
 
     /// <summary>What the package brings into an application: names and lowest versions.</summary>
     public IEnumerable<string> ReadDependencies(string name = "DistCache")
     {
         using var package = ZipFile.OpenRead(Path.Combine(Feed, $"{name}.{_version}.nupkg"));
-        using var specification = package.Entries.Single(static entry => entry.FullName.EndsWith(".nuspec", StringComparison.Ordinal)).Open();
-        return [.. XDocument.Load(specification).Descendants().Where(static element => element.Name.LocalName is "dependency" or "frameworkReference")
-            .Select(static element => string.Join(' ', element.Attributes().Where(static attribute => attribute.Name != "exclude").Select(static attribute => attribute.Value)))];
+        using var specification = package
+            .Entries.Single(static entry => entry.FullName.EndsWith(".nuspec", StringComparison.Ordinal))
+            .Open();
+        return
+        [
+            .. XDocument
+                .Load(specification)
+                .Descendants()
+                .Where(static element => element.Name.LocalName is "dependency" or "frameworkReference")
+                .Select(static element =>
+                    string.Join(
+                        ' ',
+                        element
+                            .Attributes()
+                            .Where(static attribute => attribute.Name != "exclude")
+                            .Select(static attribute => attribute.Value)
+                    )
+                ),
+        ];
     }
 
     /// <summary>An application that refers to the project in the clone.</summary>
@@ -55,11 +74,13 @@ internal sealed class ClonedLibrary : IDisposable
     /// An application that takes the package from a local folder. It is unpacked in a folder of its own, so that nothing of it stays in the user's package cache. That
     /// cache has the packages that the library itself needs, because these tests were built with them.
     /// </summary>
-    public ReadmeSample ReferToPackage() => new(
-        $"""<PackageReference Include="DistCache" Version="{_version}" />""",
-        $"-p:RestoreSources={Feed}",
-        $"-p:RestorePackagesPath={Path.Combine(_folder.FullName, "packages")}",
-        $"-p:RestoreFallbackFolders={DotNet.PackageCache}");
+    public ReadmeSample ReferToPackage() =>
+        new(
+            $"""<PackageReference Include="DistCache" Version="{_version}" />""",
+            $"-p:RestoreSources={Feed}",
+            $"-p:RestorePackagesPath={Path.Combine(_folder.FullName, "packages")}",
+            $"-p:RestoreFallbackFolders={DotNet.PackageCache}"
+        );
 
     public void Dispose() => _folder.Delete(recursive: true);
 }

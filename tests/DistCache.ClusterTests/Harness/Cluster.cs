@@ -95,14 +95,14 @@ internal sealed class Cluster : IAsyncDisposable
     }
 
     public string[] SettingsOf(int index) =>
-    [
-        "--DistCache:Cluster:Name=cluster-tests",
-        "--DistCache:Cluster:Profile=Fast",
-        $"--DistCache:Cluster:NodeName={NameOf(index)}",
-        $"--DistCache:Cluster:Listen={_addresses[index]}",
-        .. _addresses.Select((address, seed) => $"--DistCache:Cluster:Seeds:{seed}={address}"),
-        .. _settings.Select(setting => setting.Replace(Self, NameOf(index), StringComparison.Ordinal)),
-    ];
+        [
+            "--DistCache:Cluster:Name=cluster-tests",
+            "--DistCache:Cluster:Profile=Fast",
+            $"--DistCache:Cluster:NodeName={NameOf(index)}",
+            $"--DistCache:Cluster:Listen={_addresses[index]}",
+            .. _addresses.Select((address, seed) => $"--DistCache:Cluster:Seeds:{seed}={address}"),
+            .. _settings.Select(setting => setting.Replace(Self, NameOf(index), StringComparison.Ordinal)),
+        ];
 
     /// <summary>
     /// The running nodes see each other alive, in the same lives, and nobody else, own by one table, and have fetched what they own.
@@ -110,7 +110,8 @@ internal sealed class Cluster : IAsyncDisposable
     /// <param name="areAllOwners">
     /// Each has a share of the table too; not so after repeated faults, since a member that died twice owns nothing until it has been quiet.
     /// </param>
-    public Task WaitUntilAgreedAsync(bool areAllOwners = true) => WaitUntilAsync("the nodes agree", () => IsAgreedAsync(areAllOwners), AgreeTimeout);
+    public Task WaitUntilAgreedAsync(bool areAllOwners = true) =>
+        WaitUntilAsync("the nodes agree", () => IsAgreedAsync(areAllOwners), AgreeTimeout);
 
     public async Task<bool> IsAgreedAsync(bool areAllOwners = true)
     {
@@ -119,19 +120,23 @@ internal sealed class Cluster : IAsyncDisposable
         var views = await Task.WhenAll(running.Select(index => this[index].ViewAsync()));
         return views.Select(view => view.TableHash).Distinct().Count() == 1
             && views.Select(view => string.Join(' ', view.Alive.Select(member => member.Incarnation))).Distinct().Count() == 1
-            && views.All(view => !view.IsImporting
+            && views.All(view =>
+                !view.IsImporting
                 && view.Alive.Select(member => member.Name).Order(StringComparer.Ordinal).SequenceEqual(names)
-                && view.Members.All(member => member.State == MemberState.Alive ? !areAllOwners || member.Share > 0 : member.Share == 0));
+                && view.Members.All(member => member.State == MemberState.Alive ? !areAllOwners || member.Share > 0 : member.Share == 0)
+            );
     }
 
     /// <summary>
     /// Every entry has all its copies where they belong, and whichever node is killed next takes none with it. On a busy machine an owner may
     /// have been passed over, and a write is acknowledged with the copies of those who can be reached.
     /// </summary>
-    public Task WaitUntilSafeAsync() => WaitUntilAsync(
-        "each node may stop",
-        async () => (await Task.WhenAll(Running.Select(index => this[index].IsSafeToStopAsync()))).All(isSafe => isSafe),
-        AgreeTimeout);
+    public Task WaitUntilSafeAsync() =>
+        WaitUntilAsync(
+            "each node may stop",
+            async () => (await Task.WhenAll(Running.Select(index => this[index].IsSafeToStopAsync()))).All(isSafe => isSafe),
+            AgreeTimeout
+        );
 
     /// <summary>
     /// For what only prepares, or looks at the end: a call that ran out of time, as the first of a process may on a busy machine, is made
@@ -139,13 +144,14 @@ internal sealed class Cluster : IAsyncDisposable
     /// </summary>
     public static async Task<T> UntilAnsweredAsync<T>(Func<Task<T>> call)
     {
-        for (var clock = Stopwatch.StartNew(); ;)
+        for (var clock = Stopwatch.StartNew(); ; )
         {
             try
             {
                 return await call();
             }
-            catch (NodeErrorException e) when (clock.Elapsed < AgreeTimeout && e.Message.StartsWith(nameof(DistCacheUnavailableException), StringComparison.Ordinal))
+            catch (NodeErrorException e)
+                when (clock.Elapsed < AgreeTimeout && e.Message.StartsWith(nameof(DistCacheUnavailableException), StringComparison.Ordinal))
             {
                 await Task.Delay(PollInterval);
             }
@@ -214,7 +220,9 @@ internal sealed class Cluster : IAsyncDisposable
             {
                 var view = await this[index].ViewAsync();
                 var members = view.Members.Select(member => $"{member.Name} {member.State} {member.Share:P0}");
-                lines.Add($"{NameOf(index)}: table {view.TableHash:x16}{(view.IsImporting ? ", importing" : "")}; {string.Join(", ", members)}");
+                lines.Add(
+                    $"{NameOf(index)}: table {view.TableHash:x16}{(view.IsImporting ? ", importing" : "")}; {string.Join(", ", members)}"
+                );
             }
             catch (NodeGoneException e)
             {

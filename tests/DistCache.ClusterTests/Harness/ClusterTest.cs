@@ -72,7 +72,8 @@ internal abstract class ClusterTest
         await cluster.WaitUntilAsync(
             "the table of three nodes is logged",
             () => Task.FromResult(watched.All(node => TablesOf(3, node) > 0)),
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
         return [.. watched.Select(node => TablesOf(2, node))];
 
         static int TablesOf(int count, NodeProcess node) => node.Errors.Split($" has {count} nodes. This node must import").Length - 1;
@@ -95,15 +96,19 @@ internal abstract class ClusterTest
             end();
             var length = Stopwatch.GetElapsedTime(began);
             await cluster.WaitUntilAgreedAsync();
-            var hasKept = (await cluster[0].ViewAsync()).TableHash == before && (await CountTablesOfTwoAsync(cluster)).SequenceEqual(tablesOfTwo);
+            var hasKept =
+                (await cluster[0].ViewAsync()).TableHash == before && (await CountTablesOfTwoAsync(cluster)).SequenceEqual(tablesOfTwo);
             if (hasKept)
             {
                 return;
             }
 
             // A paused process reports its pause as well.
-            var isBusy = length >= LongestShortFault
-                || cluster.Starvations.Any(starved => starved.To > began && (starved.Index != 2 || Stopwatch.GetElapsedTime(starved.From, starved.To) >= LongestShortFault));
+            var isBusy =
+                length >= LongestShortFault
+                || cluster.Starvations.Any(starved =>
+                    starved.To > began && (starved.Index != 2 || Stopwatch.GetElapsedTime(starved.From, starved.To) >= LongestShortFault)
+                );
             Assert.That(isBusy, $"A fault of {length.TotalSeconds:F1} s changed the slot map.");
             TestContext.Out.WriteLine($"Attempt {attempt}, busy machine: a fault of {length.TotalSeconds:F1} s changed the slot map.");
         }
@@ -122,12 +127,17 @@ internal abstract class ClusterTest
             Assert.That(lost, Is.Empty, $"lost or older on {Cluster.NameOf(index)}: {lost.Length} of {keys.Length}");
         }
     }
+
     /// <summary>No running node shows any of what was removed.</summary>
     protected static async Task AssertHasNoneAsync(Cluster cluster, string[] removed)
     {
         foreach (var index in cluster.Running)
         {
-            Assert.That(await Cluster.UntilAnsweredAsync(() => cluster[index].GetAsync(removed)), Is.All.Null, $"removed, on {Cluster.NameOf(index)}");
+            Assert.That(
+                await Cluster.UntilAnsweredAsync(() => cluster[index].GetAsync(removed)),
+                Is.All.Null,
+                $"removed, on {Cluster.NameOf(index)}"
+            );
         }
     }
 }

@@ -15,12 +15,19 @@ internal static class DotNet
     /// </summary>
     private static readonly string[] BuildSwitches =
     [
-        "--configuration", "Release", "-nodeReuse:false", "-p:UseSharedCompilation=false", "-p:IsTrimmable=false", "-p:NuGetAudit=false", "-p:RunAnalyzers=false",
+        "--configuration",
+        "Release",
+        "-nodeReuse:false",
+        "-p:UseSharedCompilation=false",
+        "-p:IsTrimmable=false",
+        "-p:NuGetAudit=false",
+        "-p:RunAnalyzers=false",
     ];
 
     /// <summary>Where NuGet keeps the packages that this user has restored.</summary>
     public static string PackageCache =>
-        Environment.GetEnvironmentVariable("NUGET_PACKAGES") ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
+        Environment.GetEnvironmentVariable("NUGET_PACKAGES")
+        ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
 
     public static string Program => Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
 
@@ -39,22 +46,30 @@ internal static class DotNet
     }
 
     /// <summary>Builds a project into <paramref name="output"/>. It needs no packages but those that the user's package cache has, unless the switches name a source.</summary>
-    public static Task BuildAsync(string project, string output, params string[] switches) => RunBuildAsync("build", project, output, switches);
+    public static Task BuildAsync(string project, string output, params string[] switches) =>
+        RunBuildAsync("build", project, output, switches);
 
     /// <summary>Makes a package of this version in <paramref name="output"/>.</summary>
-    public static Task PackAsync(string project, string output, string version) => RunBuildAsync("pack", project, output, [$"-p:PackageVersion={version}"]);
+    public static Task PackAsync(string project, string output, string version) =>
+        RunBuildAsync("pack", project, output, [$"-p:PackageVersion={version}"]);
 
     private static async Task RunBuildAsync(string verb, string project, string output, string[] switches)
     {
         var noPackages = Directory.CreateDirectory(Path.Combine(Path.GetDirectoryName(project)!, "obj", "no-packages")).FullName;
-        var (exitCode, text) = await RunAsync(Program, [verb, project, "--output", output, $"-p:RestoreSources={noPackages}", .. BuildSwitches, .. switches]);
+        var (exitCode, text) = await RunAsync(
+            Program,
+            [verb, project, "--output", output, $"-p:RestoreSources={noPackages}", .. BuildSwitches, .. switches]
+        );
         Assert.That(exitCode, Is.Zero, $"{project} does not compile:{Environment.NewLine}{text}");
     }
 
     /// <summary>Runs a program to its end; exit code -1 if there is no such program.</summary>
     public static async Task<(int ExitCode, string Output)> RunAsync(string program, string[] arguments)
     {
-        using var process = new Process { StartInfo = new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true } };
+        using var process = new Process
+        {
+            StartInfo = new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true },
+        };
         try
         {
             process.Start();
@@ -67,7 +82,10 @@ internal static class DotNet
         using var timeout = new CancellationTokenSource(Patience);
         try
         {
-            var output = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(timeout.Token), process.StandardError.ReadToEndAsync(timeout.Token));
+            var output = await Task.WhenAll(
+                process.StandardOutput.ReadToEndAsync(timeout.Token),
+                process.StandardError.ReadToEndAsync(timeout.Token)
+            );
             await process.WaitForExitAsync(timeout.Token);
             return (process.ExitCode, string.Concat(output));
         }

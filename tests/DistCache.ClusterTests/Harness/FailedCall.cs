@@ -21,7 +21,9 @@ internal enum Outcome
 /// <summary>A call of the load that went wrong: through which node, when, and how.</summary>
 internal sealed record FailedCall(int Index, bool IsRead, TimeSpan Began, TimeSpan Ended, Outcome Outcome, string Why)
 {
-    public override string ToString() => string.Create(
-        CultureInfo.InvariantCulture,
-        $"{(IsRead ? "read" : "write")} through {Cluster.NameOf(Index)} from {Began.TotalSeconds:F3} to {Ended.TotalSeconds:F3} s: {Outcome}, {Why}");
+    public override string ToString() =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{(IsRead ? "read" : "write")} through {Cluster.NameOf(Index)} from {Began.TotalSeconds:F3} to {Ended.TotalSeconds:F3} s: {Outcome}, {Why}"
+        );
 }

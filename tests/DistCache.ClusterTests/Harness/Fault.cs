@@ -35,13 +35,14 @@ internal sealed record Fault(FaultKind Kind, int Index, TimeSpan Began, TimeSpan
     }
 
     /// <summary>The call was under way through this process at some time of the fault; or the cache promises nothing then.</summary>
-    private bool Explains(FailedCall call) => call.Outcome switch
-    {
-        Outcome.Gone => !StandsStill && IsUnder(call),
-        Outcome.Stopped => Kind == FaultKind.Stop && IsUnder(call),
-        Outcome.Failed => StandsStill && IsUnder(call),
-        _ => StandsStill,
-    };
+    private bool Explains(FailedCall call) =>
+        call.Outcome switch
+        {
+            Outcome.Gone => !StandsStill && IsUnder(call),
+            Outcome.Stopped => Kind == FaultKind.Stop && IsUnder(call),
+            Outcome.Failed => StandsStill && IsUnder(call),
+            _ => StandsStill,
+        };
 
     private bool StandsStill => Kind is FaultKind.Pause or FaultKind.Starved;
 
@@ -49,7 +50,9 @@ internal sealed record Fault(FaultKind Kind, int Index, TimeSpan Began, TimeSpan
 
     private bool IsUnder(FailedCall call) => call.Index == Index && IsMeanwhile(call) && call.Began <= Ended;
 
-    public override string ToString() => string.Create(
-        CultureInfo.InvariantCulture,
-        $"{Began.TotalSeconds,6:F1} to {Ended.TotalSeconds:F1} s, healed at {Healed.TotalSeconds:F1} s: {Kind} of {Cluster.NameOf(Index)}");
+    public override string ToString() =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{Began.TotalSeconds, 6:F1} to {Ended.TotalSeconds:F1} s, healed at {Healed.TotalSeconds:F1} s: {Kind} of {Cluster.NameOf(Index)}"
+        );
 }

@@ -37,7 +37,9 @@ internal sealed class KeyHistory(string key)
     /// <summary>What is wrong with this value, if <paramref name="before"/> was acknowledged when the read began; null if nothing is.</summary>
     public string? FindFault(NumberedWrite before, string? value)
     {
-        var isRight = value is null ? before.Value is null || Volatile.Read(ref _lastRemoval) > before.Number : NumberOf(value) is { } number && number >= before.Number && number <= _begun.Number;
+        var isRight = value is null
+            ? before.Value is null || Volatile.Read(ref _lastRemoval) > before.Number
+            : NumberOf(value) is { } number && number >= before.Number && number <= _begun.Number;
         return isRight
             ? null
             : $"{key}, acknowledged as {before.Value?.TrimEnd('.') ?? $"removed by {before.Number}"}{(IsUnsure ? ", then in doubt" : "")}, shows {value?.TrimEnd('.') ?? "nothing"}";

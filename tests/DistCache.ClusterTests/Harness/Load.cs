@@ -48,7 +48,13 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
         from starvation in cluster.Starvations
         where starvation.To > _started
         let ended = Stopwatch.GetElapsedTime(_started, starvation.To)
-        select new Fault(FaultKind.Starved, starvation.Index, Stopwatch.GetElapsedTime(_started, starvation.From), ended, ended + DebtsPaid);
+        select new Fault(
+            FaultKind.Starved,
+            starvation.Index,
+            Stopwatch.GetElapsedTime(_started, starvation.From),
+            ended,
+            ended + DebtsPaid
+        );
 
     public void Start()
     {
@@ -68,7 +74,8 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
         await cluster.WaitUntilAsync(
             $"what {Cluster.NameOf(index)} was asked is answered",
             () => Task.FromResult(Interlocked.CompareExchange(ref _underWay[index], 0, 0) == 0),
-            Cluster.AgreeTimeout);
+            Cluster.AgreeTimeout
+        );
     }
 
     public void Use(int index) => _away.TryRemove(index, out _);
@@ -88,17 +95,21 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
             foreach (var part in _histories.Chunk(KeysPerRead))
             {
                 var values = await Cluster.UntilAnsweredAsync(() => cluster[index].GetAsync([.. part.Select(history => history.Key)]));
-                lost.AddRange(part.Zip(values)
-                    .Where(read => read.First.FindFault(read.First.Acknowledged, read.Second) is not null)
-                    .Select(read => $"{Cluster.NameOf(index)}: {read.First.FindFault(read.First.Acknowledged, read.Second)}"));
+                lost.AddRange(
+                    part.Zip(values)
+                        .Where(read => read.First.FindFault(read.First.Acknowledged, read.Second) is not null)
+                        .Select(read => $"{Cluster.NameOf(index)}: {read.First.FindFault(read.First.Acknowledged, read.Second)}")
+                );
             }
         }
 
         return lost;
     }
 
-    public string Describe() => FormattableString.Invariant(
-        $"{Acknowledged:N0} writes acknowledged, {Count(call => !call.IsRead):N0} failed; {_reads:N0} reads, {Count(call => call.IsRead):N0} failed, {Count(call => call.Outcome == Outcome.Older):N0} of these older; seed {seed}");
+    public string Describe() =>
+        FormattableString.Invariant(
+            $"{Acknowledged:N0} writes acknowledged, {Count(call => !call.IsRead):N0} failed; {_reads:N0} reads, {Count(call => call.IsRead):N0} failed, {Count(call => call.Outcome == Outcome.Older):N0} of these older; seed {seed}"
+        );
 
     /// <summary>Of the times that reads took the nodes since this was asked last.</summary>
     public double TakeReadPercentile99()
@@ -197,7 +208,9 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
 
     private static Outcome OutcomeOf(Exception exception) =>
         exception is NodeGoneException ? Outcome.Gone
-        : exception.Message.Contains("this node has stopped", StringComparison.Ordinal) || exception.Message.StartsWith(nameof(ObjectDisposedException), StringComparison.Ordinal) ? Outcome.Stopped
+        : exception.Message.Contains("this node has stopped", StringComparison.Ordinal)
+        || exception.Message.StartsWith(nameof(ObjectDisposedException), StringComparison.Ordinal)
+            ? Outcome.Stopped
         : Outcome.Failed;
 
     private void Fail(int index, bool isRead, TimeSpan began, Outcome outcome, string why) =>

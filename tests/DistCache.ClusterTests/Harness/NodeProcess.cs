@@ -35,16 +35,15 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     private NodeProcess(string program, string role, IEnumerable<string> configuration, string[] launcher)
     {
-        string[] words =
-        [
-            .. launcher, DotNet.Program, program, role, .. configuration,
-        ];
-        _process = Process.Start(new ProcessStartInfo(words[0], words[1..])
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
+        string[] words = [.. launcher, DotNet.Program, program, role, .. configuration];
+        _process = Process.Start(
+            new ProcessStartInfo(words[0], words[1..])
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            }
+        )!;
         Id = _process.Id;
         _replies = ReadRepliesAsync();
         _log = ReadErrorsAsync();
@@ -110,7 +109,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     public Task SetAsync(string[] keys, string value) => AskAsync(Command.Set, keys, value);
 
     /// <summary>Until it is acknowledged.</summary>
-    public Task PrepareAsync(string key, string value, TimeSpan? sliding = null) => Cluster.UntilAnsweredAsync(() => AskAsync(Command.Set, [key], value, sliding));
+    public Task PrepareAsync(string key, string value, TimeSpan? sliding = null) =>
+        Cluster.UntilAnsweredAsync(() => AskAsync(Command.Set, [key], value, sliding));
 
     /// <summary>Until it is acknowledged.</summary>
     public Task PrepareRemovalAsync(string key) => Cluster.UntilAnsweredAsync(() => AskAsync(Command.Remove, [key]));
@@ -118,7 +118,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     public Task RemoveAsync(string key) => AskAsync(Command.Remove, [key]);
 
     public async Task<long> IncrementAsync(string key, long by) =>
-        long.Parse((await AskAsync(Command.Increment, [key], by.ToString(CultureInfo.InvariantCulture))).Values![0]!, CultureInfo.InvariantCulture);
+        long.Parse(
+            (await AskAsync(Command.Increment, [key], by.ToString(CultureInfo.InvariantCulture))).Values![0]!,
+            CultureInfo.InvariantCulture
+        );
 
     public Task ClearAsync(string prefix) => AskAsync(Command.Clear, [prefix]);
 
@@ -127,19 +130,22 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     public async Task<string?> LoadAsync(string key) => (await AskAsync(Command.Load, [key])).Values![0];
 
     /// <summary>The token; null if another caller has the lock.</summary>
-    public async Task<string?> TryLockAsync(string name, TimeSpan lease) => (await AskAsync(Command.Lock, [name], sliding: lease)).Values![0];
+    public async Task<string?> TryLockAsync(string name, TimeSpan lease) =>
+        (await AskAsync(Command.Lock, [name], sliding: lease)).Values![0];
 
     public Task UnlockAsync(string token) => AskAsync(Command.Unlock, [], token);
 
     /// <summary>Gets each key from HybridCache by a factory that returns this value after a while.</summary>
-    public async Task<string?[]> CreateAsync(string[] keys, string value, TimeSpan duration) => (await AskAsync(Command.Create, keys, value, duration)).Values!;
+    public async Task<string?[]> CreateAsync(string[] keys, string value, TimeSpan duration) =>
+        (await AskAsync(Command.Create, keys, value, duration)).Values!;
 
     /// <summary>Replaces the object of each key in HybridCache by a factory that returns this value.</summary>
     public Task ReplaceAsync(string[] keys, string value) => AskAsync(Command.Replace, keys, value, TimeSpan.Zero);
 
     public Task RemoveTagAsync() => AskAsync(Command.RemoveTag, []);
 
-    public async Task<int> CountFactoriesAsync() => int.Parse((await AskAsync(Command.CountFactories, [])).Values![0]!, CultureInfo.InvariantCulture);
+    public async Task<int> CountFactoriesAsync() =>
+        int.Parse((await AskAsync(Command.CountFactories, [])).Values![0]!, CultureInfo.InvariantCulture);
 
     public async Task<NodeView> ViewAsync() => (await AskAsync(Command.Members, [])).View!;
 

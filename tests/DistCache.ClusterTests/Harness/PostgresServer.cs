@@ -11,9 +11,7 @@ internal sealed class PostgresServer : IAsyncDisposable
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("distcache-postgres-");
     private Process? _process;
 
-    private PostgresServer()
-    {
-    }
+    private PostgresServer() { }
 
     public string Connection { get; private set; } = "";
 
@@ -59,9 +57,13 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     private static string FindPrograms()
     {
-        var debian = Directory.Exists("/usr/lib/postgresql") ? Directory.GetDirectories("/usr/lib/postgresql").Select(static version => Path.Combine(version, "bin")) : [];
+        var debian = Directory.Exists("/usr/lib/postgresql")
+            ? Directory.GetDirectories("/usr/lib/postgresql").Select(static version => Path.Combine(version, "bin"))
+            : [];
         var path = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
-        var found = debian.Concat(path).FirstOrDefault(static folder => File.Exists(Path.Combine(folder, "initdb")) && File.Exists(Path.Combine(folder, "postgres")));
+        var found = debian
+            .Concat(path)
+            .FirstOrDefault(static folder => File.Exists(Path.Combine(folder, "initdb")) && File.Exists(Path.Combine(folder, "postgres")));
         if (found is null)
         {
             Assert.Ignore("PostgreSQL is not installed: with Debian, \"apt-get install postgresql\".");
@@ -81,7 +83,20 @@ internal sealed class PostgresServer : IAsyncDisposable
         }
 
         var data = Path.Combine(_folder.FullName, "data");
-        string[] initialize = [.. user, Path.Combine(programs, "initdb"), "-D", data, "-A", "trust", "-U", "postgres", "--no-sync", "--locale=C", "--encoding=UTF8"];
+        string[] initialize =
+        [
+            .. user,
+            Path.Combine(programs, "initdb"),
+            "-D",
+            data,
+            "-A",
+            "trust",
+            "-U",
+            "postgres",
+            "--no-sync",
+            "--locale=C",
+            "--encoding=UTF8",
+        ];
         var (exitCode, output) = await DotNet.RunAsync(initialize[0], initialize[1..]);
         Assert.That(exitCode, Is.Zero, output);
 
@@ -89,7 +104,22 @@ internal sealed class PostgresServer : IAsyncDisposable
         {
             // Another program may take the port in between.
             var port = Cluster.FreePorts(1)[0];
-            string[] words = [.. user, Path.Combine(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", $"{port}", "-k", _folder.FullName, "-F", "-c", "max_connections=200"];
+            string[] words =
+            [
+                .. user,
+                Path.Combine(programs, "postgres"),
+                "-D",
+                data,
+                "-h",
+                "127.0.0.1",
+                "-p",
+                $"{port}",
+                "-k",
+                _folder.FullName,
+                "-F",
+                "-c",
+                "max_connections=200",
+            ];
             _process = Process.Start(new ProcessStartInfo(words[0], words[1..]) { RedirectStandardError = true })!;
             _process.ErrorDataReceived += static (_, _) => { };
             _process.BeginErrorReadLine();
@@ -106,7 +136,7 @@ internal sealed class PostgresServer : IAsyncDisposable
     private async Task<bool> AnswersAsync()
     {
         await using var source = NpgsqlDataSource.Create(Connection);
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Patience && !_process!.HasExited;)
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Patience && !_process!.HasExited; )
         {
             try
             {

@@ -50,9 +50,7 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         """;
 
     public ReadmeSample()
-        : this($"""<Reference Include="DistCache" HintPath="{typeof(DistCacheOptions).Assembly.Location}" />""")
-    {
-    }
+        : this($"""<Reference Include="DistCache" HintPath="{typeof(DistCacheOptions).Assembly.Location}" />""") { }
 
     private readonly DirectoryInfo _project = Directory.CreateTempSubdirectory("distcache-readme-");
 

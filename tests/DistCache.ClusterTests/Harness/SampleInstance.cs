@@ -24,21 +24,23 @@ internal sealed class SampleInstance : IAsyncDisposable
     private SampleInstance(ReadmeSample sample, string keyFolder, string address, string seed)
     {
         Address = address;
-        _process = Process.Start(new ProcessStartInfo(DotNet.Program, [sample.Assembly])
-        {
-            WorkingDirectory = sample.ContentRoot,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            Environment =
+        _process = Process.Start(
+            new ProcessStartInfo(DotNet.Program, [sample.Assembly])
             {
-                ["HOME"] = _home.FullName,
-                ["ASPNETCORE_URLS"] = "http://127.0.0.1:0",
-                ["KeyFolder"] = keyFolder,
-                ["DistCache__Cluster__Listen"] = address,
-                ["DistCache__Cluster__Seeds__0"] = seed,
-                ["Logging__LogLevel__Microsoft.AspNetCore"] = "Warning",
-            },
-        })!;
+                WorkingDirectory = sample.ContentRoot,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+                Environment =
+                {
+                    ["HOME"] = _home.FullName,
+                    ["ASPNETCORE_URLS"] = "http://127.0.0.1:0",
+                    ["KeyFolder"] = keyFolder,
+                    ["DistCache__Cluster__Listen"] = address,
+                    ["DistCache__Cluster__Seeds__0"] = seed,
+                    ["Logging__LogLevel__Microsoft.AspNetCore"] = "Warning",
+                },
+            }
+        )!;
         _reading = ReadLogsAsync();
     }
 
@@ -93,7 +95,7 @@ internal sealed class SampleInstance : IAsyncDisposable
     /// </summary>
     public static async Task<string> AskAsync(Func<Task<HttpResponseMessage>> request)
     {
-        for (var clock = Stopwatch.StartNew(); ;)
+        for (var clock = Stopwatch.StartNew(); ; )
         {
             using var response = await request();
             if (response.StatusCode != HttpStatusCode.InternalServerError || clock.Elapsed > Patience)

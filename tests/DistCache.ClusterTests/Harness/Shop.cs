@@ -20,18 +20,33 @@ internal sealed class Shop : IAsyncDisposable
     public Shop(params string[] arguments)
     {
         // The last folders are the same for all projects: bin/Release/net10.0.
-        var output = Path.GetRelativePath(Path.Combine(DotNet.FindRepository(), "tests", "DistCache.ClusterTests"), AppContext.BaseDirectory);
+        var output = Path.GetRelativePath(
+            Path.Combine(DotNet.FindRepository(), "tests", "DistCache.ClusterTests"),
+            AppContext.BaseDirectory
+        );
         var program = Path.Combine(DotNet.FindRepository(), "samples", "WebApp", output, "WebApp.dll");
-        string[] words = ["-c", "\"$@\" & read -r _; kill -TERM $!; wait $!", "sh", DotNet.Program, program, "--urls", "http://127.0.0.1:0", .. arguments];
-        _process = Process.Start(new ProcessStartInfo("sh", words)
-        {
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
+        string[] words =
+        [
+            "-c",
+            "\"$@\" & read -r _; kill -TERM $!; wait $!",
+            "sh",
+            DotNet.Program,
+            program,
+            "--urls",
+            "http://127.0.0.1:0",
+            .. arguments,
+        ];
+        _process = Process.Start(
+            new ProcessStartInfo("sh", words)
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
 
-            // On a busy machine the instances wait longer for each other.
-            Environment = { ["DistCache__Replication__Timeout"] = "00:00:20" },
-        })!;
+                // On a busy machine the instances wait longer for each other.
+                Environment = { ["DistCache__Replication__Timeout"] = "00:00:20" },
+            }
+        )!;
         _reading = ReadLogsAsync();
     }
 

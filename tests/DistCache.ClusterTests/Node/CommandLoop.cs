@@ -9,7 +9,12 @@ namespace DistCache.ClusterTests;
 /// <param name="cluster">Its cluster.</param>
 /// <param name="takeover">What the node imports.</param>
 /// <param name="more">Does the commands that need more than the released API; null in a released node.</param>
-internal sealed class CommandLoop(IDistributedCache cache, DistCacheCluster cluster, TakeoverWatch takeover, Func<Command, Reply, Task<Reply>>? more)
+internal sealed class CommandLoop(
+    IDistributedCache cache,
+    DistCacheCluster cluster,
+    TakeoverWatch takeover,
+    Func<Command, Reply, Task<Reply>>? more
+)
 {
     private readonly Lock _output = new();
 
@@ -84,7 +89,8 @@ internal sealed class CommandLoop(IDistributedCache cache, DistCacheCluster clus
             view.TableHash,
             isImporting,
             entries,
-            [.. view.Members.Select(member => new SeenMember(member.NodeName, member.Incarnation, member.State, member.ShareOfSlots))]);
+            [.. view.Members.Select(member => new SeenMember(member.NodeName, member.Incarnation, member.State, member.ShareOfSlots))]
+        );
     }
 
     private void Say(Reply reply)

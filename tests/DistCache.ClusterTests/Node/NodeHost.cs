@@ -26,7 +26,11 @@ internal static class NodeHost
         var lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
         var services = host.Services;
         var commands = new CommandLoop(
-            services.GetRequiredService<IDistributedCache>(), services.GetRequiredService<DistCacheCluster>(), services.GetRequiredService<TakeoverWatch>(), more);
+            services.GetRequiredService<IDistributedCache>(),
+            services.GetRequiredService<DistCacheCluster>(),
+            services.GetRequiredService<TakeoverWatch>(),
+            more
+        );
 
         // It goes on answering while the host stops: what is asked of a node that hands over is part of what is tested.
         _ = Task.Run(async () =>
@@ -50,11 +54,13 @@ internal static class NodeHost
     public static void AddNode(IHostApplicationBuilder builder)
     {
         // Standard output belongs to the replies.
-        builder.Logging.ClearProviders().AddSimpleConsole(console =>
-        {
-            console.SingleLine = true;
-            console.TimestampFormat = "HH:mm:ss.fff ";
-        });
+        builder
+            .Logging.ClearProviders()
+            .AddSimpleConsole(console =>
+            {
+                console.SingleLine = true;
+                console.TimestampFormat = "HH:mm:ss.fff ";
+            });
         builder.Services.Configure<ConsoleLoggerOptions>(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
         builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("DistCache", LogLevel.Information);
         builder.Services.AddSingleton<TakeoverWatch>();

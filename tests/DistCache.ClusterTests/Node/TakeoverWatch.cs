@@ -25,7 +25,9 @@ internal sealed class TakeoverWatch : IDisposable
                 listener.EnableMeasurementEvents(instrument);
             }
         };
-        _listener.SetMeasurementEventCallback<long>((instrument, value, _, _) => _ = instrument.Name == Slots ? _slots += value : _entries += value);
+        _listener.SetMeasurementEventCallback<long>(
+            (instrument, value, _, _) => _ = instrument.Name == Slots ? _slots += value : _entries += value
+        );
         _listener.Start();
     }
 

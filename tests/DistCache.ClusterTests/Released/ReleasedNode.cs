@@ -56,7 +56,10 @@ internal sealed class ReleasedNode(string release, bool hasHybridCache = false) 
     {
         var archive = Path.Combine(_folder.FullName, "library.tar");
         string[] paths = ["src/DistCache", "Directory.Build.props", "Directory.Packages.props", "README.md"];
-        var (exitCode, output) = await DotNet.RunAsync("git", ["-C", root, "archive", "--format=tar", "--output", archive, Commit, .. paths]);
+        var (exitCode, output) = await DotNet.RunAsync(
+            "git",
+            ["-C", root, "archive", "--format=tar", "--output", archive, Commit, .. paths]
+        );
         if (exitCode != 0)
         {
             Assert.Ignore($"Git cannot give the released build, commit {Commit}; a full clone has it. It says: {output.Trim()}");
@@ -67,18 +70,18 @@ internal sealed class ReleasedNode(string release, bool hasHybridCache = false) 
 
     private string ProjectText(string tests) =>
         $"""
-        <Project Sdk="Microsoft.NET.Sdk">
-          <PropertyGroup>
-            <OutputType>Exe</OutputType>
-            <UseAppHost>false</UseAppHost>
-            <AllowUnsafeBlocks>true</AllowUnsafeBlocks>
-          </PropertyGroup>
-          <ItemGroup>
-            <FrameworkReference Include="Microsoft.AspNetCore.App" />
-            <ProjectReference Include="../src/DistCache/DistCache.csproj" />
-            <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/*.cs" />
-            <Compile Include="{System.Security.SecurityElement.Escape(tests)}/HybridCommands.cs" Condition="{hasHybridCache}" />
-          </ItemGroup>
-        </Project>
-        """;
+            <Project Sdk="Microsoft.NET.Sdk">
+              <PropertyGroup>
+                <OutputType>Exe</OutputType>
+                <UseAppHost>false</UseAppHost>
+                <AllowUnsafeBlocks>true</AllowUnsafeBlocks>
+              </PropertyGroup>
+              <ItemGroup>
+                <FrameworkReference Include="Microsoft.AspNetCore.App" />
+                <ProjectReference Include="../src/DistCache/DistCache.csproj" />
+                <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/*.cs" />
+                <Compile Include="{System.Security.SecurityElement.Escape(tests)}/HybridCommands.cs" Condition="{hasHybridCache}" />
+              </ItemGroup>
+            </Project>
+            """;
 }

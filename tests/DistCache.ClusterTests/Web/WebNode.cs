@@ -31,7 +31,10 @@ internal static class WebNode
         AddFusionCache(builder.Services);
         if (builder.Configuration[NodeHost.KeyFolder] is { } keyFolder)
         {
-            builder.Services.AddDataProtection().PersistKeysToFileSystem(new DirectoryInfo(keyFolder)).SetApplicationName("DistCache.ClusterTests");
+            builder
+                .Services.AddDataProtection()
+                .PersistKeysToFileSystem(new DirectoryInfo(keyFolder))
+                .SetApplicationName("DistCache.ClusterTests");
         }
 
         var app = builder.Build();
@@ -42,7 +45,8 @@ internal static class WebNode
         MapLocalCopies(app);
         MapHeldPages(app);
         app.MapDistCacheDashboard();
-        app.MapGet("/pages/{name}", (HttpRequest request) => request.Headers[MadeHeader].ToString()).CacheOutput(policy => policy.SetVaryByHost(false).Tag("pages"));
+        app.MapGet("/pages/{name}", (HttpRequest request) => request.Headers[MadeHeader].ToString())
+            .CacheOutput(policy => policy.SetVaryByHost(false).Tag("pages"));
         return app;
     }
 
@@ -52,7 +56,8 @@ internal static class WebNode
     private static void AddFusionCache(IServiceCollection services)
     {
         var copies = new MemoryCache(new MemoryCacheOptions());
-        services.AddFusionCache()
+        services
+            .AddFusionCache()
             .WithMemoryCache(copies)
             .WithSerializer(new FusionCacheSystemTextJsonSerializer())
             .WithRegisteredDistributedCache()
@@ -65,11 +70,12 @@ internal static class WebNode
         var released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var renders = 0;
         app.MapGet("/held-pages/{name}", async (HttpRequest request, CancellationToken token) =>
-        {
-            Interlocked.Increment(ref renders);
-            await released.Task.WaitAsync(token);
-            return request.Headers[MadeHeader].ToString();
-        }).CacheOutput(policy => policy.SetVaryByHost(false).Expire(TimeSpan.FromHours(1)));
+            {
+                Interlocked.Increment(ref renders);
+                await released.Task.WaitAsync(token);
+                return request.Headers[MadeHeader].ToString();
+            })
+            .CacheOutput(policy => policy.SetVaryByHost(false).Expire(TimeSpan.FromHours(1)));
         app.MapDelete("/hold", () => released.TrySetResult());
         app.MapGet("/renders", () => Volatile.Read(ref renders));
         app.MapGet("/waiting", (IOutputCacheStore store) => ((OutputCacheStore)store).Renders.Waiting);
@@ -100,7 +106,8 @@ internal static class WebNode
         {
             var made = request.Headers[MadeHeader].ToString();
             var flags = made.Length == 0 ? NodeOnly | HybridCacheEntryFlags.DisableUnderlyingData : NodeOnly;
-            return await cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(made), new HybridCacheEntryOptions { Flags = flags }, [tag]) ?? "";
+            return await cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(made), new HybridCacheEntryOptions { Flags = flags }, [tag])
+                ?? "";
         });
         app.MapDelete("/hybrid/{key}", (HybridCache cache, string key) => cache.RemoveAsync(key).AsTask());
         app.MapDelete("/hybrid-tags/{tag}", (HybridCache cache, string tag) => cache.RemoveByTagAsync(tag).AsTask());
@@ -112,15 +119,23 @@ internal static class WebNode
         var lifetime = TimeSpan.FromHours(1);
         var options = new HybridCacheEntryOptions { Expiration = lifetime, LocalCacheExpiration = lifetime };
         app.MapGet("/hybrid-copy/{key}", (HybridCache cache, HttpRequest request, string key) =>
-            cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(request.Headers[MadeHeader].ToString()), options).AsTask());
-        app.MapPut("/hybrid-copy/{key}/{value}", (HybridCache cache, string key, string value) => cache.SetAsync(key, value, options).AsTask());
+            cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(request.Headers[MadeHeader].ToString()), options).AsTask()
+        );
+        app.MapPut("/hybrid-copy/{key}/{value}", (HybridCache cache, string key, string value) =>
+            cache.SetAsync(key, value, options).AsTask()
+        );
         app.MapDelete("/hybrid-copy/{key}", (HybridCache cache, string key) => cache.RemoveAsync(key).AsTask());
 
         app.MapGet("/fusion-copy/{key}", (IFusionCache cache, HttpRequest request, string key) =>
-            cache.GetOrSetAsync<string>(key, (_, _) => Task.FromResult(request.Headers[MadeHeader].ToString()), lifetime).AsTask());
-        app.MapPut("/fusion-copy/{key}/{value}", (IFusionCache cache, string key, string value) => cache.SetAsync(key, value, lifetime).AsTask());
+            cache.GetOrSetAsync<string>(key, (_, _) => Task.FromResult(request.Headers[MadeHeader].ToString()), lifetime).AsTask()
+        );
+        app.MapPut("/fusion-copy/{key}/{value}", (IFusionCache cache, string key, string value) =>
+            cache.SetAsync(key, value, lifetime).AsTask()
+        );
         app.MapDelete("/fusion-copy/{key}", (IFusionCache cache, string key) => cache.RemoveAsync(key).AsTask());
 
-        app.MapDelete("/page-tags/{tag}", (IOutputCacheStore store, string tag, CancellationToken token) => store.EvictByTagAsync(tag, token).AsTask());
+        app.MapDelete("/page-tags/{tag}", (IOutputCacheStore store, string tag, CancellationToken token) =>
+            store.EvictByTagAsync(tag, token).AsTask()
+        );
     }
 }

@@ -18,9 +18,11 @@ public sealed class CounterScenarios
         using var cluster = new CacheCluster(3, seed).Form();
         var history = new KeyHistory(cluster, "k");
         var set = Task.FromResult<ChangeReply>(null!);
-        Load(cluster, 3 * Second, callersPerNode: 1, node => set.IsCompleted && cluster.Simulation.Random.Next(3) == 0
-            ? set = history.SetPlainlyAsync(node)
-            : history.IncrementAsync(node, cluster.Simulation.Random.Next(1, 1_000)));
+        Load(cluster, 3 * Second, callersPerNode: 1, node =>
+            set.IsCompleted && cluster.Simulation.Random.Next(3) == 0
+                ? set = history.SetPlainlyAsync(node)
+                : history.IncrementAsync(node, cluster.Simulation.Random.Next(1, 1_000))
+        );
 
         Assert.That(history.Unknown, Is.Zero, cluster.Simulation.Describe);
         Assert.That(history.FindFault(), Is.Null, cluster.Simulation.Describe);
@@ -32,7 +34,9 @@ public sealed class CounterScenarios
     {
         using var cluster = new CacheCluster(4, seed).Form();
         var history = new KeyHistory(cluster, "k") { MayBeRenewed = true };
-        var owners = cluster.Nodes.Where(node => CacheCluster.CacheOf(node).Engine.Routing.Current.RoleOf(Entries.Slot.Of("k"u8)) != SlotRole.NonOwner).ToArray();
+        var owners = cluster
+            .Nodes.Where(node => CacheCluster.CacheOf(node).Engine.Routing.Current.RoleOf(Entries.Slot.Of("k"u8)) != SlotRole.NonOwner)
+            .ToArray();
         cluster.Simulation.Schedule(Second, null, () => cluster.Members.Cut([owners[0]], [owners[1]]));
         cluster.Simulation.Schedule(1.5 * Second, null, cluster.Members.Network.Heal);
         Load(cluster, 4 * Second, callersPerNode: 2, node => history.IncrementAsync(node, cluster.Simulation.Random.Next(1, 1_000)));

@@ -94,7 +94,8 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         }
     }
 
-    public string Describe() => $"{_histories.Sum(static history => history.Acknowledged)} known outcomes, {_histories.Sum(static history => history.Unknown)} others";
+    public string Describe() =>
+        $"{_histories.Sum(static history => history.Acknowledged)} known outcomes, {_histories.Sum(static history => history.Unknown)} others";
 
     /// <summary>One change after another, as long as the process lives. Whose process has ended never hears of its last one.</summary>
     private void Change(SimulatedNode node, TimeSpan pause, IProcess? process = null, Task? last = null)
@@ -130,20 +131,24 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         if (_simulation.Elapsed >= _eraEnd)
         {
             _eraEnd = _simulation.Elapsed + era;
-            _current = [.. Enumerable.Range(0, keys).Select(i => new KeyHistory(cluster, $"k{_histories.Count + i}") { MayBeRenewed = true })];
+            _current =
+            [
+                .. Enumerable.Range(0, keys).Select(i => new KeyHistory(cluster, $"k{_histories.Count + i}") { MayBeRenewed = true }),
+            ];
             _histories.AddRange(_current);
         }
 
         return _current[_simulation.Random.Next(keys)];
     }
 
-    private async Task<ChangeReply> ChangeAsync(SimulatedNode node, KeyHistory history) => _simulation.Random.Next(10) switch
-    {
-        0 => await history.CompareAndSetAsync(node, default),
-        1 => await history.CompareAndSetAsync(node, history.Newest, remove: true),
-        2 or 3 => await history.CompareAndSetAsync(node, history.Newest),
+    private async Task<ChangeReply> ChangeAsync(SimulatedNode node, KeyHistory history) =>
+        _simulation.Random.Next(10) switch
+        {
+            0 => await history.CompareAndSetAsync(node, default),
+            1 => await history.CompareAndSetAsync(node, history.Newest, remove: true),
+            2 or 3 => await history.CompareAndSetAsync(node, history.Newest),
 
-        // Different amounts, so that a sum tells of which unknown ones it consists.
-        _ => await history.IncrementAsync(node, _simulation.Random.Next(1, 1_000)),
-    };
+            // Different amounts, so that a sum tells of which unknown ones it consists.
+            _ => await history.IncrementAsync(node, _simulation.Random.Next(1, 1_000)),
+        };
 }

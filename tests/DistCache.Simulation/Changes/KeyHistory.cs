@@ -37,15 +37,17 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     /// <summary>More copies were lost than the promise covers: what comes from now on says nothing.</summary>
     public void End(TimeSpan at) => _end = _end < at ? _end : at;
 
-    public Task<ChangeReply> IncrementAsync(SimulatedNode node, long by) => RunAsync(
-        node,
-        new IncrementRequest(_key, by, RemainingTime.Unlimited, 0),
-        (state, reply) =>
-        {
-            var sum = (state.Number ?? 0) + by;
-            return reply is null || reply.Number == sum ? new KeyState(sum, reply?.Version) : null;
-        },
-        reply => $"+{by} = {reply?.Number}");
+    public Task<ChangeReply> IncrementAsync(SimulatedNode node, long by) =>
+        RunAsync(
+            node,
+            new IncrementRequest(_key, by, RemainingTime.Unlimited, 0),
+            (state, reply) =>
+            {
+                var sum = (state.Number ?? 0) + by;
+                return reply is null || reply.Number == sum ? new KeyState(sum, reply?.Version) : null;
+            },
+            reply => $"+{by} = {reply?.Number}"
+        );
 
     /// <summary>Sets a number that no other operation sets, if the version is the expected one; default expects that nothing is there.</summary>
     public Task<ChangeReply> CompareAndSetAsync(SimulatedNode node, EntryVersion expected, bool remove = false)
@@ -56,13 +58,20 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
         return RunAsync(
             node,
             new CompareAndSetRequest(_key, condition, expected, remove, KeepsExpiration: false, RemainingTime.Unlimited, value, 0),
-            (state, reply) => (reply?.Outcome, IsExpected(state, expected)) switch
-            {
-                (ChangeOutcome.NotExpected, _) when IsRefusal(state, expected, reply!.Version) => state.Number is null ? state : state with { Version = reply.Version },
-                (null or ChangeOutcome.Changed, not false) => new KeyState(remove ? null : number, reply?.Version),
-                _ => null,
-            },
-            reply => $"{(remove ? "remove" : $"set {number}")} if {expected}: {reply?.Outcome}");
+            (state, reply) =>
+                (reply?.Outcome, IsExpected(state, expected)) switch
+                {
+                    (ChangeOutcome.NotExpected, _) when IsRefusal(state, expected, reply!.Version) => state.Number is null
+                        ? state
+                        : state with
+                        {
+                            Version = reply.Version,
+                        },
+                    (null or ChangeOutcome.Changed, not false) => new KeyState(remove ? null : number, reply?.Version),
+                    _ => null,
+                },
+            reply => $"{(remove ? "remove" : $"set {number}")} if {expected}: {reply?.Outcome}"
+        );
     }
 
     /// <summary>Sets a number that no other operation sets, as a caller of <c>IDistributedCache</c> does.</summary>
@@ -74,11 +83,14 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
             async () =>
             {
                 var value = new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes($"{number}"));
-                var written = await CacheCluster.CacheOf(node).Engine.Writes.WriteAsync(_key, remove: false, RemainingTime.Unlimited, value, CancellationToken.None);
+                var written = await CacheCluster
+                    .CacheOf(node)
+                    .Engine.Writes.WriteAsync(_key, remove: false, RemainingTime.Unlimited, value, CancellationToken.None);
                 return new ChangeReply(written.Outcome == WriteOutcome.Acknowledged ? ChangeOutcome.Changed : ChangeOutcome.Unknown, 0);
             },
             (_, _) => new KeyState(number, null),
-            _ => $"plain set {number}");
+            _ => $"plain set {number}"
+        );
     }
 
     /// <summary>What is wrong with the history; null if nothing is.</summary>
@@ -95,7 +107,9 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     /// that was not made after all had left its traces, which had to be replaced.
     /// </summary>
     private bool IsRefusal(KeyState state, EntryVersion expected, EntryVersion version) =>
-        state.Number is null ? expected != default : version != expected && version != default && (MayBeRenewed || state.Version is null || state.Version == version);
+        state.Number is null
+            ? expected != default
+            : version != expected && version != default && (MayBeRenewed || state.Version is null || state.Version == version);
 
     /// <summary>Null if nobody can tell: the caller that made the entry never heard of its version.</summary>
     private bool? IsExpected(KeyState state, EntryVersion expected) =>
@@ -105,11 +119,19 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
         : _known.Contains(expected) ? false
         : null;
 
-    private Task<ChangeReply> RunAsync(SimulatedNode node, ChangeRequest request, Func<KeyState, ChangeReply?, KeyState?> apply, Func<ChangeReply?, string> describe) =>
-        RunAsync(node, () => CacheCluster.CacheOf(node).Engine.Changes.ChangeAsync(request, CancellationToken.None), apply, describe);
+    private Task<ChangeReply> RunAsync(
+        SimulatedNode node,
+        ChangeRequest request,
+        Func<KeyState, ChangeReply?, KeyState?> apply,
+        Func<ChangeReply?, string> describe
+    ) => RunAsync(node, () => CacheCluster.CacheOf(node).Engine.Changes.ChangeAsync(request, CancellationToken.None), apply, describe);
 
     private async Task<ChangeReply> RunAsync(
-        SimulatedNode node, Func<Task<ChangeReply>> run, Func<KeyState, ChangeReply?, KeyState?> apply, Func<ChangeReply?, string> describe)
+        SimulatedNode node,
+        Func<Task<ChangeReply>> run,
+        Func<KeyState, ChangeReply?, KeyState?> apply,
+        Func<ChangeReply?, string> describe
+    )
     {
         var start = cluster.Simulation.Elapsed;
         var index = _operations.Count;
@@ -126,7 +148,10 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
                     _known.Add(reply.Version);
                 }
 
-                _operations[index] = (begun, new Operation<KeyState>(start, end, state => apply(state, reply), $"{node.Name}: {describe(reply)}"));
+                _operations[index] = (
+                    begun,
+                    new Operation<KeyState>(start, end, state => apply(state, reply), $"{node.Name}: {describe(reply)}")
+                );
                 break;
             case ChangeOutcome.Unknown:
                 break;

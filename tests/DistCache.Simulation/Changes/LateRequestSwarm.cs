@@ -21,7 +21,8 @@ public sealed class LateRequestSwarm
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
 
     [Test]
-    public void Writes_ThatFailed_ReplaceNoLaterWrite([Range(0, Batches - 1)] int batch) => Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 20);
+    public void Writes_ThatFailed_ReplaceNoLaterWrite([Range(0, Batches - 1)] int batch) =>
+        Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 20);
 
     private static void Run(int seed)
     {
@@ -64,7 +65,9 @@ public sealed class LateRequestSwarm
             while (_simulation.Elapsed < end)
             {
                 await PauseAsync(hasFailed ? 2 : 100);
-                var ready = _simulation.RunningNodes.Where(static node => !node.IsPaused && CacheCluster.CacheOf(node).HasStarted).ToArray();
+                var ready = _simulation
+                    .RunningNodes.Where(static node => !node.IsPaused && CacheCluster.CacheOf(node).HasStarted)
+                    .ToArray();
                 if (ready.Length == 0)
                 {
                     continue;
@@ -91,12 +94,22 @@ public sealed class LateRequestSwarm
         {
             var write = cluster.Begin(node, key);
             using var cancellation = new CancellationTokenSource();
-            var cancel = _simulation.Random.Next(10) == 0
-                ? _simulation.Schedule(TimeSpan.FromMilliseconds(Math.Pow(500, _simulation.Random.NextDouble()) - 1), node.Life, cancellation.Cancel)
-                : null;
+            var cancel =
+                _simulation.Random.Next(10) == 0
+                    ? _simulation.Schedule(
+                        TimeSpan.FromMilliseconds(Math.Pow(500, _simulation.Random.NextDouble()) - 1),
+                        node.Life,
+                        cancellation.Cancel
+                    )
+                    : null;
             try
             {
-                var isAcknowledged = await SendAsync(CacheCluster.CacheOf(node), Encoding.UTF8.GetBytes(key), BitConverter.GetBytes(write.Value!.Value), cancellation.Token);
+                var isAcknowledged = await SendAsync(
+                    CacheCluster.CacheOf(node),
+                    Encoding.UTF8.GetBytes(key),
+                    BitConverter.GetBytes(write.Value!.Value),
+                    cancellation.Token
+                );
                 cluster.End(node, write, isAcknowledged);
                 return isAcknowledged;
             }
@@ -115,7 +128,13 @@ public sealed class LateRequestSwarm
         {
             if (_simulation.Random.Next(3) == 0)
             {
-                var written = await cache.Engine.Writes.WriteAsync(key, remove: false, RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
+                var written = await cache.Engine.Writes.WriteAsync(
+                    key,
+                    remove: false,
+                    RemainingTime.Unlimited,
+                    new ReadOnlySequence<byte>(value),
+                    token
+                );
                 return written.Outcome == WriteOutcome.Acknowledged;
             }
 

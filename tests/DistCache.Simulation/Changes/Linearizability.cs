@@ -88,6 +88,8 @@ internal static class Linearizability
     {
         var rest = operations.Where((_, index) => !IsDone(done, index)).OrderBy(static operation => operation.Start).Take(12);
         return $"{operations.Count(static operation => operation.End is not null)} operations; the longest order ends in {state}, and none of these can follow: "
-            + string.Concat(rest.Select(static operation => $"\n  {operation.Start} to {operation.End?.ToString() ?? "?"}: {operation.Text}"));
+            + string.Concat(
+                rest.Select(static operation => $"\n  {operation.Start} to {operation.End?.ToString() ?? "?"}: {operation.Text}")
+            );
     }
 }

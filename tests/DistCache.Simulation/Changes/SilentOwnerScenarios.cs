@@ -12,7 +12,11 @@ public sealed class SilentOwnerScenarios
     private static readonly byte[] Key = "counter"u8.ToArray();
 
     [Test]
-    public void Counter_WhoseOwnersAreSilent_IsRefusedUntilTheyAreBack([Values] bool arePaused, [Values(0, 1, 2)] int secondsApart, [Range(1, 2)] int seed)
+    public void Counter_WhoseOwnersAreSilent_IsRefusedUntilTheyAreBack(
+        [Values] bool arePaused,
+        [Values(0, 1, 2)] int secondsApart,
+        [Range(1, 2)] int seed
+    )
     {
         using var cluster = Form(seed, out var owners);
         Silence(cluster, owners[0], arePaused);
@@ -94,9 +98,16 @@ public sealed class SilentOwnerScenarios
         cluster.Nodes[0].Crash(isMachineOff: true);
         cluster.Simulation.Run(15 * Second);
 
-        var replies = Enumerable.Range(0, 300)
-            .Select(i => Change(cluster, cluster.Nodes[1], new IncrementRequest(Encoding.UTF8.GetBytes($"k{i}"), 1, RemainingTime.Unlimited, 0)));
-        Assert.That(replies.Select(static reply => reply.Outcome).ToArray(), Is.All.EqualTo(ChangeOutcome.Changed), cluster.Simulation.Describe);
+        var replies = Enumerable
+            .Range(0, 300)
+            .Select(i =>
+                Change(cluster, cluster.Nodes[1], new IncrementRequest(Encoding.UTF8.GetBytes($"k{i}"), 1, RemainingTime.Unlimited, 0))
+            );
+        Assert.That(
+            replies.Select(static reply => reply.Outcome).ToArray(),
+            Is.All.EqualTo(ChangeOutcome.Changed),
+            cluster.Simulation.Describe
+        );
         Assert.That(CacheCluster.CacheOf(cluster.Nodes[1]).Engine.Routing.Silent.Report(), Is.Empty, "no warning names the node");
     }
 
@@ -130,7 +141,11 @@ public sealed class SilentOwnerScenarios
         Array.ForEach(owners, static owner => owner.Resume());
         cluster.Simulation.Run(20 * Second);
 
-        Assert.That(Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, Second)).Outcome, Is.EqualTo(ChangeOutcome.Changed), cluster.Simulation.Describe);
+        Assert.That(
+            Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, Second)).Outcome,
+            Is.EqualTo(ChangeOutcome.Changed),
+            cluster.Simulation.Describe
+        );
     }
 
     [Test]
@@ -148,7 +163,11 @@ public sealed class SilentOwnerScenarios
         cluster.Simulation.Run(20 * Second);
 
         Assert.That(timedOut.Result.Outcome, Is.EqualTo(ChangeOutcome.Unknown));
-        Assert.That(Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, Second)).Outcome, Is.EqualTo(ChangeOutcome.NotExpected), cluster.Simulation.Describe);
+        Assert.That(
+            Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, Second)).Outcome,
+            Is.EqualTo(ChangeOutcome.NotExpected),
+            cluster.Simulation.Describe
+        );
     }
 
     [Test]
@@ -188,7 +207,16 @@ public sealed class SilentOwnerScenarios
         cluster.Simulation.Run(20 * Second);
         var caller = cluster.Nodes.Except(owners).First();
 
-        var set = new CompareAndSetRequest(Key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, "50"u8.ToArray(), 0);
+        var set = new CompareAndSetRequest(
+            Key,
+            ChangeCondition.Always,
+            default,
+            false,
+            false,
+            RemainingTime.Unlimited,
+            "50"u8.ToArray(),
+            0
+        );
         Assert.That(Change(cluster, caller, set).Outcome, Is.EqualTo(ChangeOutcome.Changed));
         Assert.That(Increment(cluster, caller).Number, Is.EqualTo(51));
     }
@@ -208,13 +236,26 @@ public sealed class SilentOwnerScenarios
         for (var i = 0; i < 50; i++)
         {
             byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes($"job{i}")];
-            var acquire = new CompareAndSetRequest(key, ChangeCondition.Nothing, default, false, false, new RemainingTime(60_000, 0, 0), default, 0);
+            var acquire = new CompareAndSetRequest(
+                key,
+                ChangeCondition.Nothing,
+                default,
+                false,
+                false,
+                new RemainingTime(60_000, 0, 0),
+                default,
+                0
+            );
             var replies = cluster.Nodes.Select(node => Change(cluster, node, acquire)).ToArray();
 
             Assert.That(replies.Select(static reply => reply.Outcome), Is.All.EqualTo(ChangeOutcome.Changed));
             Assert.That(replies.Select(static reply => reply.Version.Clock), Is.Unique);
             var now = SimulatedTime.TrueTime(cluster.Simulation).ToUnixTimeMilliseconds();
-            Assert.That((long)(replies[0].Version.Clock >> HybridClock.CounterBits), Is.EqualTo(now), "a token keeps the scale of the clock");
+            Assert.That(
+                (long)(replies[0].Version.Clock >> HybridClock.CounterBits),
+                Is.EqualTo(now),
+                "a token keeps the scale of the clock"
+            );
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(i % 2));
         }
     }
@@ -223,7 +264,10 @@ public sealed class SilentOwnerScenarios
     {
         var cluster = new CacheCluster(5, seed, options: new ReplicationOptions { MinimumMembers = minimumMembers }).Form();
         owners = cluster.OwnersOf("counter", cluster.Nodes[0]);
-        Assert.That(Change(cluster, cluster.Nodes[0], new IncrementRequest(Key, 1_000, RemainingTime.Unlimited, 0)).Number, Is.EqualTo(1_000));
+        Assert.That(
+            Change(cluster, cluster.Nodes[0], new IncrementRequest(Key, 1_000, RemainingTime.Unlimited, 0)).Number,
+            Is.EqualTo(1_000)
+        );
         return cluster;
     }
 
@@ -245,12 +289,23 @@ public sealed class SilentOwnerScenarios
         List<Task<ChangeReply>> calls = [];
         for (var end = cluster.Simulation.Elapsed + time; cluster.Simulation.Elapsed < end; cluster.Simulation.Run(Second / 5))
         {
-            calls.AddRange(cluster.Nodes.Except(silent).Select(CacheCluster.CacheOf).Where(static cache => cache.HasStarted)
-                .Select(static cache => cache.Engine.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)));
+            calls.AddRange(
+                cluster
+                    .Nodes.Except(silent)
+                    .Select(CacheCluster.CacheOf)
+                    .Where(static cache => cache.HasStarted)
+                    .Select(static cache =>
+                        cache.Engine.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)
+                    )
+            );
         }
 
         cluster.Simulation.Run(2 * Second);
-        Assert.That(calls.Select(static call => call.Result).Where(static reply => reply.Outcome == ChangeOutcome.Changed), Is.Empty, cluster.Simulation.Describe);
+        Assert.That(
+            calls.Select(static call => call.Result).Where(static reply => reply.Outcome == ChangeOutcome.Changed),
+            Is.Empty,
+            cluster.Simulation.Describe
+        );
     }
 
     /// <summary>Waits until the counter can be read by a change, and increments it.</summary>

@@ -6,12 +6,8 @@ namespace DistCache.Simulation;
 internal interface IChecker
 {
     /// <summary>A node's view changed.</summary>
-    void CheckView(SimulatedNode node, MembershipView before, MembershipView after)
-    {
-    }
+    void CheckView(SimulatedNode node, MembershipView before, MembershipView after) { }
 
     /// <summary>All faults are over and the cluster had time.</summary>
-    void CheckQuiet(Simulation simulation)
-    {
-    }
+    void CheckQuiet(Simulation simulation) { }
 }

@@ -6,8 +6,7 @@ namespace DistCache.Simulation.Checkers;
 /// <summary>After quiet, every running node sees all running ones alive, nobody else, and counts the same of them for the table.</summary>
 internal sealed class OneView : IChecker
 {
-    public void CheckQuiet(Simulation simulation) =>
-        Assert.That(Difference(simulation), Is.Null, () => simulation.Describe());
+    public void CheckQuiet(Simulation simulation) => Assert.That(Difference(simulation), Is.Null, () => simulation.Describe());
 
     /// <summary>What differs, in words; null if nothing does.</summary>
     public static string? Difference(Simulation simulation)

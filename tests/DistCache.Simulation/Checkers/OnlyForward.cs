@@ -21,10 +21,13 @@ internal sealed class OnlyForward : IChecker
             var order = now.Identity.Incarnation.CompareTo(old.Identity.Incarnation);
             order = order != 0 ? order : now.Refutation.CompareTo(old.Refutation);
             order = order != 0 ? order : now.State.CompareTo(old.State);
-            Assert.That(order, Is.GreaterThanOrEqualTo(0), () => $"{node.Name} went back from {old} to {now}. {node.Simulation.Describe()}");
+            Assert.That(order, Is.GreaterThanOrEqualTo(0), () =>
+                $"{node.Name} went back from {old} to {now}. {node.Simulation.Describe()}"
+            );
         }
     }
 
     private static bool IsOfTheFuture(SimulatedNode node, Member member) =>
-        member.Record.Identity.Incarnation > SimulatedTime.TrueTime(node.Simulation).ToUnixTimeMilliseconds() + SwimTiming.MaximumIncarnationLead;
+        member.Record.Identity.Incarnation
+        > SimulatedTime.TrueTime(node.Simulation).ToUnixTimeMilliseconds() + SwimTiming.MaximumIncarnationLead;
 }

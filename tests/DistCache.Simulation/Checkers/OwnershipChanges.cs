@@ -14,7 +14,11 @@ internal sealed class OwnershipChanges : IChecker
             if (before.Find(member.Name) is { } earlier && earlier.IsSettled != member.IsSettled)
             {
                 _changes.Add((node.Name, member.Name.ToString(), member.IsSettled, node.Simulation.Elapsed));
-                node.Simulation.Trace.Write(node.Simulation.Elapsed, node.Name, $"{(member.IsSettled ? "counts" : "no longer counts")} {member.Name}");
+                node.Simulation.Trace.Write(
+                    node.Simulation.Elapsed,
+                    node.Name,
+                    $"{(member.IsSettled ? "counts" : "no longer counts")} {member.Name}"
+                );
             }
         }
     }
@@ -22,9 +26,11 @@ internal sealed class OwnershipChanges : IChecker
     public void Clear() => _changes.Clear();
 
     /// <summary>The most removals of <paramref name="member"/> that any one of the observers saw.</summary>
-    public int Removals(SimulatedNode member, IEnumerable<SimulatedNode> observers, TimeSpan since = default) => Most(member, observers, false, since);
+    public int Removals(SimulatedNode member, IEnumerable<SimulatedNode> observers, TimeSpan since = default) =>
+        Most(member, observers, false, since);
 
-    public int Returns(SimulatedNode member, IEnumerable<SimulatedNode> observers, TimeSpan since = default) => Most(member, observers, true, since);
+    public int Returns(SimulatedNode member, IEnumerable<SimulatedNode> observers, TimeSpan since = default) =>
+        Most(member, observers, true, since);
 
     /// <summary>When the first table changed.</summary>
     public TimeSpan? FirstChangeSince(TimeSpan since) => _changes.Where(change => change.At >= since).Min(change => (TimeSpan?)change.At);
@@ -37,6 +43,12 @@ internal sealed class OwnershipChanges : IChecker
     }
 
     private int Most(SimulatedNode member, IEnumerable<SimulatedNode> observers, bool isSettled, TimeSpan since) =>
-        observers.Select(observer => _changes.Count(change =>
-            change.Observer == observer.Name && change.Member == member.Name && change.IsSettled == isSettled && change.At >= since)).DefaultIfEmpty().Max();
+        observers
+            .Select(observer =>
+                _changes.Count(change =>
+                    change.Observer == observer.Name && change.Member == member.Name && change.IsSettled == isSettled && change.At >= since
+                )
+            )
+            .DefaultIfEmpty()
+            .Max();
 }

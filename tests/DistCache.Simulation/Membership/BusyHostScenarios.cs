@@ -29,7 +29,9 @@ public sealed class BusyHostScenarios
         var end = cluster.Simulation.Elapsed + Duration;
         KeepBusy(cluster, busy, end);
         cluster.Simulation.Run(Duration / 3);
-        Assert.That(cluster.Ownership.ChangesOfOthers(busy, cluster.Nodes), Is.Zero, () => $"Before the crash. {cluster.Simulation.Describe()}");
+        Assert.That(cluster.Ownership.ChangesOfOthers(busy, cluster.Nodes), Is.Zero, () =>
+            $"Before the crash. {cluster.Simulation.Describe()}"
+        );
 
         victim.Crash(isMachineOff: true);
         var limit = cluster.SuspicionMaximum + (cluster.ProbeInterval * 6);

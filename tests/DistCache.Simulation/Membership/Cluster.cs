@@ -24,7 +24,8 @@ internal sealed class Cluster : IDisposable
         int seed = 1,
         int seeds = 3,
         int replicaCount = 1,
-        Func<SimulatedNode, Seams, Func<Seams, MembershipProcess>, IProcess>? compose = null)
+        Func<SimulatedNode, Seams, Func<Seams, MembershipProcess>, IProcess>? compose = null
+    )
     {
         _compose = compose ?? ((_, seams, membership) => membership(seams));
         _profile = profile;
@@ -67,11 +68,21 @@ internal sealed class Cluster : IDisposable
     {
         var number = Nodes.Count;
         var address = new PeerAddress($"n{number}", 7_600);
-        var node = new SimulatedNode(Simulation, number, name ?? $"n{number}", address, (self, seams) => _compose(self, seams, own => new MembershipProcess(
-            self,
-            own,
-            new MembershipSettings(NodeName.Parse(self.Name), self.Advertised ?? self.Address, "", _replicaCount, _profile, TimeSpan.FromSeconds(5)),
-            new StaticSeedSource(_seeds.Select(static seed => (PeerAddressRange)seed)))));
+        var node = new SimulatedNode(Simulation, number, name ?? $"n{number}", address, (self, seams) =>
+            _compose(self, seams, own => new MembershipProcess(
+                self,
+                own,
+                new MembershipSettings(
+                    NodeName.Parse(self.Name),
+                    self.Advertised ?? self.Address,
+                    "",
+                    _replicaCount,
+                    _profile,
+                    TimeSpan.FromSeconds(5)
+                ),
+                new StaticSeedSource(_seeds.Select(static seed => (PeerAddressRange)seed))
+            ))
+        );
         Simulation.Add(node);
         return node;
     }
@@ -112,7 +123,10 @@ internal sealed class Cluster : IDisposable
     {
         var all = observers.ToArray();
         return Simulation.RunUntil(
-            () => all.All(observer => StateOf(observer, member) == state), limit, $"all see {member.Name} as {state}");
+            () => all.All(observer => StateOf(observer, member) == state),
+            limit,
+            $"all see {member.Name} as {state}"
+        );
     }
 
     /// <summary>Cuts every link between the two groups, both ways.</summary>

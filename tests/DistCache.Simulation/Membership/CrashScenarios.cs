@@ -71,7 +71,8 @@ public sealed class CrashScenarios
         var took = cluster.Simulation.RunUntil(
             () => survivors.All(observer => victims.All(victim => Cluster.StateOf(observer, victim) == MemberState.Dead)),
             TimeSpan.FromSeconds(2),
-            "all survivors agree");
+            "all survivors agree"
+        );
         TestContext.Out.WriteLine($"Agreed after {took.TotalSeconds:F2} s.");
         cluster.Converge(cluster.SettleWindow * 4);
     }
@@ -106,7 +107,11 @@ public sealed class CrashScenarios
             foreach (var other in cluster.Others(victim))
             {
                 other.Process.Membership.Loop.ViewChanged += view =>
-                    deaths += view.Find(NodeName.Parse(victim.Name)) is { State: MemberState.Dead } member && member.Record.Identity.Incarnation >= life ? 1 : 0;
+                    deaths +=
+                        view.Find(NodeName.Parse(victim.Name)) is { State: MemberState.Dead } member
+                        && member.Record.Identity.Incarnation >= life
+                            ? 1
+                            : 0;
             }
 
             // Again and again, so that the rests become long.
@@ -221,7 +226,11 @@ public sealed class CrashScenarios
         Assert.That(Cluster.ViewOf(second).Members, Has.Length.EqualTo(1));
         first.Crash();
         cluster.Simulation.Run(TimeSpan.FromSeconds(30));
-        Assert.That(cluster.Others(first, second).Select(node => Cluster.Find(node, second)!.Address), Is.All.EqualTo(second.Address), "the name is free");
+        Assert.That(
+            cluster.Others(first, second).Select(node => Cluster.Find(node, second)!.Address),
+            Is.All.EqualTo(second.Address),
+            "the name is free"
+        );
     }
 
     /// <summary>The others look for the former node there, and must not learn of the new one by that.</summary>
@@ -238,8 +247,12 @@ public sealed class CrashScenarios
 
         cluster.Simulation.Run(TimeSpan.FromMinutes(2));
 
-        Assert.That(cluster.Others(second).Select(node => Cluster.Find(node, first)!.Record.Identity), Is.All.EqualTo(identity), () => cluster.Simulation.Describe());
-        Assert.That(cluster.Others(second).Select(node => Cluster.StateOf(node, first)), Is.All.EqualTo(MemberState.Alive), () => cluster.Simulation.Describe());
+        Assert.That(cluster.Others(second).Select(node => Cluster.Find(node, first)!.Record.Identity), Is.All.EqualTo(identity), () =>
+            cluster.Simulation.Describe()
+        );
+        Assert.That(cluster.Others(second).Select(node => Cluster.StateOf(node, first)), Is.All.EqualTo(MemberState.Alive), () =>
+            cluster.Simulation.Describe()
+        );
         Assert.That(cluster.Others(second).Select(node => Cluster.StateOf(node, dead)), Is.All.EqualTo(MemberState.Dead));
     }
 
@@ -275,7 +288,8 @@ public sealed class CrashScenarios
         var took = cluster.Simulation.RunUntil(
             () => survivors.All(observer => victims.All(victim => Cluster.StateOf(observer, victim) == MemberState.Dead)),
             cluster.SuspicionMaximum + (cluster.ProbeInterval * 4),
-            "all survivors agree");
+            "all survivors agree"
+        );
         cluster.Converge(cluster.SettleWindow * 4);
         return took.TotalSeconds;
     }

@@ -8,7 +8,11 @@ public sealed class LossScenarios
     /// <summary>When messages are lost by chance, chance decides when a member is first given up; a minute after that, at the latest, it is over.</summary>
     [Test]
     public void Loss_OnOneNodesLinks_AtMostOneRemovalAndReturnThenNone(
-        [Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile, [Values(0.3, 0.8)] double loss, [Values(1, 2)] int seed)
+        [Values(3, 5, 10)] int nodes,
+        [Values] ClusterProfile profile,
+        [Values(0.3, 0.8)] double loss,
+        [Values(1, 2)] int seed
+    )
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
         var victim = cluster.Nodes[1];
@@ -24,7 +28,11 @@ public sealed class LossScenarios
 
     [Test]
     public void Loss_OneWay_AtMostOneRemovalThenNone(
-        [Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile, [Values] bool isDeaf, [Values(1, 2, 3)] int seed)
+        [Values(3, 5, 10)] int nodes,
+        [Values] ClusterProfile profile,
+        [Values] bool isDeaf,
+        [Values(1, 2, 3)] int seed
+    )
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
         var victim = cluster.Nodes[1];
@@ -43,7 +51,10 @@ public sealed class LossScenarios
 
     [Test]
     public void FlipFlop_TwentySecondsOnAndOff_AtMostOneRemovalAndReturnThenNone(
-        [Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile, [Values(1, 2, 3)] int seed)
+        [Values(3, 5, 10)] int nodes,
+        [Values] ClusterProfile profile,
+        [Values(1, 2, 3)] int seed
+    )
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
         var victim = cluster.Nodes[1];
@@ -69,7 +80,9 @@ public sealed class LossScenarios
 
         cluster.Simulation.Run(TimeSpan.FromMinutes(3));
 
-        Assert.That(cluster.Nodes.Sum(node => cluster.Ownership.Removals(node, cluster.Nodes)), Is.Zero, () => cluster.Simulation.Describe());
+        Assert.That(cluster.Nodes.Sum(node => cluster.Ownership.Removals(node, cluster.Nodes)), Is.Zero, () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     /// <summary>In the others' tables and in the victim's own.</summary>
@@ -77,17 +90,33 @@ public sealed class LossScenarios
     {
         var late = start + Minute;
         var others = cluster.Others(victim).ToArray();
-        Assert.That(cluster.Ownership.Removals(victim, others), Is.LessThanOrEqualTo(1), () => $"Removals. {cluster.Simulation.Describe()}");
+        Assert.That(cluster.Ownership.Removals(victim, others), Is.LessThanOrEqualTo(1), () =>
+            $"Removals. {cluster.Simulation.Describe()}"
+        );
         Assert.That(cluster.Ownership.Returns(victim, others), Is.LessThanOrEqualTo(1), () => $"Returns. {cluster.Simulation.Describe()}");
-        Assert.That(cluster.Ownership.Removals(victim, cluster.Nodes, late), Is.Zero, () => $"Late removals. {cluster.Simulation.Describe()}");
-        Assert.That(cluster.Ownership.Returns(victim, cluster.Nodes, late), Is.Zero, () => $"Late returns. {cluster.Simulation.Describe()}");
-        Assert.That(cluster.Ownership.ChangesOfOthers(victim, others), Is.Zero, () => $"Changes of others. {cluster.Simulation.Describe()}");
+        Assert.That(cluster.Ownership.Removals(victim, cluster.Nodes, late), Is.Zero, () =>
+            $"Late removals. {cluster.Simulation.Describe()}"
+        );
+        Assert.That(cluster.Ownership.Returns(victim, cluster.Nodes, late), Is.Zero, () =>
+            $"Late returns. {cluster.Simulation.Describe()}"
+        );
+        Assert.That(cluster.Ownership.ChangesOfOthers(victim, others), Is.Zero, () =>
+            $"Changes of others. {cluster.Simulation.Describe()}"
+        );
         foreach (var other in others)
         {
-            Assert.That(cluster.Ownership.Removals(other, [victim]), Is.LessThanOrEqualTo(1), () => $"Removals by the victim. {cluster.Simulation.Describe()}");
-            Assert.That(cluster.Ownership.Returns(other, [victim]), Is.LessThanOrEqualTo(1), () => $"Returns by the victim. {cluster.Simulation.Describe()}");
-            Assert.That(cluster.Ownership.Removals(other, [victim], late), Is.Zero, () => $"Late removals by the victim. {cluster.Simulation.Describe()}");
-            Assert.That(cluster.Ownership.Returns(other, [victim], late), Is.Zero, () => $"Late returns by the victim. {cluster.Simulation.Describe()}");
+            Assert.That(cluster.Ownership.Removals(other, [victim]), Is.LessThanOrEqualTo(1), () =>
+                $"Removals by the victim. {cluster.Simulation.Describe()}"
+            );
+            Assert.That(cluster.Ownership.Returns(other, [victim]), Is.LessThanOrEqualTo(1), () =>
+                $"Returns by the victim. {cluster.Simulation.Describe()}"
+            );
+            Assert.That(cluster.Ownership.Removals(other, [victim], late), Is.Zero, () =>
+                $"Late removals by the victim. {cluster.Simulation.Describe()}"
+            );
+            Assert.That(cluster.Ownership.Returns(other, [victim], late), Is.Zero, () =>
+                $"Late returns by the victim. {cluster.Simulation.Describe()}"
+            );
         }
     }
 }

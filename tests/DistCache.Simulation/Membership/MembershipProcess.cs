@@ -31,7 +31,8 @@ internal sealed class MembershipProcess : IProcess
 
     public MembershipView View => Loop.View;
 
-    public IEnumerable<string> Live => View.Members.Where(member => member.State is MemberState.Alive).Select(member => member.Name.ToString());
+    public IEnumerable<string> Live =>
+        View.Members.Where(member => member.State is MemberState.Alive).Select(member => member.Name.ToString());
 
     public IEnumerable<string> Settled => View.Members.Where(member => member.IsSettled).Select(member => member.Name.ToString());
 
@@ -53,8 +54,8 @@ internal sealed class MembershipProcess : IProcess
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
         Loop.HandleAsync(from, request, cancellationToken);
 
-    public override string ToString() => string.Join(
-        ' ', View.Members.Select(member => $"{member.Name}:{member.State.ToString()[..2]}{(member.IsSettled ? "" : "?")}"));
+    public override string ToString() =>
+        string.Join(' ', View.Members.Select(member => $"{member.Name}:{member.State.ToString()[..2]}{(member.IsSettled ? "" : "?")}"));
 
     private void Changed(MembershipView view)
     {

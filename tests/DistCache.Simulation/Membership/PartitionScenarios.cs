@@ -17,13 +17,16 @@ public sealed class PartitionScenarios
         [Values(3, 5, 10)] int nodes,
         [Values(Shape.One, Shape.Minority, Shape.Half, Shape.Bridge)] Shape shape,
         [Values(5, 30, 120, 600)] int seconds,
-        [Values] ClusterProfile profile) => Split(nodes, shape, seconds, profile);
+        [Values] ClusterProfile profile
+    ) => Split(nodes, shape, seconds, profile);
 
     /// <summary>Three in a ring are whole: each has both others for neighbours.</summary>
     [Test]
     public void Partition_IntoARingHealed_OneViewWithinTwoRedials(
-        [Values(5, 10)] int nodes, [Values(5, 30, 120, 600)] int seconds, [Values] ClusterProfile profile) =>
-        Split(nodes, Shape.Ring, seconds, profile);
+        [Values(5, 10)] int nodes,
+        [Values(5, 30, 120, 600)] int seconds,
+        [Values] ClusterProfile profile
+    ) => Split(nodes, Shape.Ring, seconds, profile);
 
     [TestCase(Shape.One)]
     [TestCase(Shape.Minority)]
@@ -64,7 +67,8 @@ public sealed class PartitionScenarios
         var took = cluster.Simulation.RunUntil(
             () => cluster.Nodes.All(node => cluster.Nodes.All(other => Cluster.StateOf(node, other) == MemberState.Alive)),
             cluster.RedialInterval * 2,
-            "everybody sees everybody");
+            "everybody sees everybody"
+        );
         TestContext.Out.WriteLine($"All saw all after {took.TotalSeconds:F1} s.");
         cluster.Converge(cluster.SettleWindow * 4);
     }

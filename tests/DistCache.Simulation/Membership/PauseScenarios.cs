@@ -7,7 +7,10 @@ public sealed class PauseScenarios
 {
     [Test]
     public void Pause_BelowTheMinimumOfTheSuspicion_MovesNothing(
-        [Values(3, 5, 10, 100)] int nodes, [Values] ClusterProfile profile, [Values(1, 2)] int seed)
+        [Values(3, 5, 10, 100)] int nodes,
+        [Values] ClusterProfile profile,
+        [Values(1, 2)] int seed
+    )
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
         var states = new StatesSeen();
@@ -23,14 +26,21 @@ public sealed class PauseScenarios
 
     [Test]
     public void Pause_AboveTheMaximumOfTheSuspicion_MovesOnce(
-        [Values(3, 5, 10, 100)] int nodes, [Values] ClusterProfile profile, [Values(1, 2)] int seed)
+        [Values(3, 5, 10, 100)] int nodes,
+        [Values] ClusterProfile profile,
+        [Values(1, 2)] int seed
+    )
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
         var (victim, refutation) = Pause(cluster, cluster.SuspicionMaximum + (cluster.ProbeInterval * 2) + cluster.SettleWindow);
 
         var others = cluster.Others(victim).ToArray();
-        Assert.That(others.Select(node => cluster.Ownership.Removals(victim, [node])), Is.All.EqualTo(1), () => cluster.Simulation.Describe());
-        Assert.That(others.Select(node => cluster.Ownership.Returns(victim, [node])), Is.All.EqualTo(1), () => cluster.Simulation.Describe());
+        Assert.That(others.Select(node => cluster.Ownership.Removals(victim, [node])), Is.All.EqualTo(1), () =>
+            cluster.Simulation.Describe()
+        );
+        Assert.That(others.Select(node => cluster.Ownership.Returns(victim, [node])), Is.All.EqualTo(1), () =>
+            cluster.Simulation.Describe()
+        );
         AssertMemoryIntact(cluster, victim, refutation);
         Assert.That(Cluster.Find(others[0], victim)!.Record.Refutation, Is.GreaterThan(refutation));
     }
@@ -39,7 +49,8 @@ public sealed class PauseScenarios
     public void Pause_InBetween_MovesAtMostOnce([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile, [Range(1, 5)] int seed)
     {
         using var cluster = new Cluster(nodes, profile, seed).Form();
-        var between = cluster.SuspicionMinimum + ((cluster.SuspicionMaximum - cluster.SuspicionMinimum) * cluster.Simulation.Random.NextDouble());
+        var between =
+            cluster.SuspicionMinimum + ((cluster.SuspicionMaximum - cluster.SuspicionMinimum) * cluster.Simulation.Random.NextDouble());
         var (victim, refutation) = Pause(cluster, between);
 
         Assert.That(cluster.Ownership.Removals(victim, cluster.Nodes), Is.LessThanOrEqualTo(1), () => cluster.Simulation.Describe());
@@ -64,12 +75,18 @@ public sealed class PauseScenarios
 
         cluster.Simulation.Run(TimeSpan.FromSeconds(20));
         cluster.Converge(TimeSpan.FromSeconds(1));
-        Assert.That(cluster.Nodes.Sum(node => cluster.Ownership.Removals(node, cluster.Nodes)), Is.Zero, () => cluster.Simulation.Describe());
+        Assert.That(cluster.Nodes.Sum(node => cluster.Ownership.Removals(node, cluster.Nodes)), Is.Zero, () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     /// <summary>Until then all count who have started together: one that is suspected just when that ends has begun to count with the others.</summary>
     [Test]
-    public void Pause_WhileTheFirstSettleWindowEnds_MovesNothing([Values(3, 5)] int nodes, [Values] ClusterProfile profile, [Range(1, 5)] int seed)
+    public void Pause_WhileTheFirstSettleWindowEnds_MovesNothing(
+        [Values(3, 5)] int nodes,
+        [Values] ClusterProfile profile,
+        [Range(1, 5)] int seed
+    )
     {
         using var cluster = new Cluster(nodes, profile, seed);
         var states = new StatesSeen();

@@ -42,7 +42,12 @@ internal sealed class RandomFaults(Cluster cluster)
             case 10:
                 var delay = TimeSpan.FromMilliseconds(_random.Next(1, 300));
                 Note($"messages take up to {delay}");
-                cluster.Network.Default = Link.Good with { MaximumDelay = delay, Loss = _random.Next(2) * 0.1, Duplication = _random.NextDouble() };
+                cluster.Network.Default = Link.Good with
+                {
+                    MaximumDelay = delay,
+                    Loss = _random.Next(2) * 0.1,
+                    Duplication = _random.NextDouble(),
+                };
                 break;
             case 11 when node.IsRunning && !node.IsPaused:
                 node.Leave();

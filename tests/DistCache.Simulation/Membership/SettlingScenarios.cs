@@ -6,12 +6,19 @@ namespace DistCache.Simulation.Membership;
 public sealed class SettlingScenarios
 {
     [Test]
-    public void Quarantine_DiedTwiceInTenMinutes_CountsNowhereForFiveThenEverywhere([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile)
+    public void Quarantine_DiedTwiceInTenMinutes_CountsNowhereForFiveThenEverywhere(
+        [Values(3, 5, 10)] int nodes,
+        [Values] ClusterProfile profile
+    )
     {
         using var cluster = new Cluster(nodes, profile).Form();
         var victim = cluster.Nodes[1];
         KillAndReturn(cluster, victim);
-        cluster.Simulation.RunUntil(() => Counts(cluster.Nodes, victim).All(counts => counts), cluster.SettleWindow * 4, "one death is forgiven");
+        cluster.Simulation.RunUntil(
+            () => Counts(cluster.Nodes, victim).All(counts => counts),
+            cluster.SettleWindow * 4,
+            "one death is forgiven"
+        );
 
         var back = KillAndReturn(cluster, victim);
         var newcomer = cluster.Add();
@@ -57,7 +64,11 @@ public sealed class SettlingScenarios
     /// way of the news.
     /// </summary>
     [Test]
-    public void Join_OneMoreBeforeEachSettleWindowEnds_TablesDifferForNoLongerThanNewsTravels([Values] ClusterProfile profile, [Values(0.6, 0.8)] double windows, [Range(1, 3)] int seed)
+    public void Join_OneMoreBeforeEachSettleWindowEnds_TablesDifferForNoLongerThanNewsTravels(
+        [Values] ClusterProfile profile,
+        [Values(0.6, 0.8)] double windows,
+        [Range(1, 3)] int seed
+    )
     {
         using var cluster = new Cluster(3, profile, seed).Form();
         for (var joins = 0; joins < 8; joins++)
@@ -68,7 +79,9 @@ public sealed class SettlingScenarios
         var longest = LongestDifference(cluster, cluster.SettleWindow * ((windows * 8) + 4));
 
         TestContext.Out.WriteLine($"Tables differed for up to {longest.TotalSeconds:F2} s.");
-        Assert.That(longest, Is.LessThan(5 * TimeSpan.FromMilliseconds(cluster.Timing.GossipInterval)), () => cluster.Simulation.Describe());
+        Assert.That(longest, Is.LessThan(5 * TimeSpan.FromMilliseconds(cluster.Timing.GossipInterval)), () =>
+            cluster.Simulation.Describe()
+        );
         cluster.Converge(TimeSpan.FromSeconds(1));
     }
 
@@ -76,7 +89,10 @@ public sealed class SettlingScenarios
     /// It is back before anybody missed it and keeps its place with those who saw it before; a newcomer that finds it first must know that, too.
     /// </summary>
     [Test]
-    public void Join_WhileAnotherOneStartsAnew_TablesDifferForNoLongerThanNewsTravels([Values] ClusterProfile profile, [Range(1, 10)] int seed)
+    public void Join_WhileAnotherOneStartsAnew_TablesDifferForNoLongerThanNewsTravels(
+        [Values] ClusterProfile profile,
+        [Range(1, 10)] int seed
+    )
     {
         using var cluster = new Cluster(3, profile, seed).Form();
         cluster.Nodes[1].Crash();
@@ -85,13 +101,18 @@ public sealed class SettlingScenarios
 
         var longest = LongestDifference(cluster, cluster.SettleWindow * 4);
 
-        Assert.That(longest, Is.LessThan(5 * TimeSpan.FromMilliseconds(cluster.Timing.GossipInterval)), () => cluster.Simulation.Describe());
+        Assert.That(longest, Is.LessThan(5 * TimeSpan.FromMilliseconds(cluster.Timing.GossipInterval)), () =>
+            cluster.Simulation.Describe()
+        );
         cluster.Converge(TimeSpan.FromSeconds(1));
     }
 
     /// <summary>Another process takes its work over, under another name, before the place of the dead is given to others.</summary>
     [Test]
-    public void Join_WhileADeadOneKeepsItsPlace_TablesDifferForNoLongerThanNewsTravels([Values] ClusterProfile profile, [Range(1, 5)] int seed)
+    public void Join_WhileADeadOneKeepsItsPlace_TablesDifferForNoLongerThanNewsTravels(
+        [Values] ClusterProfile profile,
+        [Range(1, 5)] int seed
+    )
     {
         using var cluster = new Cluster(4, profile, seed).Form();
         var dead = cluster.Nodes[3];
@@ -101,7 +122,9 @@ public sealed class SettlingScenarios
 
         var longest = LongestDifference(cluster, cluster.SettleWindow * 4);
 
-        Assert.That(longest, Is.LessThan(5 * TimeSpan.FromMilliseconds(cluster.Timing.GossipInterval)), () => cluster.Simulation.Describe());
+        Assert.That(longest, Is.LessThan(5 * TimeSpan.FromMilliseconds(cluster.Timing.GossipInterval)), () =>
+            cluster.Simulation.Describe()
+        );
         cluster.Converge(TimeSpan.FromSeconds(1));
         Assert.That(Counts(cluster.Others(dead), dead), Is.All.False);
     }
@@ -113,12 +136,15 @@ public sealed class SettlingScenarios
         cluster.Simulation.RunUntil(
             () =>
             {
-                var tables = cluster.Simulation.RunningNodes.Where(node => node.Process.Membership.HasJoined).Select(node => string.Join(' ', node.Process.Membership.Settled));
+                var tables = cluster
+                    .Simulation.RunningNodes.Where(node => node.Process.Membership.HasJoined)
+                    .Select(node => string.Join(' ', node.Process.Membership.Settled));
                 same = tables.Distinct().Count() == 1 ? cluster.Simulation.Elapsed : same;
                 longest = cluster.Simulation.Elapsed - same > longest ? cluster.Simulation.Elapsed - same : longest;
                 return false;
             },
-            time);
+            time
+        );
         return longest;
     }
 
@@ -127,7 +153,10 @@ public sealed class SettlingScenarios
     {
         victim.Crash();
         cluster.Simulation.RunUntil(
-            () => cluster.Others(victim).All(node => !Cluster.Find(node, victim)!.IsSettled), TimeSpan.FromSeconds(20), "nobody counts it");
+            () => cluster.Others(victim).All(node => !Cluster.Find(node, victim)!.IsSettled),
+            TimeSpan.FromSeconds(20),
+            "nobody counts it"
+        );
         victim.Start();
         cluster.RunUntilAll(cluster.Nodes, victim, MemberState.Alive, cluster.SettleWindow);
         return cluster.Simulation.Elapsed;

@@ -13,7 +13,9 @@ public sealed class SizeScenarios
         var small = Measure(10);
         var large = Measure(100);
 
-        TestContext.Out.WriteLine($"10 nodes: {small.Messages:F1} messages/s, {small.Bytes:F0} bytes/s a node; 100 nodes: {large.Messages:F1}, {large.Bytes:F0}.");
+        TestContext.Out.WriteLine(
+            $"10 nodes: {small.Messages:F1} messages/s, {small.Bytes:F0} bytes/s a node; 100 nodes: {large.Messages:F1}, {large.Bytes:F0}."
+        );
         Assert.That(large.Messages, Is.LessThanOrEqualTo(small.Messages * 1.2));
 
         // The full exchange names every member: the one part that grows with the cluster, as it was measured and a third more.

@@ -1,5 +1,5 @@
-using DistCache.Simulation.Checkers;
 using DistCache.Protocol;
+using DistCache.Simulation.Checkers;
 
 namespace DistCache.Simulation.Membership;
 
@@ -21,12 +21,19 @@ public sealed class StartScenarios
 
     /// <summary>Its new life seems to be an earlier one: it takes one above what is about, of which nobody who answered it has heard.</summary>
     [Test]
-    public void Restart_ByAnEarlierClockLongAfterItsDeath_CountsForItselfAsForTheOthers([Values] ClusterProfile profile, [Range(1, 3)] int seed)
+    public void Restart_ByAnEarlierClockLongAfterItsDeath_CountsForItselfAsForTheOthers(
+        [Values] ClusterProfile profile,
+        [Range(1, 3)] int seed
+    )
     {
         using var cluster = new Cluster(3, profile, seed).Form();
         var node = cluster.Nodes[1];
         node.Crash();
-        cluster.Simulation.RunUntil(() => cluster.Others(node).All(other => !Cluster.Find(other, node)!.IsSettled), TimeSpan.FromSeconds(20), "nobody counts it");
+        cluster.Simulation.RunUntil(
+            () => cluster.Others(node).All(other => !Cluster.Find(other, node)!.IsSettled),
+            TimeSpan.FromSeconds(20),
+            "nobody counts it"
+        );
         node.ClockError = TimeSpan.FromHours(-1);
         node.Start();
         cluster.Simulation.RunUntil(() => node.Process.Membership.HasJoined, cluster.SettleWindow, "it joins");
@@ -191,9 +198,10 @@ public sealed class StartScenarios
         return cluster.Nodes.All(node => Cluster.Find(node, newcomer) is not null);
     }
 
-    private static IEnumerable<int[]> Orders(int[] rest) => rest.Length <= 1
-        ? [rest]
-        : rest.SelectMany(first => Orders([.. rest.Where(number => number != first)]).Select(order => (int[])[first, .. order]));
+    private static IEnumerable<int[]> Orders(int[] rest) =>
+        rest.Length <= 1
+            ? [rest]
+            : rest.SelectMany(first => Orders([.. rest.Where(number => number != first)]).Select(order => (int[])[first, .. order]));
 
     private static int[] Shuffled(int count, int seed)
     {

@@ -47,7 +47,9 @@ public sealed class Swarm
             }
         }
 
-        Assert.That(failures, Is.Empty, () => $"Seeds that fail: {string.Join(", ", failures.Select(failure => failure.Seed))}. The first: {failures[0].Reason}");
+        Assert.That(failures, Is.Empty, () =>
+            $"Seeds that fail: {string.Join(", ", failures.Select(failure => failure.Seed))}. The first: {failures[0].Reason}"
+        );
     }
 
     private static void Run(int seed)

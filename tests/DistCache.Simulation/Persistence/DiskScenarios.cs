@@ -10,7 +10,8 @@ internal abstract class DiskScenarios
 
     protected static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(40);
 
-    protected static IEnumerable<int> Seeds => Enumerable.Range(1, int.TryParse(Environment.GetEnvironmentVariable("DISTCACHE_SEEDS"), out var count) ? count : 1);
+    protected static IEnumerable<int> Seeds =>
+        Enumerable.Range(1, int.TryParse(Environment.GetEnvironmentVariable("DISTCACHE_SEEDS"), out var count) ? count : 1);
 
     /// <summary>Everything that callers wrote is on disk.</summary>
     protected static CacheCluster Loaded(int nodes, int seed, int? disks = null)
@@ -47,13 +48,17 @@ internal abstract class DiskScenarios
     }
 
     protected static void WaitForStart(CacheCluster cluster) =>
-        cluster.Simulation.RunUntil(() => cluster.Nodes.All(static node => CacheCluster.CacheOf(node).HasStarted), StartLimit, "all have started");
+        cluster.Simulation.RunUntil(
+            () => cluster.Nodes.All(static node => CacheCluster.CacheOf(node).HasStarted),
+            StartLimit,
+            "all have started"
+        );
 
     /// <summary>Callers read everything at the first moment at which a node lets them.</summary>
     protected static void CheckFirstReads(CacheCluster cluster, TimeSpan limit)
     {
         List<Task> reads = [];
-        for (List<SimulatedNode> starting = [.. cluster.Simulation.RunningNodes]; starting.Count > 0;)
+        for (List<SimulatedNode> starting = [.. cluster.Simulation.RunningNodes]; starting.Count > 0; )
         {
             cluster.Simulation.RunUntil(() => starting.Exists(HasStarted), limit, "the next one has started");
             var node = starting.Find(HasStarted)!;

@@ -39,7 +39,9 @@ internal sealed class PlannedRestartScenarios : DiskScenarios
         using var cluster = Loaded(2, seed: 1);
         using var cancellation = new CancellationTokenSource();
         var starts = cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.WarmStart!).ToArray();
-        var saves = starts.Select((start, index) => start.SaveAllAsync(index == cancelled ? cancellation.Token : CancellationToken.None)).ToArray();
+        var saves = starts
+            .Select((start, index) => start.SaveAllAsync(index == cancelled ? cancellation.Token : CancellationToken.None))
+            .ToArray();
         cluster.Simulation.Schedule(TimeSpan.FromMilliseconds(50), null, cancellation.Cancel);
         cluster.Simulation.RunUntil(() => saves.All(static save => save.IsCompleted), StartLimit, "both end");
         Assert.That(saves[cancelled].IsCanceled, Is.True);

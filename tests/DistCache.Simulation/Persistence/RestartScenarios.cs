@@ -6,7 +6,11 @@ namespace DistCache.Simulation.Persistence;
 internal sealed class RestartScenarios : DiskScenarios
 {
     [Test]
-    public void AllNodes_KilledAndStarted_HaveEverything([ValueSource(nameof(Seeds))] int seed, [Values] bool isMachineOff, [Values(1, 2, 3, 5)] int nodes)
+    public void AllNodes_KilledAndStarted_HaveEverything(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values] bool isMachineOff,
+        [Values(1, 2, 3, 5)] int nodes
+    )
     {
         using var cluster = Loaded(nodes, seed);
         Restart(cluster, isMachineOff);
@@ -34,7 +38,11 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>What the others removed while a node was down does not come back with it.</summary>
     [Test]
-    public void Node_DownWhileOthersGoOn_BringsNothingBack([ValueSource(nameof(Seeds))] int seed, [Values(5, 55, 200)] int seconds, [Values] bool startsWithAll)
+    public void Node_DownWhileOthersGoOn_BringsNothingBack(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(5, 55, 200)] int seconds,
+        [Values] bool startsWithAll
+    )
     {
         using var cluster = Loaded(3, seed);
         cluster.Nodes[0].Crash();
@@ -77,7 +85,11 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>Only the members that went on know what was removed meanwhile, and none of them has files that tell it.</summary>
     [Test]
-    public void Node_StartedWithMembersThatWentOnAndHaveNoFiles_BringsNothingBack([ValueSource(nameof(Seeds))] int seed, [Values(2, 3)] int nodes, [Values] bool haveDisks)
+    public void Node_StartedWithMembersThatWentOnAndHaveNoFiles_BringsNothingBack(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(2, 3)] int nodes,
+        [Values] bool haveDisks
+    )
     {
         using var cluster = Loaded(nodes, seed, haveDisks ? nodes : 1);
         cluster.Nodes[0].Crash();
@@ -113,7 +125,10 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>All stop in good order at once, as when a deployment is scaled to zero.</summary>
     [Test]
-    public void AllNodes_StoppedAtOnceAndStarted_HaveEverything([ValueSource(nameof(Seeds))] int seed, [Values(0, 300, 3_000)] int millisecondsApart)
+    public void AllNodes_StoppedAtOnceAndStarted_HaveEverything(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(0, 300, 3_000)] int millisecondsApart
+    )
     {
         using var cluster = Loaded(3, seed);
         foreach (var node in cluster.Nodes)
@@ -131,7 +146,10 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>After a save no node hands over to another one that is about to stop.</summary>
     [Test]
-    public void AllNodes_StoppedOneByOneAfterASave_HaveEverything([ValueSource(nameof(Seeds))] int seed, [Values(0, 5_000)] int millisecondsApart)
+    public void AllNodes_StoppedOneByOneAfterASave_HaveEverything(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(0, 5_000)] int millisecondsApart
+    )
     {
         using var cluster = Loaded(3, seed);
         var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Engine.WarmStart!.SaveAllAsync(CancellationToken.None);
@@ -161,7 +179,10 @@ internal sealed class RestartScenarios : DiskScenarios
         cluster.Simulation.Run(TimeSpan.FromSeconds(20));
         cluster.StopLoad();
         Assert.That(cluster.UnacknowledgedWrites, Is.Zero);
-        Assert.That(cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("The disk is full", StringComparison.Ordinal)), Is.EqualTo(hangs ? 0 : 1));
+        Assert.That(
+            cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("The disk is full", StringComparison.Ordinal)),
+            Is.EqualTo(hangs ? 0 : 1)
+        );
         cluster.CheckEverything();
 
         // Its files end too early, or are gone: the others have everything.
@@ -179,7 +200,10 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>The start of its node ends without it, and the others have everything.</summary>
     [Test]
-    public void Disk_ThatHangsFromAnyStepOfTheStartOn_HoldsItUpForABoundedTime([ValueSource(nameof(Seeds))] int seed, [Values(1, 30, 60)] int step)
+    public void Disk_ThatHangsFromAnyStepOfTheStartOn_HoldsItUpForABoundedTime(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(1, 30, 60)] int step
+    )
     {
         using var cluster = Loaded(3, seed);
         var (disk, left) = (cluster.Nodes[0].Disk, step);
@@ -196,7 +220,10 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A single node has no other copy. The later steps are those of the rounds after the snapshot, when the writes beside it must be on disk too.</summary>
     [Test]
-    public void Power_OfOneNodeFailsAtAnyStepOfASnapshotUnderWrites_UndoesTheLastSecondAtMost([ValueSource(nameof(Seeds))] int seed, [Values(1, 3)] int nodes)
+    public void Power_OfOneNodeFailsAtAnyStepOfASnapshotUnderWrites_UndoesTheLastSecondAtMost(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(1, 3)] int nodes
+    )
     {
         using var cluster = new CacheCluster(nodes, seed, disks: nodes).Form();
         var (simulation, node, writer) = (cluster.Simulation, cluster.Nodes[0], cluster.Nodes[^1]);
@@ -236,7 +263,11 @@ internal sealed class RestartScenarios : DiskScenarios
     }
 
     [Test]
-    public void Cluster_ScaledDownDeployedAndScaledUp_BringsNothingBack([ValueSource(nameof(Seeds))] int seed, [Values(5, 90)] int seconds, [Values] bool startsWithAll)
+    public void Cluster_ScaledDownDeployedAndScaledUp_BringsNothingBack(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(5, 90)] int seconds,
+        [Values] bool startsWithAll
+    )
     {
         using var cluster = Loaded(3, seed);
         cluster.Nodes[2].Leave();
@@ -263,10 +294,23 @@ internal sealed class RestartScenarios : DiskScenarios
     {
         using var cluster = new CacheCluster(1, disks: 1).Form();
         var (simulation, node, writtenAt) = (cluster.Simulation, cluster.Nodes[0], cluster.Simulation.Elapsed);
-        Dictionary<string, int> ends = new() { ["absolute"] = 100, ["unused"] = 100, ["used"] = 160, ["endless"] = int.MaxValue };
+        Dictionary<string, int> ends = new()
+        {
+            ["absolute"] = 100,
+            ["unused"] = 100,
+            ["used"] = 160,
+            ["endless"] = int.MaxValue,
+        };
         foreach (var key in ends.Keys)
         {
-            Run(cluster.WriteAsync(node, key, lifetime: key == "endless" ? null : TimeSpan.FromSeconds(100), isSliding: key is "used" or "unused"));
+            Run(
+                cluster.WriteAsync(
+                    node,
+                    key,
+                    lifetime: key == "endless" ? null : TimeSpan.FromSeconds(100),
+                    isSliding: key is "used" or "unused"
+                )
+            );
         }
 
         simulation.Run(TimeSpan.FromSeconds(60));
@@ -278,7 +322,11 @@ internal sealed class RestartScenarios : DiskScenarios
         for (var i = 0; i < 100; i++)
         {
             var age = (simulation.Elapsed - writtenAt).TotalSeconds;
-            Assert.That(ends.Keys.Where(key => CacheCluster.CacheOf(node).Held(key)?.Value is not null), Is.EqualTo(ends.Keys.Where(key => age < ends[key])), $"after {age} s");
+            Assert.That(
+                ends.Keys.Where(key => CacheCluster.CacheOf(node).Held(key)?.Value is not null),
+                Is.EqualTo(ends.Keys.Where(key => age < ends[key])),
+                $"after {age} s"
+            );
             simulation.Run(TimeSpan.FromSeconds(1));
         }
     }

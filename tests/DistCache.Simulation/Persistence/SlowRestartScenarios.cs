@@ -7,7 +7,11 @@ internal sealed class SlowRestartScenarios : DiskScenarios
 {
     /// <summary>The last one to stop has everything.</summary>
     [Test]
-    public void Member_ThatChecksItsFilesForLong_IsWaitedFor([ValueSource(nameof(Seeds))] int seed, [Values(20, 90)] int seconds, [Values] bool hasOneNoFiles)
+    public void Member_ThatChecksItsFilesForLong_IsWaitedFor(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(20, 90)] int seconds,
+        [Values] bool hasOneNoFiles
+    )
     {
         using var cluster = Loaded(3, seed);
         StopOneByOne(cluster, secondsApart: 6);
@@ -50,7 +54,11 @@ internal sealed class SlowRestartScenarios : DiskScenarios
     }
 
     [Test]
-    public void Member_ThatAnswersLate_IsWaitedFor([ValueSource(nameof(Seeds))] int seed, [Values(2, 3)] int nodes, [Values] bool haveAllFolders)
+    public void Member_ThatAnswersLate_IsWaitedFor(
+        [ValueSource(nameof(Seeds))] int seed,
+        [Values(2, 3)] int nodes,
+        [Values] bool haveAllFolders
+    )
     {
         using var cluster = Loaded(nodes, seed, disks: haveAllFolders ? nodes : 2);
         CrashAll(cluster);
@@ -88,7 +96,12 @@ internal sealed class SlowRestartScenarios : DiskScenarios
         cluster.Nodes[0].Disk.Delay = TimeSpan.FromSeconds(0.5);
         StartAtOnce(cluster.Nodes);
         CheckFirstReads(cluster, 2 * StartLimit);
-        Assert.That(trace.ToString(), Does.Match(@"n0 .*has checked [1-9]\d* bytes").And.Match(@"n0 .*has read [1-9]\d* of \d+ bytes").And.Match("n1 .*waits until the other members"));
+        Assert.That(
+            trace.ToString(),
+            Does.Match(@"n0 .*has checked [1-9]\d* bytes")
+                .And.Match(@"n0 .*has read [1-9]\d* of \d+ bytes")
+                .And.Match("n1 .*waits until the other members")
+        );
         var lines = trace.Events[("n0", 806)];
         cluster.Simulation.Run(TimeSpan.FromSeconds(15));
         Assert.That(trace.Events[("n0", 806)], Is.EqualTo(lines));

@@ -29,7 +29,11 @@ public sealed class AddressScenarios
     }
 
     [Test]
-    public void WrongAddress_OfOneNode_LeavesReadsRightAndLogsQuiet([Values] Address address, [Values] bool isThereFirst, [Range(1, 2)] int seed)
+    public void WrongAddress_OfOneNode_LeavesReadsRightAndLogsQuiet(
+        [Values] Address address,
+        [Values] bool isThereFirst,
+        [Range(1, 2)] int seed
+    )
     {
         using var cluster = Started(address, isThereFirst, seed);
         cluster.StartLoad();
@@ -41,8 +45,12 @@ public sealed class AddressScenarios
         var logged = Logged(cluster);
         cluster.Simulation.Run(TimeSpan.FromMinutes(10));
         Assert.That(Logged(cluster), Is.EqualTo(logged), () => $"Lines in ten minutes. {cluster.Simulation.Describe()}");
-        var warnings = cluster.Simulation.Trace.Events.Where(static count => count.Key.EventId is MemberUnreachable or AddressShared or SelfUnreachable);
-        Assert.That(warnings.Select(static count => count.Key.Node).Order(), Is.EqualTo(new[] { "n0", "n1", "n2" }), () => cluster.Simulation.Describe());
+        var warnings = cluster.Simulation.Trace.Events.Where(static count =>
+            count.Key.EventId is MemberUnreachable or AddressShared or SelfUnreachable
+        );
+        Assert.That(warnings.Select(static count => count.Key.Node).Order(), Is.EqualTo(new[] { "n0", "n1", "n2" }), () =>
+            cluster.Simulation.Describe()
+        );
         Assert.That(warnings.Select(static count => count.Value), Is.All.EqualTo(1), () => cluster.Simulation.Describe());
     }
 
@@ -137,5 +145,7 @@ public sealed class AddressScenarios
 
     /// <summary>How many lines each node has logged.</summary>
     private static Dictionary<string, int> Logged(CacheCluster cluster) =>
-        cluster.Simulation.Trace.Events.GroupBy(static count => count.Key.Node).ToDictionary(static node => node.Key, static node => node.Sum(static count => count.Value));
+        cluster
+            .Simulation.Trace.Events.GroupBy(static count => count.Key.Node)
+            .ToDictionary(static node => node.Key, static node => node.Sum(static count => count.Value));
 }

@@ -92,7 +92,11 @@ public sealed class ApartScenarios
                 cluster.Simulation.Run(TimeSpan.FromSeconds(15));
             }
         });
-        Heal(cluster, [.. sides[stays].Where(node => node != cluster.Nodes[here] && node != cluster.Nodes[there])], begins: sides[1 - stays]);
+        Heal(
+            cluster,
+            [.. sides[stays].Where(node => node != cluster.Nodes[here] && node != cluster.Nodes[there])],
+            begins: sides[1 - stays]
+        );
         CheckReads(cluster, sides[stays]);
         cluster.CheckEverything();
     }
@@ -197,9 +201,14 @@ public sealed class ApartScenarios
         });
         if (healedAt < TimeSpan.MaxValue)
         {
-            cluster.Simulation.Schedule(healedAt, null, () => Array.ForEach([(writer, cutOff), (cutOff, writer)], link => cluster.Members.SetLoss(link.Item1, link.Item2, 0)));
+            cluster.Simulation.Schedule(healedAt, null, () =>
+                Array.ForEach([(writer, cutOff), (cutOff, writer)], link => cluster.Members.SetLoss(link.Item1, link.Item2, 0))
+            );
             cluster.Simulation.Schedule(healedAt + TimeSpan.FromMilliseconds(44 + (seed * 0.7)), null, () =>
-                Array.ForEach(sides[1], static node => CacheCluster.CacheOf(node).Engine.Routing.RequireRevalidation(static () => TimeSpan.FromSeconds(1), static () => { })));
+                Array.ForEach(sides[1], static node =>
+                    CacheCluster.CacheOf(node).Engine.Routing.RequireRevalidation(static () => TimeSpan.FromSeconds(1), static () => { })
+                )
+            );
         }
 
         then(cluster, sides);
@@ -223,7 +232,12 @@ public sealed class ApartScenarios
 
     private static CacheCluster Form(string cut, out SimulatedNode[][] sides, int seed = 1)
     {
-        var cluster = new CacheCluster(cut.Count(char.IsDigit), seed, Keys, options: new ReplicationOptions { TombstoneLifetime = Lifetime }).Form();
+        var cluster = new CacheCluster(
+            cut.Count(char.IsDigit),
+            seed,
+            Keys,
+            options: new ReplicationOptions { TombstoneLifetime = Lifetime }
+        ).Form();
         for (var i = 0; i < Keys; i++)
         {
             // Not told to the history: where both copies are on the side that begins anew, they go with it.
@@ -280,12 +294,16 @@ public sealed class ApartScenarios
         var limit = cluster.Simulation.Elapsed + ReunionLimit;
         while (!IsOne(cluster))
         {
-            Assert.That(cluster.Simulation.Elapsed, Is.LessThan(limit), () => $"The sides do not become one. {cluster.Simulation.Describe()}");
+            Assert.That(cluster.Simulation.Elapsed, Is.LessThan(limit), () =>
+                $"The sides do not become one. {cluster.Simulation.Describe()}"
+            );
             CheckReads(cluster, staying);
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(100));
         }
 
-        Assert.That(cluster.Simulation.RunningNodes.Where(node => node.Identity.Incarnation != lives[node]), Is.EquivalentTo(begins), () => cluster.Simulation.Describe());
+        Assert.That(cluster.Simulation.RunningNodes.Where(node => node.Identity.Incarnation != lives[node]), Is.EquivalentTo(begins), () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     private static void CheckReads(CacheCluster cluster, SimulatedNode[] staying)
@@ -297,7 +315,9 @@ public sealed class ApartScenarios
             for (var i = 0; i < Keys; i++)
             {
                 var (_, value) = reads[i].Result;
-                Assert.That(value, i % 2 == 0 ? Is.Null : Is.GreaterThanOrEqualTo(0), () => $"k{i} on {node.Name}. {cluster.Simulation.Describe()}");
+                Assert.That(value, i % 2 == 0 ? Is.Null : Is.GreaterThanOrEqualTo(0), () =>
+                    $"k{i} on {node.Name}. {cluster.Simulation.Describe()}"
+                );
             }
         }
     }
@@ -305,8 +325,11 @@ public sealed class ApartScenarios
     private static Dictionary<SimulatedNode, long> LivesOf(CacheCluster cluster) =>
         cluster.Simulation.RunningNodes.ToDictionary(node => node, node => node.Identity.Incarnation);
 
-    private static bool IsOne(CacheCluster cluster) => cluster.IsSettled()
-        && cluster.Simulation.RunningNodes.All(node => CacheCluster.CacheOf(node).Engine.Routing.Current.SlotMap.Nodes.Length == cluster.Simulation.RunningNodes.Count());
+    private static bool IsOne(CacheCluster cluster) =>
+        cluster.IsSettled()
+        && cluster.Simulation.RunningNodes.All(node =>
+            CacheCluster.CacheOf(node).Engine.Routing.Current.SlotMap.Nodes.Length == cluster.Simulation.RunningNodes.Count()
+        );
 
     private static void WriteAll(CacheCluster cluster, SimulatedNode node)
     {

@@ -118,8 +118,10 @@ public sealed class BlueGreenScenarios
         deployment.Cluster.Simulation.RunUntil(() => !deployment.OldNodes[0].IsRunning, TimeSpan.FromMinutes(1), "it leaves");
     }
 
-    private static void CheckEachOldNodeHasWarned(BlueGreenDeployment deployment, int eventId) => Assert.That(
-        deployment.OldNodes.Select(node => deployment.Cluster.Simulation.Trace.Events.GetValueOrDefault((node.Name, eventId))),
-        Is.All.EqualTo(1),
-        () => deployment.Cluster.Simulation.Describe());
+    private static void CheckEachOldNodeHasWarned(BlueGreenDeployment deployment, int eventId) =>
+        Assert.That(
+            deployment.OldNodes.Select(node => deployment.Cluster.Simulation.Trace.Events.GetValueOrDefault((node.Name, eventId))),
+            Is.All.EqualTo(1),
+            () => deployment.Cluster.Simulation.Describe()
+        );
 }

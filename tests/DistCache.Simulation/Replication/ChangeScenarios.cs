@@ -98,7 +98,11 @@ public sealed class ChangeScenarios
     /// by everybody else. Reads are promised nothing meanwhile, but must be right afterwards.
     /// </summary>
     [Test]
-    public void TablesThatDiffer_ForHalfASecond_FailNoWrite([Values(0, 1)] int replicaCount, [Values] bool newcomerIsLast, [Range(1, 3)] int seed)
+    public void TablesThatDiffer_ForHalfASecond_FailNoWrite(
+        [Values(0, 1)] int replicaCount,
+        [Values] bool newcomerIsLast,
+        [Range(1, 3)] int seed
+    )
     {
         using var cluster = new CacheCluster(3, seed, options: new ReplicationOptions { ReplicaCount = replicaCount }).Form();
         cluster.JudgesReads = false;
@@ -175,7 +179,9 @@ public sealed class ChangeScenarios
         cluster.StopLoad();
         cluster.CheckEverything();
         Assert.That(cluster.Reads, Is.GreaterThan(0));
-        TestContext.Out.WriteLine($"{cluster.History.Acknowledged} writes acknowledged, {cluster.UnacknowledgedWrites} not, {cluster.Reads} reads.");
+        TestContext.Out.WriteLine(
+            $"{cluster.History.Acknowledged} writes acknowledged, {cluster.UnacknowledgedWrites} not, {cluster.Reads} reads."
+        );
     }
 
     /// <summary>Of two nodes one starts anew and fetches two megabytes over slow links; seconds.</summary>
@@ -188,7 +194,11 @@ public sealed class ChangeScenarios
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(1));
         }
 
-        cluster.Members.Network.Default = Link.Good with { MinimumDelay = TimeSpan.FromMilliseconds(10), MaximumDelay = TimeSpan.FromMilliseconds(20) };
+        cluster.Members.Network.Default = Link.Good with
+        {
+            MinimumDelay = TimeSpan.FromMilliseconds(10),
+            MaximumDelay = TimeSpan.FromMilliseconds(20),
+        };
         cluster.Nodes[1].Crash();
         cluster.Nodes[1].Start();
         if (isRead)

@@ -46,7 +46,9 @@ public sealed class ClearScenarios
         {
             Await(cluster, CacheCluster.CacheOf(writer).WriteAsync($"old:{i}", 1));
             Await(cluster, CacheCluster.CacheOf(cluster.Nodes[i % 4]).ClearAsync("old:"));
-            Assert.That(Await(cluster, CacheCluster.CacheOf(writer).ReadAsync($"old:{i}")).Value, Is.Null, () => $"old:{i}. {cluster.Simulation.Describe()}");
+            Assert.That(Await(cluster, CacheCluster.CacheOf(writer).ReadAsync($"old:{i}")).Value, Is.Null, () =>
+                $"old:{i}. {cluster.Simulation.Describe()}"
+            );
         }
     }
 
@@ -115,7 +117,10 @@ public sealed class ClearScenarios
         for (var i = 0; i < Keys; i++)
         {
             var writer = CacheCluster.CacheOf(cluster.Nodes[i % cluster.Nodes.Count]);
-            Assert.That(Await(cluster, writer.WriteAsync($"{prefix}{i}", value)), $"{prefix}{i} is acknowledged. {cluster.Simulation.Describe()}");
+            Assert.That(
+                Await(cluster, writer.WriteAsync($"{prefix}{i}", value)),
+                $"{prefix}{i} is acknowledged. {cluster.Simulation.Describe()}"
+            );
         }
     }
 
@@ -126,7 +131,9 @@ public sealed class ClearScenarios
             for (var i = 0; i < Keys; i++)
             {
                 var (answered, value) = Await(cluster, CacheCluster.CacheOf(node).ReadAsync($"{prefix}{i}"));
-                Assert.That((answered, value), Is.EqualTo((true, expected)), () => $"{prefix}{i} at {node.Name}. {cluster.Simulation.Describe()}");
+                Assert.That((answered, value), Is.EqualTo((true, expected)), () =>
+                    $"{prefix}{i} at {node.Name}. {cluster.Simulation.Describe()}"
+                );
             }
         }
     }

@@ -25,7 +25,10 @@ public sealed class ClockScenarios
 
         cluster.Settle();
         Assert.That(cluster.Simulation.Trace.ToString(), Does.Contain("40 entries"));
-        Assert.That(cluster.Nodes.Select(node => cluster.Simulation.Trace.Events.GetValueOrDefault((node.Name, ClockCorrected))), Is.EqualTo(new[] { 0, 0, 1 }));
+        Assert.That(
+            cluster.Nodes.Select(node => cluster.Simulation.Trace.Events.GetValueOrDefault((node.Name, ClockCorrected))),
+            Is.EqualTo(new[] { 0, 0, 1 })
+        );
 
         // A later write wins, wherever it is made: nothing of the future is left.
         foreach (var node in cluster.Nodes)

@@ -26,7 +26,10 @@ public sealed class FaultScenarios
         var steps = 0;
         cluster.Members.Network.Sent = (_, message) =>
         {
-            var isOfAWrite = message is StampedRequest { Request: WriteRequest or ReplicateRequest } or StampedReply { Reply: WriteReply or ReplicateReply };
+            var isOfAWrite =
+                message
+                is StampedRequest { Request: WriteRequest or ReplicateRequest }
+                    or StampedReply { Reply: WriteReply or ReplicateReply };
             if (isOfAWrite && steps++ == step)
             {
                 cluster.Simulation.Schedule(TimeSpan.Zero, null, () => cluster.Nodes[victim].Crash());
@@ -140,7 +143,11 @@ public sealed class FaultScenarios
 
     /// <summary>Its time is over when it goes on, and nobody had any to answer: the messages from before are lost.</summary>
     [Test]
-    public void Pause_OfTheReader_InTheMiddleOfARead_IsAnsweredAfterwards([Values(0, 0.1)] double secondsBefore, [Values(1.3, 3)] double seconds, [Range(1, 3)] int seed)
+    public void Pause_OfTheReader_InTheMiddleOfARead_IsAnsweredAfterwards(
+        [Values(0, 0.1)] double secondsBefore,
+        [Values(1.3, 3)] double seconds,
+        [Range(1, 3)] int seed
+    )
     {
         using var cluster = new CacheCluster(3, seed).Form();
         var reader = cluster.Nodes[1];
@@ -186,7 +193,10 @@ public sealed class FaultScenarios
     /// ends when they are out of its table, if nothing else ends it.
     /// </summary>
     [Test]
-    public void HealedCut_LeavesReadsUnanswered_ForNoLongerThanATableKeepsTheDead([Values(3.6, 4, 4.4)] double seconds, [Range(1, 3)] int seed)
+    public void HealedCut_LeavesReadsUnanswered_ForNoLongerThanATableKeepsTheDead(
+        [Values(3.6, 4, 4.4)] double seconds,
+        [Range(1, 3)] int seed
+    )
     {
         using var cluster = new CacheCluster(3, seed).Form();
         var cutOff = cluster.Nodes[1];
@@ -225,7 +235,9 @@ public sealed class FaultScenarios
             var start = cluster.Simulation.Elapsed;
             var read = CacheCluster.CacheOf(node).ReadAsync(key);
             cluster.Simulation.RunUntil(() => read.IsCompleted, cluster.Options.Timeout * 3, "a read ends");
-            Assert.That(cluster.History.Judge(key, read.Result.Value, start, cluster.Simulation.Elapsed), Is.Null, () => $"On {node.Name}. {cluster.Simulation.Describe()}");
+            Assert.That(cluster.History.Judge(key, read.Result.Value, start, cluster.Simulation.Elapsed), Is.Null, () =>
+                $"On {node.Name}. {cluster.Simulation.Describe()}"
+            );
         }
 
         primary.Resume();
@@ -263,7 +275,9 @@ public sealed class FaultScenarios
         var read = CacheCluster.CacheOf(writer).ReadAsync("k");
         cluster.Simulation.RunUntil(() => read.IsCompleted, cluster.Options.Timeout, "a read ends");
         Assert.That(cluster.Simulation.Elapsed - start, Is.LessThan(Slow.MinimumDelay), "the replica's answer settled it");
-        Assert.That(cluster.History.Judge("k", read.Result.Value, start, cluster.Simulation.Elapsed), Is.Null, () => cluster.Simulation.Describe());
+        Assert.That(cluster.History.Judge("k", read.Result.Value, start, cluster.Simulation.Elapsed), Is.Null, () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     /// <summary>
@@ -294,7 +308,16 @@ public sealed class FaultScenarios
     /// <summary>A lost message cuts an owner off for a timeout, and so does one of those that pay what it missed: meanwhile a read may be old.</summary>
     [Test]
     public void Loss_LosesNoWrite_AndNoReadIsOlderThanATimeoutAndAHalf([Range(1, 4)] int seed) =>
-        RunOverBadLinks(seed, Link.Good with { MaximumDelay = TimeSpan.FromMilliseconds(60), Loss = 0.02, Duplication = 0.3 }, staleness: TimeSpan.FromSeconds(1.5));
+        RunOverBadLinks(
+            seed,
+            Link.Good with
+            {
+                MaximumDelay = TimeSpan.FromMilliseconds(60),
+                Loss = 0.02,
+                Duplication = 0.3,
+            },
+            staleness: TimeSpan.FromSeconds(1.5)
+        );
 
     [TestCase(3, 1)]
     [TestCase(4, 2)]
@@ -314,13 +337,19 @@ public sealed class FaultScenarios
 
     /// <summary>No two sides see each other, each node sees its neighbours only, one sees both sides, or messages pass one way.</summary>
     [Test]
-    public void PartitionOfOtherShapes_WithWritesEverywhere_EndsInTheLaterOnes([Values("ring", "bridge", "one way", "each alone")] string shape)
+    public void PartitionOfOtherShapes_WithWritesEverywhere_EndsInTheLaterOnes(
+        [Values("ring", "bridge", "one way", "each alone")] string shape
+    )
     {
         using var cluster = new CacheCluster(5, seed: shape.Length).Form();
         cluster.JudgesReads = false;
         cluster.StartLoad();
         cluster.Simulation.Run(TimeSpan.FromSeconds(2));
-        foreach (var (from, to) in cluster.Nodes.SelectMany(_ => cluster.Nodes, (from, to) => (from, to)).Where(pair => IsCut(shape, pair.from.Number, pair.to.Number)))
+        foreach (
+            var (from, to) in cluster
+                .Nodes.SelectMany(_ => cluster.Nodes, (from, to) => (from, to))
+                .Where(pair => IsCut(shape, pair.from.Number, pair.to.Number))
+        )
         {
             cluster.Members.SetLoss(from, to, 1);
         }
@@ -331,13 +360,14 @@ public sealed class FaultScenarios
         cluster.CheckEverything();
     }
 
-    private static bool IsCut(string shape, int from, int to) => shape switch
-    {
-        "ring" => (5 + from - to) % 5 is 2 or 3,
-        "bridge" => from != 2 && to != 2 && from < 2 != to < 2,
-        "one way" => from < 2 && to >= 2,
-        _ => from != to,
-    };
+    private static bool IsCut(string shape, int from, int to) =>
+        shape switch
+        {
+            "ring" => (5 + from - to) % 5 is 2 or 3,
+            "bridge" => from != 2 && to != 2 && from < 2 != to < 2,
+            "one way" => from < 2 && to >= 2,
+            _ => from != to,
+        };
 
     [TestCase(-1)]
     [TestCase(1)]
@@ -385,7 +415,11 @@ public sealed class FaultScenarios
     private static (SimulatedNode Primary, SimulatedNode Replica, SimulatedNode Writer) PlacesOf(CacheCluster cluster, string key)
     {
         var slotMap = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap;
-        var names = slotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key))).ToArray().Select(index => slotMap.Nodes[index].Name.ToString()).ToArray();
+        var names = slotMap
+            .Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))
+            .ToArray()
+            .Select(index => slotMap.Nodes[index].Name.ToString())
+            .ToArray();
         var owners = names.Select(name => cluster.Nodes.Single(node => node.Name == name)).ToArray();
         return (owners[0], owners[1], cluster.Nodes.Except(owners).Single());
     }

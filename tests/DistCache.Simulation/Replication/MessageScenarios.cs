@@ -38,11 +38,13 @@ public sealed class MessageScenarios
     }
 
     [Test]
-    public void Publish_UnderFaults_IsReceivedOnceOrHeardToBeMissed([Range(0, Batches - 1)] int batch) => Membership.Swarm.RunSeeds(batch, Batches, PublishUnderFaults, Seeds);
+    public void Publish_UnderFaults_IsReceivedOnceOrHeardToBeMissed([Range(0, Batches - 1)] int batch) =>
+        Membership.Swarm.RunSeeds(batch, Batches, PublishUnderFaults, Seeds);
 
     /// <summary>What the sample in the docs does: each node keeps what it has read, until it hears that it has changed.</summary>
     [Test]
-    public void Watch_UnderFaults_LeavesNoStaleCopyAfterQuiet([Range(0, Batches - 1)] int batch) => Membership.Swarm.RunSeeds(batch, Batches, WatchUnderFaults, Seeds);
+    public void Watch_UnderFaults_LeavesNoStaleCopyAfterQuiet([Range(0, Batches - 1)] int batch) =>
+        Membership.Swarm.RunSeeds(batch, Batches, WatchUnderFaults, Seeds);
 
     [Test]
     public void Subscribe_AfterAMemberHasPublished_HearsThatItMayHaveMissedSomething()
@@ -62,8 +64,13 @@ public sealed class MessageScenarios
     {
         using var cluster = new CacheCluster(3).Form();
         var sent = 0;
-        cluster.Members.Network.Sent = (_, message) => sent += message is StampedRequest { Request: LastNumbersRequest or KeysChangedRequest } ? 1 : 0;
-        var subscriptions = new[] { new Subscriber(cluster, cluster.Nodes[0]).Subscription, CacheCluster.CacheOf(cluster.Nodes[1]).Messages.Watch("", static _ => { }, static () => { }) };
+        cluster.Members.Network.Sent = (_, message) =>
+            sent += message is StampedRequest { Request: LastNumbersRequest or KeysChangedRequest } ? 1 : 0;
+        var subscriptions = new[]
+        {
+            new Subscriber(cluster, cluster.Nodes[0]).Subscription,
+            CacheCluster.CacheOf(cluster.Nodes[1]).Messages.Watch("", static _ => { }, static () => { }),
+        };
         WriteAll(cluster);
         Assert.That(sent, Is.Positive);
 
@@ -99,7 +106,10 @@ public sealed class MessageScenarios
 
     /// <summary>The other side of the split goes on to publish and to write, and a subscriber cannot know when.</summary>
     [Test]
-    public void Missed_WhileADeadMemberMayBeCutOff_IsCalledEveryTwoSecondsForFiveMinutes([Values] bool watches, [Values] bool subscribesLate)
+    public void Missed_WhileADeadMemberMayBeCutOff_IsCalledEveryTwoSecondsForFiveMinutes(
+        [Values] bool watches,
+        [Values] bool subscribesLate
+    )
     {
         using var cluster = new CacheCluster(3).Form();
         var (node, away) = (cluster.Nodes[0], cluster.Nodes[2]);
@@ -276,17 +286,25 @@ public sealed class MessageScenarios
         var received = 0;
         foreach (var (number, at, to) in published)
         {
-            foreach (var subscriber in to.Where(subscriber => !subscriber.Absent.Exists(absent => absent >= at && absent <= at + HeardWithin)))
+            foreach (
+                var subscriber in to.Where(subscriber => !subscriber.Absent.Exists(absent => absent >= at && absent <= at + HeardWithin))
+            )
             {
                 var times = subscriber.Received.Count(heard => heard == number);
                 received += times;
                 Assert.That(
                     times == 1 || (times == 0 && subscriber.Missed.Exists(missed => missed >= at && missed <= at + HeardWithin)),
-                    () => $"{number}, published at {at}, came {times} times to {subscriber.Node.Name}, which missed something at {string.Join(", ", subscriber.Missed)}. {cluster.Simulation.Describe()}");
+                    () =>
+                        $"{number}, published at {at}, came {times} times to {subscriber.Node.Name}, which missed something at {string.Join(", ", subscriber.Missed)}. {cluster.Simulation.Describe()}"
+                );
             }
         }
 
-        Assert.That(received, Is.GreaterThan(published.Count / 4), "most are received, so the rule is not kept by saying that all are missed");
+        Assert.That(
+            received,
+            Is.GreaterThan(published.Count / 4),
+            "most are received, so the rule is not kept by saying that all are missed"
+        );
         Assert.That(cluster.Simulation.Trace.Errors, Is.Empty, () => cluster.Simulation.Describe());
     }
 
@@ -324,11 +342,17 @@ public sealed class MessageScenarios
             {
                 var read = CacheCluster.CacheOf(kept.Node).ReadAsync(key);
                 cluster.Simulation.RunUntil(() => read.IsCompleted, TimeSpan.FromSeconds(5), "a read ends");
-                Assert.That(read.Result.Value, Is.EqualTo(value), () => $"{key} at {kept.Node.Name}, kept since {kept.Since[key]}. {cluster.Simulation.Describe()}");
+                Assert.That(read.Result.Value, Is.EqualTo(value), () =>
+                    $"{key} at {kept.Node.Name}, kept since {kept.Since[key]}. {cluster.Simulation.Describe()}"
+                );
             }
         }
 
-        Assert.That(copies.Values.Sum(static kept => kept.Hits), Is.GreaterThan(1_000), "copies are used, so they are not right only because they are read each time");
+        Assert.That(
+            copies.Values.Sum(static kept => kept.Hits),
+            Is.GreaterThan(1_000),
+            "copies are used, so they are not right only because they are read each time"
+        );
 
         void ReadAll()
         {
@@ -349,7 +373,9 @@ public sealed class MessageScenarios
         CacheCluster.CacheOf(node).Engine.Routing.Members.Members.Any(member => member.Record.Identity == other.Identity);
 
     private static void Publish(CacheCluster cluster, SimulatedNode node, int number) =>
-        cluster.Simulation.Schedule(TimeSpan.Zero, node.Life, () => _ = CacheCluster.CacheOf(node).Messages.PublishAsync("c", Encoding.UTF8.GetBytes($"{number}"), CancellationToken.None).AsTask());
+        cluster.Simulation.Schedule(TimeSpan.Zero, node.Life, () =>
+            _ = CacheCluster.CacheOf(node).Messages.PublishAsync("c", Encoding.UTF8.GetBytes($"{number}"), CancellationToken.None).AsTask()
+        );
 
     private sealed class Subscriber
     {
@@ -358,8 +384,13 @@ public sealed class MessageScenarios
         public Subscriber(CacheCluster cluster, SimulatedNode node)
         {
             (Node, _life) = (node, node.Life);
-            Subscription = CacheCluster.CacheOf(node).Messages.Subscribe(
-                "c", message => Received.Add(int.Parse(Encoding.UTF8.GetString(message.Span), null)), () => Missed.Add(cluster.Simulation.Elapsed));
+            Subscription = CacheCluster
+                .CacheOf(node)
+                .Messages.Subscribe(
+                    "c",
+                    message => Received.Add(int.Parse(Encoding.UTF8.GetString(message.Span), null)),
+                    () => Missed.Add(cluster.Simulation.Elapsed)
+                );
         }
 
         public SimulatedNode Node { get; }
@@ -397,7 +428,9 @@ public sealed class MessageScenarios
         public Dictionary<string, TimeSpan> Since { get; } = [];
 
         public IEnumerable<KeyValuePair<string, int?>> Values =>
-            _reads.Where(static read => read.Value.IsCompletedSuccessfully && read.Value.Result.Answered).Select(static read => KeyValuePair.Create(read.Key, read.Value.Result.Value));
+            _reads
+                .Where(static read => read.Value.IsCompletedSuccessfully && read.Value.Result.Answered)
+                .Select(static read => KeyValuePair.Create(read.Key, read.Value.Result.Value));
 
         public void ReadAll()
         {

@@ -24,7 +24,11 @@ public sealed class NearScenarios
 
         cluster.CheckErrors();
         Assert.That(cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).NearHits), Is.GreaterThan(cluster.Reads / 20), "copies are used");
-        Assert.That(cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).KeptHits), Is.GreaterThan(cluster.Reads / 10), "what was made from entries is used");
+        Assert.That(
+            cluster.Nodes.Sum(node => CacheCluster.CacheOf(node).KeptHits),
+            Is.GreaterThan(cluster.Reads / 10),
+            "what was made from entries is used"
+        );
         cluster.CheckEverything();
         Assert.That(cluster.NearCopiesChecked, Is.Positive);
     }
@@ -66,7 +70,8 @@ public sealed class NearScenarios
     {
         using var cluster = Create(seed).Form();
         cluster.Members.Network.Default = Link.Good with { MaximumDelay = TimeSpan.FromMilliseconds(10) };
-        cluster.Members.Network.Loses = message => message is StampedRequest { Request: DropRequest } && cluster.Simulation.Random.NextDouble() < loss;
+        cluster.Members.Network.Loses = message =>
+            message is StampedRequest { Request: DropRequest } && cluster.Simulation.Random.NextDouble() < loss;
         cluster.StartLoad(OperationsPerSecond);
         cluster.Simulation.Run(TimeSpan.FromSeconds(5));
         cluster.StopLoad();
@@ -94,7 +99,7 @@ public sealed class NearScenarios
     {
         using var cluster = new CacheCluster(nodes: 3, options: new() { ReplicaCount = replicas }, hasNearCopies: true).Form();
         var (primary, holder) = Copy(cluster, new RemainingTime(Expiration.Never, Window: seconds * 1_000, 0));
-        for (var end = cluster.Simulation.Elapsed + TimeSpan.FromSeconds(2 * seconds); cluster.Simulation.Elapsed < end;)
+        for (var end = cluster.Simulation.Elapsed + TimeSpan.FromSeconds(2 * seconds); cluster.Simulation.Elapsed < end; )
         {
             Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key));
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
@@ -112,7 +117,7 @@ public sealed class NearScenarios
         var (primary, holder) = (owners[0], cluster.Nodes.Except(owners).First());
         cluster.Members.Network[primary.Address, holder.Address] = new Link(TimeSpan.FromMilliseconds(50), TimeSpan.FromMilliseconds(50));
         Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(Key, 1, new RemainingTime(1_000, 0, 0)));
-        for (var end = cluster.Simulation.Elapsed + TimeSpan.FromSeconds(1); cluster.Simulation.Elapsed < end;)
+        for (var end = cluster.Simulation.Elapsed + TimeSpan.FromSeconds(1); cluster.Simulation.Elapsed < end; )
         {
             Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key));
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(5));

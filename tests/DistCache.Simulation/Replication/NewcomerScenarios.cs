@@ -35,7 +35,11 @@ public sealed class NewcomerScenarios
 
     /// <summary>One of them leaves in good order; then another one crashes.</summary>
     [Test]
-    public void Crash_AfterTwoJoinedAndOneLeft_LosesNothing([Range(0, 2)] int leaver, [Values(1, 2)] int next, [Values(0.1, 0.5, 0.9)] double moment)
+    public void Crash_AfterTwoJoinedAndOneLeft_LosesNothing(
+        [Range(0, 2)] int leaver,
+        [Values(1, 2)] int next,
+        [Values(0.1, 0.5, 0.9)] double moment
+    )
     {
         using var cluster = Started(1 + leaver + next + (int)(100 * moment), newcomers: 2);
         WriteFor(cluster, cluster.Members.SettleWindow * moment);
@@ -47,7 +51,10 @@ public sealed class NewcomerScenarios
 
     /// <summary>All copies are wanted: two of three may go at once.</summary>
     [Test]
-    public void CrashOfTwo_WithTwoReplicasAndAllAcknowledging_LosesNothing([Range(0, 2)] int survivor, [ValueSource(nameof(Moments))] double moment)
+    public void CrashOfTwo_WithTwoReplicasAndAllAcknowledging_LosesNothing(
+        [Range(0, 2)] int survivor,
+        [ValueSource(nameof(Moments))] double moment
+    )
     {
         var options = new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All };
         using var cluster = Started(1 + survivor + (int)(100 * moment), newcomers: 2, options);
@@ -137,7 +144,10 @@ public sealed class NewcomerScenarios
 
     /// <summary>Back before the others noticed, it owns everything by their slot map, and has nothing.</summary>
     [Test]
-    public void FirstNode_BackAtOnceInAnotherLife_ShowsWhatTheNewcomersTook([Range(1, 2)] int newcomers, [Values(0.1, 0.5, 0.9)] double moment)
+    public void FirstNode_BackAtOnceInAnotherLife_ShowsWhatTheNewcomersTook(
+        [Range(1, 2)] int newcomers,
+        [Values(0.1, 0.5, 0.9)] double moment
+    )
     {
         using var cluster = Started(1 + (int)(100 * moment), newcomers);
         WriteFor(cluster, cluster.Members.SettleWindow * moment);
@@ -158,7 +168,8 @@ public sealed class NewcomerScenarios
         Assert.That(
             reads.Select(static read => (read.Result.Answered, read.Result.Value.HasValue)),
             Is.EqualTo(Enumerable.Range(0, 80).Select(static i => (true, i < 40))),
-            () => cluster.Simulation.Describe());
+            () => cluster.Simulation.Describe()
+        );
         cluster.CheckEverything();
     }
 
@@ -184,7 +195,9 @@ public sealed class NewcomerScenarios
         cluster.Nodes[2].Crash(isMachineOff: true);
         cluster.Nodes[3].Start();
         cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(4), () => cluster.Simulation.Describe());
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(4), () =>
+            cluster.Simulation.Describe()
+        );
         Assert.That(CacheCluster.CacheOf(cluster.Nodes[3]).HasStarted, Is.False, () => cluster.Simulation.Describe());
         return cluster;
     }
@@ -237,8 +250,13 @@ public sealed class NewcomerScenarios
         }
 
         cluster.Simulation.RunUntil(
-            () => cluster.Nodes.Skip(1).All(node => Knows(first, node) && CacheCluster.CacheOf(node).Membership.HasJoined), JoinLimit, "they join");
-        Assert.That(CacheCluster.CacheOf(first).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(1), () => cluster.Simulation.Describe());
+            () => cluster.Nodes.Skip(1).All(node => Knows(first, node) && CacheCluster.CacheOf(node).Membership.HasJoined),
+            JoinLimit,
+            "they join"
+        );
+        Assert.That(CacheCluster.CacheOf(first).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(1), () =>
+            cluster.Simulation.Describe()
+        );
         return cluster;
     }
 

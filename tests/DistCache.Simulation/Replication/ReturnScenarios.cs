@@ -15,7 +15,10 @@ public sealed class ReturnScenarios
     /// <summary>The owner misses the last write of each key, which expires, or is a removal. It is away for less than detection takes, or is given up.</summary>
     [Test]
     public void LastWrite_WhileAnOwnerWasAway_IsNotUndoneByItsOlderCopy(
-        [Values] Absent how, [Values(0.7, 4, 20, 150)] double seconds, [Values] bool isRemoval)
+        [Values] Absent how,
+        [Values(0.7, 4, 20, 150)] double seconds,
+        [Values] bool isRemoval
+    )
     {
         using var cluster = new CacheCluster(3, seed: 1 + (int)seconds, keys: Keys).Form();
         WriteAll(cluster, cluster.Nodes[0]);
@@ -70,7 +73,11 @@ public sealed class ReturnScenarios
     [Test]
     public void Standstill_LongerThanTombstonesLive_BringsNothingBack()
     {
-        using var cluster = new CacheCluster(3, keys: Keys, options: new ReplicationOptions { TombstoneLifetime = TimeSpan.FromMinutes(2) }).Form();
+        using var cluster = new CacheCluster(
+            3,
+            keys: Keys,
+            options: new ReplicationOptions { TombstoneLifetime = TimeSpan.FromMinutes(2) }
+        ).Form();
         WriteAll(cluster, cluster.Nodes[0]);
         cluster.Simulation.Run(TimeSpan.FromSeconds(1));
         cluster.Nodes[1].Pause();
@@ -109,7 +116,9 @@ public sealed class ReturnScenarios
 
         WriteAll(cluster, cluster.Nodes[0], isRemove: true);
         cluster.Simulation.Run(TimeSpan.FromSeconds(170));
-        Assert.That(cluster.Nodes.Take(3).Sum(node => CacheCluster.CacheOf(node).Store.Statistics.Tombstones), Is.EqualTo(left), () => cluster.Simulation.Describe());
+        Assert.That(cluster.Nodes.Take(3).Sum(node => CacheCluster.CacheOf(node).Store.Statistics.Tombstones), Is.EqualTo(left), () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     /// <summary>As above, and whoever knows the absent member is replaced by a node that never met it.</summary>
@@ -151,7 +160,11 @@ public sealed class ReturnScenarios
         }
 
         cluster.Simulation.Run(TimeSpan.FromSeconds(100));
-        var held = cluster.Nodes.Select(node => Enumerable.Range(0, 2_000).Where(i => CacheCluster.CacheOf(node).Held($"full{i}") is { Value: not null }).ToHashSet()).ToList();
+        var held = cluster
+            .Nodes.Select(node =>
+                Enumerable.Range(0, 2_000).Where(i => CacheCluster.CacheOf(node).Held($"full{i}") is { Value: not null }).ToHashSet()
+            )
+            .ToList();
         Assert.That(held[0].SetEquals(held[1]), Is.False, "The scenario wants evictions that differ.");
         cluster.CheckBudgets();
         cluster.CheckQuiet();
@@ -190,7 +203,9 @@ public sealed class ReturnScenarios
         {
             foreach (var node in cluster.Nodes)
             {
-                Assert.That(CacheCluster.CacheOf(node).Held($"old{i}")?.Value, Is.Not.EqualTo(1), () => $"old{i} on {node.Name}. {cluster.Simulation.Describe()}");
+                Assert.That(CacheCluster.CacheOf(node).Held($"old{i}")?.Value, Is.Not.EqualTo(1), () =>
+                    $"old{i} on {node.Name}. {cluster.Simulation.Describe()}"
+                );
             }
         }
     }
@@ -207,7 +222,10 @@ public sealed class ReturnScenarios
         cluster.Simulation.Run(TimeSpan.FromSeconds(1));
         WriteAll(cluster, cluster.Nodes[1]);
         cluster.Simulation.RunUntil(
-            () => Membership.Cluster.StateOf(cluster.Nodes[0], cluster.Nodes[1]) == MemberState.Dead, TimeSpan.FromSeconds(30), "it is given up");
+            () => Membership.Cluster.StateOf(cluster.Nodes[0], cluster.Nodes[1]) == MemberState.Dead,
+            TimeSpan.FromSeconds(30),
+            "it is given up"
+        );
         cluster.Members.Network.Heal();
         cluster.Nodes[2].Resume();
         cluster.CheckEverything();

@@ -20,7 +20,10 @@ public sealed class StandstillScenarios
     /// </summary>
     [Test]
     public void AllNodes_StandStill_AndLoseNothing(
-        [Values(0, 0.4, 2, 30)] double secondsBetweenStops, [Values(0, 3, 40)] double secondsBetweenStarts, [Values] bool machineSlept)
+        [Values(0, 0.4, 2, 30)] double secondsBetweenStops,
+        [Values(0, 3, 40)] double secondsBetweenStarts,
+        [Values] bool machineSlept
+    )
     {
         using var cluster = Form();
         cluster.Nodes[1].Pause();
@@ -67,7 +70,11 @@ public sealed class StandstillScenarios
 
     /// <summary>Others went on without those that stood still, be they fewer or more: these begin anew, and nothing that they held is seen.</summary>
     [Test]
-    public void SomeNodes_StandStill_AndOthersGoOn_NothingReturns([Values(1, 2)] int sleepers, [Values] bool machineSlept, [Values(0, 3)] double secondsBetweenStarts)
+    public void SomeNodes_StandStill_AndOthersGoOn_NothingReturns(
+        [Values(1, 2)] int sleepers,
+        [Values] bool machineSlept,
+        [Values(0, 3)] double secondsBetweenStarts
+    )
     {
         // What only those hold that stood still goes, as with their crash.
         using var cluster = Form(withKept: sleepers == 1);
@@ -76,7 +83,11 @@ public sealed class StandstillScenarios
         cluster.Simulation.Run(TimeSpan.FromSeconds(10));
         WriteAll(cluster, cluster.Nodes[0]);
         cluster.Simulation.Run(TimeSpan.FromMinutes(10));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Store.Statistics.Tombstones, Is.Zero, "The scenario wants removals to be forgotten.");
+        Assert.That(
+            CacheCluster.CacheOf(cluster.Nodes[0]).Store.Statistics.Tombstones,
+            Is.Zero,
+            "The scenario wants removals to be forgotten."
+        );
         var lives = LivesOf(cluster);
         foreach (var node in asleep)
         {
@@ -85,13 +96,17 @@ public sealed class StandstillScenarios
             ReadUntil(cluster, cluster.Simulation.Elapsed + TimeSpan.FromSeconds(secondsBetweenStarts));
             if (secondsBetweenStarts > 0 && !machineSlept)
             {
-                Assert.That(node.Identity.Incarnation, Is.Not.EqualTo(lives[node]), () => $"It does not wait to begin anew. {cluster.Simulation.Describe()}");
+                Assert.That(node.Identity.Incarnation, Is.Not.EqualTo(lives[node]), () =>
+                    $"It does not wait to begin anew. {cluster.Simulation.Describe()}"
+                );
             }
         }
 
         ReadUntilSettled(cluster);
         cluster.CheckEverything();
-        Assert.That(cluster.Nodes.Where(node => node.Identity.Incarnation != lives[node]), Is.EquivalentTo(asleep), () => cluster.Simulation.Describe());
+        Assert.That(cluster.Nodes.Where(node => node.Identity.Incarnation != lives[node]), Is.EquivalentTo(asleep), () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     /// <summary>Two of three slept, and their network is there only after they gave up the one that went on: what that one took meanwhile stays.</summary>
@@ -111,7 +126,9 @@ public sealed class StandstillScenarios
         cluster.Members.Network.Heal();
         cluster.Simulation.Run(TimeSpan.FromSeconds(40));
         cluster.CheckEverything();
-        Assert.That(cluster.Nodes.Where(node => node.Identity.Incarnation != lives[node]), Is.EquivalentTo(asleep), () => cluster.Simulation.Describe());
+        Assert.That(cluster.Nodes.Where(node => node.Identity.Incarnation != lives[node]), Is.EquivalentTo(asleep), () =>
+            cluster.Simulation.Describe()
+        );
     }
 
     /// <summary>
@@ -201,8 +218,7 @@ public sealed class StandstillScenarios
             }
 
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(50));
-        }
-        while (cluster.Simulation.Elapsed < end);
+        } while (cluster.Simulation.Elapsed < end);
         cluster.CheckErrors();
     }
 

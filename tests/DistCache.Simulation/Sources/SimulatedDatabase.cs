@@ -32,32 +32,33 @@ internal sealed class SimulatedDatabase(Simulation simulation)
         var (written, delay) = (new TaskCompletionSource(), NextDelay);
         NextDelay = TimeSpan.Zero;
         After(writer, () => After(null, delay, () =>
-        {
-            var isRefused = IsAway || key == BadKey;
-            Refused += isRefused ? 1 : 0;
-            if (!isRefused)
             {
-                Apply(key, value, version);
-            }
+                var isRefused = IsAway || key == BadKey;
+                Refused += isRefused ? 1 : 0;
+                if (!isRefused)
+                {
+                    Apply(key, value, version);
+                }
 
-            After(writer, () =>
-            {
-                if (isRefused)
+                After(writer, () =>
                 {
-                    written.SetException(new InvalidOperationException("The database refuses it."));
-                }
-                else
-                {
-                    written.SetResult();
-                }
-            });
-        }));
+                    if (isRefused)
+                    {
+                        written.SetException(new InvalidOperationException("The database refuses it."));
+                    }
+                    else
+                    {
+                        written.SetResult();
+                    }
+                });
+            }));
         return written.Task;
     }
 
     private void After(Life life, Action action) => After(life, TimeSpan.Zero, action);
 
-    private void After(Life? life, TimeSpan delay, Action action) => simulation.Schedule(delay + (LongestDelay * _random.NextDouble()), life, action);
+    private void After(Life? life, TimeSpan delay, Action action) =>
+        simulation.Schedule(delay + (LongestDelay * _random.NextDouble()), life, action);
 
     private void Apply(string key, int? value, CacheVersion version)
     {

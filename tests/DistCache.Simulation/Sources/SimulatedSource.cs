@@ -30,7 +30,11 @@ internal sealed class SimulatedSource : ISource
     /// <param name="options">How the source works.</param>
     public SimulatedSource(SimulatedNode node, CacheProcess cache, Seams seams, SimulatedDatabase? database, SourceOptions options)
     {
-        var (life, records, abandoned) = (node.Life, new SimulatedRecords(cache.Engine, seams, $"{Name}:"), new AbandonedWrites(cache.Engine.Routing, cache.Store, cache.Clock, oldAge: TimeSpan.FromMinutes(1)));
+        var (life, records, abandoned) = (
+            node.Life,
+            new SimulatedRecords(cache.Engine, seams, $"{Name}:"),
+            new AbandonedWrites(cache.Engine.Routing, cache.Store, cache.Clock, oldAge: TimeSpan.FromMinutes(1))
+        );
         (_cache, _time, _write) = (cache, seams.Time, options.Write);
         _save = (key, value, version) => database!.WriteAsync(life, key, value, version);
         Writer = new SourceWriter(
@@ -43,7 +47,8 @@ internal sealed class SimulatedSource : ISource
             options,
             seams.Time,
             seams.Logger,
-            maximumAtOnce: int.MaxValue); // Who waits for a place continues on the thread pool.
+            maximumAtOnce: int.MaxValue
+        ); // Who waits for a place continues on the thread pool.
         _recovery = new SourceRecovery(database is null ? [] : [this], abandoned, seams.Time, seams.Logger);
         IsRegistered = database is not null;
         cache.Stopping = StopAsync;
@@ -65,9 +70,16 @@ internal sealed class SimulatedSource : ISource
         try
         {
             ReadOnlyMemory<byte>? bytes = value is { } number ? BitConverter.GetBytes(number) : default(ReadOnlyMemory<byte>?);
-            await (_write == SourceWrite.Behind
-                ? Writer.WriteBehindAsync(key, bytes, CancellationToken.None)
-                : Writer.WriteThroughAsync(key, (version, _) => _save(key, value, version), () => UpdateAsync(key, value), CancellationToken.None));
+            await (
+                _write == SourceWrite.Behind
+                    ? Writer.WriteBehindAsync(key, bytes, CancellationToken.None)
+                    : Writer.WriteThroughAsync(
+                        key,
+                        (version, _) => _save(key, value, version),
+                        () => UpdateAsync(key, value),
+                        CancellationToken.None
+                    )
+            );
             return true;
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or TimeoutException or InvalidOperationException)
@@ -123,7 +135,7 @@ internal sealed class SimulatedSource : ISource
 
     private async Task WaitAsync(Func<bool> condition)
     {
-        for (var began = _time.GetTimestamp(); !condition() && _time.GetElapsedTime(began) < ShutdownTimeout;)
+        for (var began = _time.GetTimestamp(); !condition() && _time.GetElapsedTime(began) < ShutdownTimeout; )
         {
             await Task.Delay(Poll, _time);
         }

@@ -18,7 +18,8 @@ internal sealed class SourceCluster : IDisposable
     {
         var sourceOptions = new SourceOptions { Write = write, SaveTimeout = TimeSpan.FromSeconds(2) };
         Caches = new CacheCluster(nodes, seed, sizeLimit: sizeLimit, composed: (node, cache, seams) =>
-            _sources[node] = new SimulatedSource(node, cache, seams, WithoutSource.Contains(node) ? null : Database, sourceOptions));
+            _sources[node] = new SimulatedSource(node, cache, seams, WithoutSource.Contains(node) ? null : Database, sourceOptions)
+        );
         Database = new SimulatedDatabase(Simulation);
     }
 
@@ -77,15 +78,22 @@ internal sealed class SourceCluster : IDisposable
     /// <summary>After quiet the database has the last acknowledged value of each key, the cache has the same or nothing, and nothing waits any more.</summary>
     public void Check()
     {
-        var isQuiet = Simulation.RunUntil(() => Simulation.RunningNodes.All(node => SourceOf(node).IsFinished) && _items.TrueForAll(IsRight), QuietLimit);
+        var isQuiet = Simulation.RunUntil(
+            () => Simulation.RunningNodes.All(node => SourceOf(node).IsFinished) && _items.TrueForAll(IsRight),
+            QuietLimit
+        );
         var unfinished = Simulation.RunningNodes.Where(node => !SourceOf(node).IsFinished).Select(static node => node.Name);
-        Assert.That(isQuiet, () => $"Not finished: {string.Join(", ", unfinished)}. The database lacks {string.Join(", ", _items.Where(item => !IsRight(item)))}. {Simulation.Describe()}");
+        Assert.That(isQuiet, () =>
+            $"Not finished: {string.Join(", ", unfinished)}. The database lacks {string.Join(", ", _items.Where(item => !IsRight(item)))}. {Simulation.Describe()}"
+        );
         var judged = _items.Where(item => !IsForgiven(item)).ToArray();
         foreach (var item in judged)
         {
             var read = SourceOf(Simulation.RunningNodes.First()).ReadAsync(item.Key);
             Simulation.RunUntil(() => read.IsCompleted, 3 * Caches.Options.Timeout, "it is read");
-            Assert.That(read.Result.Value, Is.Null.Or.EqualTo(Database[item.Key]), () => $"The cache has another value of {item.Key} than the database. {Simulation.Describe()}");
+            Assert.That(read.Result.Value, Is.Null.Or.EqualTo(Database[item.Key]), () =>
+                $"The cache has another value of {item.Key} than the database. {Simulation.Describe()}"
+            );
         }
 
         Judged = judged.Length;
@@ -105,10 +113,14 @@ internal sealed class SourceCluster : IDisposable
         Database[item.Key] == item.Acknowledged || item.Unknown.Contains(Database[item.Key]) || IsForgiven(item);
 
     /// <summary>Since then more nodes were away at once than the promise covers, or there were two clusters.</summary>
-    private bool IsForgiven(Item item) => item.Begun <= _disturbedUntil || (item.Begun <= Caches.History.ForgivenUntil && Caches.History.ForgivenUntil > TimeSpan.Zero);
+    private bool IsForgiven(Item item) =>
+        item.Begun <= _disturbedUntil || (item.Begun <= Caches.History.ForgivenUntil && Caches.History.ForgivenUntil > TimeSpan.Zero);
 
     /// <summary>One node at a time may be away, and all others must know of what it did.</summary>
-    private bool IsDisturbed() => Nodes.Count(static node => !node.IsRunning || node.IsPaused) > 1 || Caches.HasTwoClusters() || (_isDisturbed && !Caches.IsSettled());
+    private bool IsDisturbed() =>
+        Nodes.Count(static node => !node.IsRunning || node.IsPaused) > 1
+        || Caches.HasTwoClusters()
+        || (_isDisturbed && !Caches.IsSettled());
 
     private async Task CallAsync()
     {

@@ -134,7 +134,11 @@ public sealed class SourceScenarios
         cluster.Nodes[0].Crash();
         cluster.Database.IsAway = false;
         cluster.Simulation.Run(90 * Second);
-        Assert.That(cluster.Simulation.Trace.Events.GetValueOrDefault((cluster.Nodes[1].Name, SourceMissing)), Is.EqualTo(1), cluster.Simulation.Describe);
+        Assert.That(
+            cluster.Simulation.Trace.Events.GetValueOrDefault((cluster.Nodes[1].Name, SourceMissing)),
+            Is.EqualTo(1),
+            cluster.Simulation.Describe
+        );
         Assert.That(cluster.Database["k"], Is.Null);
 
         cluster.Nodes[0].Start();

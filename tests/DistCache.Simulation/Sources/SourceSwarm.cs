@@ -16,7 +16,8 @@ public sealed class SourceSwarm
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
 
     [Test]
-    public void Writes_UnderFaultsOfEveryKindButCuts_ReachTheDatabaseInOrder([Range(0, Batches - 1)] int batch) => Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 12);
+    public void Writes_UnderFaultsOfEveryKindButCuts_ReachTheDatabaseInOrder([Range(0, Batches - 1)] int batch) =>
+        Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 12);
 
     /// <summary>In these seeds a pause makes a save outlive its lock, which few of the first seeds do.</summary>
     [Test]
@@ -28,7 +29,7 @@ public sealed class SourceSwarm
         using var cluster = new SourceCluster(shape.Next(2, 5), seed, shape.Next(3) == 0 ? SourceWrite.Through : SourceWrite.Behind).Form();
         cluster.StartCallers(Callers);
         var faults = new CacheFaults(cluster.Caches, withCuts: false, withLateRequests: true);
-        for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end;)
+        for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end; )
         {
             cluster.Database.IsAway = shape.Next(4) == 0;
             faults.InjectOne();

@@ -69,7 +69,12 @@ internal sealed class CSharpTokens
                 continue;
             }
 
-            depth += Current switch { '{' => 1, '}' => -1, _ => 0 };
+            depth += Current switch
+            {
+                '{' => 1,
+                '}' => -1,
+                _ => 0,
+            };
             _tokens.Add(new Token(Current.ToString(), _line));
             Skip();
         }

@@ -14,8 +14,16 @@ internal sealed partial class ConfigurationPageTests
         var written = Row().Matches(File.ReadAllText(Page)).Select(static row => row.Value).ToArray();
         Assert.Multiple(() =>
         {
-            Assert.That(expected.Except(written), Is.Empty, "docs/configuration.md lacks rows that begin so: add them, with what is allowed and what moving the option costs.");
-            Assert.That(written.Except(expected), Is.Empty, "docs/configuration.md has rows for options that do not exist, or have another default.");
+            Assert.That(
+                expected.Except(written),
+                Is.Empty,
+                "docs/configuration.md lacks rows that begin so: add them, with what is allowed and what moving the option costs."
+            );
+            Assert.That(
+                written.Except(expected),
+                Is.Empty,
+                "docs/configuration.md has rows for options that do not exist, or have another default."
+            );
             Assert.That(written, Is.Unique, "An option has one row.");
         });
     }

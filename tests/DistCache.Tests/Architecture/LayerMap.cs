@@ -71,7 +71,11 @@ internal static class LayerMap
             var internalNamespace = file.Folder == Root ? "DistCache" : $"DistCache.{file.Folder}";
             foreach (var (name, isPublic) in file.Types)
             {
-                if (isPublic ? file.Namespace != "DistCache" && !ForeignNamespaces.Contains(file.Namespace) : file.Namespace != internalNamespace)
+                if (
+                    isPublic
+                        ? file.Namespace != "DistCache" && !ForeignNamespaces.Contains(file.Namespace)
+                        : file.Namespace != internalNamespace
+                )
                 {
                     yield return $"{file.Path}: {name} is in namespace {file.Namespace}; expected {(isPublic ? "DistCache, as of every public type" : internalNamespace)}.";
                 }
@@ -98,7 +102,12 @@ internal static class LayerMap
             {
                 yield return Describe(file, line, text, foldersOfTypes[text].First(), allowed);
             }
-            else if (text == "global" && i + 2 < file.Tokens.Count && file.Tokens[i + 1].Text == "using" && file.Tokens[i + 2].Text == "DistCache")
+            else if (
+                text == "global"
+                && i + 2 < file.Tokens.Count
+                && file.Tokens[i + 1].Text == "using"
+                && file.Tokens[i + 2].Text == "DistCache"
+            )
             {
                 yield return $"{file.Path}({line}): a global using hides from every other file what it uses. Remedy: say it in the files that need it.";
             }
@@ -113,9 +122,7 @@ internal static class LayerMap
             return false;
         }
 
-        return i >= 2 && tokens[i - 1].Text == "."
-            ? tokens[i - 2].Text == "DistCache"
-            : i + 1 < tokens.Count && tokens[i + 1].Text == ".";
+        return i >= 2 && tokens[i - 1].Text == "." ? tokens[i - 2].Text == "DistCache" : i + 1 < tokens.Count && tokens[i + 1].Text == ".";
     }
 
     /// <summary>What stands behind a dot, unless a namespace stands before it; and a method, which may have the name of a type.</summary>

@@ -31,9 +31,7 @@ public abstract class Shape : IDisposable
 
     public void Dispose() => GC.SuppressFinalize(this);
 
-    internal void Hide()
-    {
-    }
+    internal void Hide() { }
 }
 
 public enum Color

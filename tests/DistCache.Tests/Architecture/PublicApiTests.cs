@@ -34,37 +34,48 @@ internal sealed class PublicApiTests
             actual,
             Is.EqualTo(approved),
             $"The public face is another than tests/DistCache.Tests/Architecture/PublicApi.txt says.\nadded:\n{string.Join('\n', added)}\nremoved:\n{string.Join('\n', removed)}\n"
-                + $"If that is meant, run this test once with {UpdateVariable}=1, look at the difference and commit it; if not, make it internal.");
+                + $"If that is meant, run this test once with {UpdateVariable}=1, look at the difference and commit it; if not, make it internal."
+        );
     }
 
     [Test]
     public void Library_PublicTypes_AreFew() =>
         Assert.That(
-            PublicApiText.PublicTypes(Library), Has.Count.InRange(1, MaximumPublicTypes), "Few doors make a library feel simple: which of them can go?");
+            PublicApiText.PublicTypes(Library),
+            Has.Count.InRange(1, MaximumPublicTypes),
+            "Few doors make a library feel simple: which of them can go?"
+        );
 
     /// <summary>All that the text can tell, so that no kind of change goes unseen.</summary>
     [Test]
     public void Write_TypesOfEveryKind_TellsAllThatACallerSees()
     {
-        var types = PublicApiText.PublicTypes(typeof(Samples.Shape).Assembly).Where(type => type.Namespace == typeof(Samples.Shape).Namespace);
-        Assert.That(PublicApiText.Write(types).TrimEnd().Split('\n'), Is.EqualTo((string[])
-        [
-            "enum DistCache.Tests.Architecture.Samples.Color",
-            "    Blue = 4",
-            "    Red = 0",
-            "static class DistCache.Tests.Architecture.Samples.Extensions",
-            "    static string? Name(this Shape shape, bool isLong = true)",
-            "abstract class DistCache.Tests.Architecture.Samples.Shape : IDisposable",
-            "    Color? Fill { get; init; }",
-            "    abstract bool TryDraw(in long scale, out string? text, string[]? names = default)",
-            "    const int Limit = 3",
-            "    event Action<Shape, string?>? Drawn",
-            "    override string ToString()",
-            "    protected Shape(int size)",
-            "    static IReadOnlyList<string?> All { get; }",
-            "    string? Title { get; set; }",
-            "    virtual Task<T> MapAsync<T>(Func<Shape, T> map, CancellationToken cancellationToken = default)",
-            "    void Dispose()",
-        ]));
+        var types = PublicApiText
+            .PublicTypes(typeof(Samples.Shape).Assembly)
+            .Where(type => type.Namespace == typeof(Samples.Shape).Namespace);
+        Assert.That(
+            PublicApiText.Write(types).TrimEnd().Split('\n'),
+            Is.EqualTo(
+                (string[])
+                    [
+                        "enum DistCache.Tests.Architecture.Samples.Color",
+                        "    Blue = 4",
+                        "    Red = 0",
+                        "static class DistCache.Tests.Architecture.Samples.Extensions",
+                        "    static string? Name(this Shape shape, bool isLong = true)",
+                        "abstract class DistCache.Tests.Architecture.Samples.Shape : IDisposable",
+                        "    Color? Fill { get; init; }",
+                        "    abstract bool TryDraw(in long scale, out string? text, string[]? names = default)",
+                        "    const int Limit = 3",
+                        "    event Action<Shape, string?>? Drawn",
+                        "    override string ToString()",
+                        "    protected Shape(int size)",
+                        "    static IReadOnlyList<string?> All { get; }",
+                        "    string? Title { get; set; }",
+                        "    virtual Task<T> MapAsync<T>(Func<Shape, T> map, CancellationToken cancellationToken = default)",
+                        "    void Dispose()",
+                    ]
+            )
+        );
     }
 }

@@ -10,9 +10,18 @@ internal static class PublicApiText
 {
     private static readonly Dictionary<Type, string> Keywords = new()
     {
-        [typeof(void)] = "void", [typeof(object)] = "object", [typeof(string)] = "string", [typeof(bool)] = "bool",
-        [typeof(byte)] = "byte", [typeof(short)] = "short", [typeof(ushort)] = "ushort", [typeof(int)] = "int",
-        [typeof(uint)] = "uint", [typeof(long)] = "long", [typeof(ulong)] = "ulong", [typeof(double)] = "double",
+        [typeof(void)] = "void",
+        [typeof(object)] = "object",
+        [typeof(string)] = "string",
+        [typeof(bool)] = "bool",
+        [typeof(byte)] = "byte",
+        [typeof(short)] = "short",
+        [typeof(ushort)] = "ushort",
+        [typeof(int)] = "int",
+        [typeof(uint)] = "uint",
+        [typeof(long)] = "long",
+        [typeof(ulong)] = "ulong",
+        [typeof(double)] = "double",
     };
 
     public static IReadOnlyList<Type> PublicTypes(Assembly assembly) =>
@@ -52,7 +61,9 @@ internal static class PublicApiText
         };
         var bases = type.IsEnum
             ? []
-            : new[] { type.BaseType }.Where(b => b is not null && b != typeof(object) && b != typeof(ValueType)).Select(b => NameOf(b!))
+            : new[] { type.BaseType }
+                .Where(b => b is not null && b != typeof(object) && b != typeof(ValueType))
+                .Select(b => NameOf(b!))
                 .Concat(type.GetInterfaces().Where(i => i.IsVisible).Select(i => NameOf(i)).Order(StringComparer.Ordinal));
         return $"{kind} {type.Namespace}.{NameOf(type)}{string.Concat(bases.Select((name, i) => (i == 0 ? " : " : ", ") + name))}";
     }
@@ -64,29 +75,34 @@ internal static class PublicApiText
         var defaults = type.Name.EndsWith("Options", StringComparison.Ordinal) ? Activator.CreateInstance(type) : null;
         return type.IsEnum
             ? Enum.GetNames(type).Select(name => string.Create(CultureInfo.InvariantCulture, $"{name} = {Enum.Parse(type, name):D}"))
-            : type.GetMembers(Declared).Where(member => !IsGenerated(member)).Select(member => Describe(member) + Default(member)).Where(static member => member.Length > 0);
+            : type.GetMembers(Declared)
+                .Where(member => !IsGenerated(member))
+                .Select(member => Describe(member) + Default(member))
+                .Where(static member => member.Length > 0);
 
-        string Default(MemberInfo member) => defaults is not null && member is PropertyInfo { SetMethod.IsPublic: true } option
-            ? $" = {(formulas.TryGetValue($"{type.Name}.{option.Name}", out var formula) ? formula : option.GetValue(defaults) is { } value ? Literal(value) : "null")}"
-            : "";
+        string Default(MemberInfo member) =>
+            defaults is not null && member is PropertyInfo { SetMethod.IsPublic: true } option
+                ? $" = {(formulas.TryGetValue($"{type.Name}.{option.Name}", out var formula) ? formula : option.GetValue(defaults) is { } value ? Literal(value) : "null")}"
+                : "";
     }
 
     /// <summary>Null for what callers do not see, and for accessors, which their property or event tells.</summary>
-    private static string? Describe(MemberInfo member) => member switch
-    {
-        ConstructorInfo constructor when IsVisible(constructor) =>
-            $"{Access(constructor)}{NameOf(constructor.DeclaringType!)}({Parameters(constructor)})",
-        MethodInfo method when IsVisible(method) && !IsAccessor(method) =>
-            $"{Access(method)}{Modifiers(method)}{NameOf(method.ReturnParameter)} {method.Name}{TypeParameters(method)}({Parameters(method)})",
-        PropertyInfo property when property.GetAccessors(nonPublic: true).FirstOrDefault(IsVisible) is { } accessor =>
-            $"{Access(accessor)}{Modifiers(accessor)}{NameOf(property)} {property.Name}{IndexParameters(property)} {{ {Accessors(property)}}}",
-        EventInfo { AddMethod: { } add } @event when IsVisible(add) =>
-            $"{Access(add)}{Modifiers(add)}event {Annotated(@event.EventHandlerType!, new NullabilityInfoContext().Create(@event))} {@event.Name}",
-        FieldInfo field when field.IsPublic || field.IsFamily || field.IsFamilyOrAssembly =>
-            $"{(field.IsPublic ? "" : "protected ")}{(field.IsLiteral ? "const " : field.IsStatic ? "static " : "")}{(field.IsInitOnly ? "readonly " : "")}"
-                + $"{Annotated(field.FieldType, new NullabilityInfoContext().Create(field))} {field.Name}{(field.IsLiteral ? $" = {Literal(field.GetRawConstantValue())}" : "")}",
-        _ => null,
-    };
+    private static string? Describe(MemberInfo member) =>
+        member switch
+        {
+            ConstructorInfo constructor when IsVisible(constructor) =>
+                $"{Access(constructor)}{NameOf(constructor.DeclaringType!)}({Parameters(constructor)})",
+            MethodInfo method when IsVisible(method) && !IsAccessor(method) =>
+                $"{Access(method)}{Modifiers(method)}{NameOf(method.ReturnParameter)} {method.Name}{TypeParameters(method)}({Parameters(method)})",
+            PropertyInfo property when property.GetAccessors(nonPublic: true).FirstOrDefault(IsVisible) is { } accessor =>
+                $"{Access(accessor)}{Modifiers(accessor)}{NameOf(property)} {property.Name}{IndexParameters(property)} {{ {Accessors(property)}}}",
+            EventInfo { AddMethod: { } add } @event when IsVisible(add) =>
+                $"{Access(add)}{Modifiers(add)}event {Annotated(@event.EventHandlerType!, new NullabilityInfoContext().Create(@event))} {@event.Name}",
+            FieldInfo field when field.IsPublic || field.IsFamily || field.IsFamilyOrAssembly =>
+                $"{(field.IsPublic ? "" : "protected ")}{(field.IsLiteral ? "const " : field.IsStatic ? "static " : "")}{(field.IsInitOnly ? "readonly " : "")}"
+                    + $"{Annotated(field.FieldType, new NullabilityInfoContext().Create(field))} {field.Name}{(field.IsLiteral ? $" = {Literal(field.GetRawConstantValue())}" : "")}",
+            _ => null,
+        };
 
     private static bool IsVisible(MethodBase method) => method.IsPublic || method.IsFamily || method.IsFamilyOrAssembly;
 
@@ -94,21 +110,27 @@ internal static class PublicApiText
 
     private static string Access(MethodBase method) => method.IsPublic ? "" : "protected ";
 
-    private static string Modifiers(MethodInfo method) => method switch
-    {
-        { IsStatic: true } => "static ",
-        { DeclaringType.IsInterface: true } => "",
-        { IsAbstract: true } => "abstract ",
-        { IsVirtual: true } when method.GetBaseDefinition().DeclaringType != method.DeclaringType => "override ",
-        { IsVirtual: true, IsFinal: false } => "virtual ",
-        _ => "",
-    };
+    private static string Modifiers(MethodInfo method) =>
+        method switch
+        {
+            { IsStatic: true } => "static ",
+            { DeclaringType.IsInterface: true } => "",
+            { IsAbstract: true } => "abstract ",
+            { IsVirtual: true } when method.GetBaseDefinition().DeclaringType != method.DeclaringType => "override ",
+            { IsVirtual: true, IsFinal: false } => "virtual ",
+            _ => "",
+        };
 
     private static string Accessors(PropertyInfo property)
     {
         var get = property.GetMethod is { } getter && IsVisible(getter) ? "get; " : "";
         var isInit = property.SetMethod?.ReturnParameter.GetRequiredCustomModifiers().Contains(typeof(IsExternalInit)) == true;
-        var set = property.SetMethod is { } setter && IsVisible(setter) ? isInit ? "init; " : "set; " : "";
+        var set =
+            property.SetMethod is { } setter && IsVisible(setter)
+                ? isInit
+                    ? "init; "
+                    : "set; "
+                : "";
         return get + set;
     }
 
@@ -136,7 +158,8 @@ internal static class PublicApiText
         return $"{passing}{NameOf(parameter)} {parameter.Name}{(parameter.HasDefaultValue ? $" = {Literal(parameter.DefaultValue)}" : "")}";
     }
 
-    private static string NameOf(ParameterInfo parameter) => Annotated(parameter.ParameterType, new NullabilityInfoContext().Create(parameter));
+    private static string NameOf(ParameterInfo parameter) =>
+        Annotated(parameter.ParameterType, new NullabilityInfoContext().Create(parameter));
 
     private static string NameOf(PropertyInfo property) => Annotated(property.PropertyType, new NullabilityInfoContext().Create(property));
 
@@ -185,11 +208,12 @@ internal static class PublicApiText
         return $"{type.Name[..type.Name.IndexOf('`')]}<{string.Join(", ", arguments)}>{mark}";
     }
 
-    private static string Literal(object? value) => value switch
-    {
-        null => "default",
-        string text => $"\"{text}\"",
-        bool flag => flag ? "true" : "false",
-        _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
-    };
+    private static string Literal(object? value) =>
+        value switch
+        {
+            null => "default",
+            string text => $"\"{text}\"",
+            bool flag => flag ? "true" : "false",
+            _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
+        };
 }

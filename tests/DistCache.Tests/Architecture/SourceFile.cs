@@ -4,7 +4,18 @@ namespace DistCache.Tests.Architecture;
 internal sealed class SourceFile
 {
     private static readonly string[] Modifiers =
-        ["public", "internal", "file", "sealed", "abstract", "static", "partial", "readonly", "unsafe", "ref"];
+    [
+        "public",
+        "internal",
+        "file",
+        "sealed",
+        "abstract",
+        "static",
+        "partial",
+        "readonly",
+        "unsafe",
+        "ref",
+    ];
 
     /// <param name="path">Relative to the library, with '/': <c>Partitioning/SlotMap.cs</c>.</param>
     /// <param name="source">The text.</param>
@@ -29,18 +40,23 @@ internal sealed class SourceFile
     public IReadOnlyList<(string Name, bool IsPublic)> Types { get; }
 
     public static IReadOnlyList<SourceFile> ReadLibrary() =>
-    [
-        .. Directory.EnumerateFiles(Repository.LibrarySources, "*.cs", SearchOption.AllDirectories)
-            .Select(file => (File: file, Path: System.IO.Path.GetRelativePath(Repository.LibrarySources, file).Replace('\\', '/')))
-            .Where(file => !file.Path.StartsWith("bin/", StringComparison.Ordinal) && !file.Path.StartsWith("obj/", StringComparison.Ordinal))
-            .OrderBy(file => file.Path, StringComparer.Ordinal)
-            .Select(file => new SourceFile(file.Path, File.ReadAllText(file.File))),
-    ];
+        [
+            .. Directory
+                .EnumerateFiles(Repository.LibrarySources, "*.cs", SearchOption.AllDirectories)
+                .Select(file => (File: file, Path: System.IO.Path.GetRelativePath(Repository.LibrarySources, file).Replace('\\', '/')))
+                .Where(file =>
+                    !file.Path.StartsWith("bin/", StringComparison.Ordinal) && !file.Path.StartsWith("obj/", StringComparison.Ordinal)
+                )
+                .OrderBy(file => file.Path, StringComparer.Ordinal)
+                .Select(file => new SourceFile(file.Path, File.ReadAllText(file.File))),
+        ];
 
     private string ReadNamespace()
     {
         var start = Tokens.ToList().FindIndex(token => token.Text == "namespace");
-        return start < 0 ? "" : string.Concat(Tokens.Skip(start + 1).TakeWhile(token => token.Text is not (";" or "{")).Select(token => token.Text));
+        return start < 0
+            ? ""
+            : string.Concat(Tokens.Skip(start + 1).TakeWhile(token => token.Text is not (";" or "{")).Select(token => token.Text));
     }
 
     private IEnumerable<(string Name, bool IsPublic)> ReadTypes()
@@ -48,7 +64,12 @@ internal sealed class SourceFile
         var depth = 0;
         for (var i = 0; i + 1 < Tokens.Count; i++)
         {
-            depth += Tokens[i].Text switch { "{" or "(" => 1, "}" or ")" => -1, _ => 0 };
+            depth += Tokens[i].Text switch
+            {
+                "{" or "(" => 1,
+                "}" or ")" => -1,
+                _ => 0,
+            };
             if (depth == 0 && NameDeclaredAt(i) is { } name)
             {
                 yield return (name, ModifiersBefore(i).Contains("public"));

@@ -25,7 +25,15 @@ public sealed class BlockingWaitTests
         _cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 0 }, "a", "b");
         var node = _cluster.Nodes[0];
         _cache = new DistributedCache(
-            node.Engine.Routing, node.Store, node.Engine.Reads, node.Engine.Writes, node.Clock, _cluster.Time, _options, _logger);
+            node.Engine.Routing,
+            node.Store,
+            node.Engine.Reads,
+            node.Engine.Writes,
+            node.Clock,
+            _cluster.Time,
+            _options,
+            _logger
+        );
         node.Unanswered = reason => DistributedCache.Unanswered(_options.Replication, reason);
     }
 
@@ -37,7 +45,10 @@ public sealed class BlockingWaitTests
     }
 
     [Test]
-    public async Task Calls_ThatNoThreadCompletes_EndAsTheOptionsSayAndAreLoggedOnce([Values] OnReadFailure onFailure, [Values] bool isOnPool)
+    public async Task Calls_ThatNoThreadCompletes_EndAsTheOptionsSayAndAreLoggedOnce(
+        [Values] OnReadFailure onFailure,
+        [Values] bool isOnPool
+    )
     {
         _options.Replication.OnReadFailure = onFailure;
         var key = KeyOfB();
@@ -53,7 +64,11 @@ public sealed class BlockingWaitTests
         _cluster.Time.Jump(TimeSpan.FromMinutes(1));
         _options.Replication.OnReadFailure = OnReadFailure.Miss;
         await RunAsync(() => _cache.Get(key), isOnPool);
-        Assert.That(_logger.Lines.Where(line => line.Contains("SetMinThreads", StringComparison.Ordinal)), Has.Exactly(2).Items, "a minute later");
+        Assert.That(
+            _logger.Lines.Where(line => line.Contains("SetMinThreads", StringComparison.Ordinal)),
+            Has.Exactly(2).Items,
+            "a minute later"
+        );
     }
 
     [Test]
@@ -87,7 +102,12 @@ public sealed class BlockingWaitTests
     }
 
     private static Task<byte[]?> RunAsync(Func<byte[]?> call, bool isOnPool) =>
-        Task.Factory.StartNew(call, CancellationToken.None, isOnPool ? TaskCreationOptions.None : TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        Task.Factory.StartNew(
+            call,
+            CancellationToken.None,
+            isOnPool ? TaskCreationOptions.None : TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
 
     private string KeyOfB() => System.Text.Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(_cluster.Nodes[0], _cluster.Nodes[1]));
 
@@ -96,15 +116,14 @@ public sealed class BlockingWaitTests
     {
         public int Looks { get; private set; }
 
-        public ValueTaskSourceStatus GetStatus(short token) => ++Looks > looks ? ValueTaskSourceStatus.Succeeded : ValueTaskSourceStatus.Pending;
+        public ValueTaskSourceStatus GetStatus(short token) =>
+            ++Looks > looks ? ValueTaskSourceStatus.Succeeded : ValueTaskSourceStatus.Pending;
 
         public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
             throw new NotSupportedException();
 
         bool IValueTaskSource<bool>.GetResult(short token) => true;
 
-        void IValueTaskSource.GetResult(short token)
-        {
-        }
+        void IValueTaskSource.GetResult(short token) { }
     }
 }

@@ -6,7 +6,6 @@ namespace DistCache.Tests.Caches;
 [CancelAfter(Patience.Milliseconds)]
 public sealed class DistCacheClusterTests
 {
-
     [Test]
     public async Task ViewChanged_ChangesDuringASlowHandler_RaisedOnceMoreForTheLatest()
     {

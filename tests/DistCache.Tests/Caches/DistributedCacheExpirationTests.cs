@@ -22,11 +22,15 @@ public sealed class DistributedCacheExpirationTests(bool isAsync) : CacheContrac
     [Test]
     public async Task AbsoluteExpirationRelativeToNow_WinsOverAbsoluteExpiration()
     {
-        await Set("key", Value, new DistributedCacheEntryOptions
-        {
-            AbsoluteExpiration = Time.GetUtcNow().AddSeconds(1),
-            AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(10),
-        });
+        await Set(
+            "key",
+            Value,
+            new DistributedCacheEntryOptions
+            {
+                AbsoluteExpiration = Time.GetUtcNow().AddSeconds(1),
+                AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(10),
+            }
+        );
         Time.Advance(TimeSpan.FromSeconds(9));
         Assert.That(await Get("key"), Is.EqualTo(Value));
         Time.Advance(TimeSpan.FromSeconds(1));
@@ -39,11 +43,21 @@ public sealed class DistributedCacheExpirationTests(bool isAsync) : CacheContrac
     {
         var moment = Time.GetUtcNow().AddSeconds(secondsFromNow);
         var options = new DistributedCacheEntryOptions { AbsoluteExpiration = moment };
-        var expected = new ArgumentOutOfRangeException("AbsoluteExpiration", moment, "The absolute expiration value must be in the future.");
-        Assert.That(async () => await Set("key", Value, options), Throws.TypeOf<ArgumentOutOfRangeException>()
-            .With.Message.EqualTo(expected.Message)
-            .And.Property("ParamName").EqualTo("AbsoluteExpiration")
-            .And.Property("ActualValue").EqualTo(moment));
+        var expected = new ArgumentOutOfRangeException(
+            "AbsoluteExpiration",
+            moment,
+            "The absolute expiration value must be in the future."
+        );
+        Assert.That(
+            async () => await Set("key", Value, options),
+            Throws
+                .TypeOf<ArgumentOutOfRangeException>()
+                .With.Message.EqualTo(expected.Message)
+                .And.Property("ParamName")
+                .EqualTo("AbsoluteExpiration")
+                .And.Property("ActualValue")
+                .EqualTo(moment)
+        );
     }
 
     [Test]
@@ -74,11 +88,15 @@ public sealed class DistributedCacheExpirationTests(bool isAsync) : CacheContrac
     [Test]
     public async Task SlidingExpiration_IsCappedByAbsolute()
     {
-        await Set("key", Value, new DistributedCacheEntryOptions
-        {
-            SlidingExpiration = TimeSpan.FromSeconds(10),
-            AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(25),
-        });
+        await Set(
+            "key",
+            Value,
+            new DistributedCacheEntryOptions
+            {
+                SlidingExpiration = TimeSpan.FromSeconds(10),
+                AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(25),
+            }
+        );
         for (var i = 0; i < 4; i++)
         {
             Time.Advance(TimeSpan.FromSeconds(6));
@@ -130,7 +148,8 @@ public sealed class DistributedCacheExpirationTests(bool isAsync) : CacheContrac
     {
         using var services = new ServiceCollection()
             .AddSingleton<TimeProvider>(Time)
-            .AddDistCache(options => options.Memory.DefaultExpiration = TimeSpan.FromMinutes(1)).Services.BuildServiceProvider();
+            .AddDistCache(options => options.Memory.DefaultExpiration = TimeSpan.FromMinutes(1))
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         await cache.SetAsync("silent", Value, new DistributedCacheEntryOptions());
         await cache.SetAsync("told", Value, new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromHours(1) });

@@ -79,13 +79,28 @@ public sealed class DistributedCacheTests(bool isAsync) : CacheContract(isAsync)
 
         Assert.Multiple(() =>
         {
-            Assert.That(() => Cache.Set("k", (byte[])null!, options), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("value"));
-            Assert.That(async () => await Cache.SetAsync("k", (byte[])null!, options), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("value"));
+            Assert.That(
+                () => Cache.Set("k", (byte[])null!, options),
+                Throws.ArgumentNullException.With.Property("ParamName").EqualTo("value")
+            );
+            Assert.That(
+                async () => await Cache.SetAsync("k", (byte[])null!, options),
+                Throws.ArgumentNullException.With.Property("ParamName").EqualTo("value")
+            );
             Assert.That(() => Cache.Set("k", Value, null!), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("options"));
-            Assert.That(async () => await Cache.SetAsync("k", Value, null!), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("options"));
-            Assert.That(() => Cache.Set("k", default(ReadOnlySequence<byte>), null!), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("options"));
+            Assert.That(
+                async () => await Cache.SetAsync("k", Value, null!),
+                Throws.ArgumentNullException.With.Property("ParamName").EqualTo("options")
+            );
+            Assert.That(
+                () => Cache.Set("k", default(ReadOnlySequence<byte>), null!),
+                Throws.ArgumentNullException.With.Property("ParamName").EqualTo("options")
+            );
             Assert.That(() => Cache.TryGet("k", null!), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("destination"));
-            Assert.That(async () => await Cache.TryGetAsync("k", null!), Throws.ArgumentNullException.With.Property("ParamName").EqualTo("destination"));
+            Assert.That(
+                async () => await Cache.TryGetAsync("k", null!),
+                Throws.ArgumentNullException.With.Property("ParamName").EqualTo("destination")
+            );
         });
     }
 
@@ -167,7 +182,8 @@ public sealed class DistributedCacheTests(bool isAsync) : CacheContract(isAsync)
     public async Task Value_OfTheMaximumLength_Works_AndOneByteMoreIsRefused()
     {
         using var services = new ServiceCollection()
-            .AddDistCache(options => options.Memory.MaximumValueBytes = 1_000).Services.BuildServiceProvider();
+            .AddDistCache(options => options.Memory.MaximumValueBytes = 1_000)
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         await cache.SetAsync("key", new byte[1_000], new DistributedCacheEntryOptions());
         Assert.Multiple(() =>
@@ -175,7 +191,11 @@ public sealed class DistributedCacheTests(bool isAsync) : CacheContract(isAsync)
             Assert.That(cache.Get("key"), Has.Length.EqualTo(1_000));
             Assert.That(
                 () => cache.Set("key", new byte[1_001], new DistributedCacheEntryOptions()),
-                Throws.ArgumentException.With.Message.Contains("1001").And.Message.Contains("1000").And.Message.Contains("Memory.MaximumValueBytes"));
+                Throws
+                    .ArgumentException.With.Message.Contains("1001")
+                    .And.Message.Contains("1000")
+                    .And.Message.Contains("Memory.MaximumValueBytes")
+            );
             Assert.That(cache.Get("key"), Has.Length.EqualTo(1_000));
         });
     }
@@ -184,14 +204,16 @@ public sealed class DistributedCacheTests(bool isAsync) : CacheContract(isAsync)
     public void Value_LargerThanTheBudget_IsRefusedAndEverythingElseStays()
     {
         using var services = new ServiceCollection()
-            .AddDistCache(options => options.Memory.SizeLimit = 16 << 20).Services.BuildServiceProvider();
+            .AddDistCache(options => options.Memory.SizeLimit = 16 << 20)
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         cache.Set("other", Value, new DistributedCacheEntryOptions());
         Assert.Multiple(() =>
         {
             Assert.That(
                 () => cache.Set("key", new byte[(16 << 20) + 1], new DistributedCacheEntryOptions()),
-                Throws.ArgumentException.With.Message.Contains("Memory.SizeLimit"));
+                Throws.ArgumentException.With.Message.Contains("Memory.SizeLimit")
+            );
             Assert.That(cache.Get("key"), Is.Null);
             Assert.That(cache.Get("other"), Is.EqualTo(Value));
         });
@@ -226,9 +248,15 @@ public sealed class DistributedCacheTests(bool isAsync) : CacheContract(isAsync)
         Assert.Multiple(() =>
         {
             Assert.That(async () => await Cache.GetAsync("key", cancelled), Throws.InstanceOf<OperationCanceledException>());
-            Assert.That(async () => await Cache.TryGetAsync("key", new ArrayBufferWriter<byte>(), cancelled), Throws.InstanceOf<OperationCanceledException>());
+            Assert.That(
+                async () => await Cache.TryGetAsync("key", new ArrayBufferWriter<byte>(), cancelled),
+                Throws.InstanceOf<OperationCanceledException>()
+            );
             Assert.That(async () => await Cache.SetAsync("key", [9], options, cancelled), Throws.InstanceOf<OperationCanceledException>());
-            Assert.That(async () => await Cache.SetAsync("key", new ReadOnlySequence<byte>([9]), options, cancelled), Throws.InstanceOf<OperationCanceledException>());
+            Assert.That(
+                async () => await Cache.SetAsync("key", new ReadOnlySequence<byte>([9]), options, cancelled),
+                Throws.InstanceOf<OperationCanceledException>()
+            );
             Assert.That(async () => await Cache.RefreshAsync("key", cancelled), Throws.InstanceOf<OperationCanceledException>());
             Assert.That(async () => await Cache.RemoveAsync("key", cancelled), Throws.InstanceOf<OperationCanceledException>());
             Assert.That(Cache.Get("key"), Is.EqualTo(Value));

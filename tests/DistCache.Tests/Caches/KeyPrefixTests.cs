@@ -16,14 +16,31 @@ public sealed class KeyPrefixTests
     private static readonly DistributedCacheEntryOptions Sliding = new() { SlidingExpiration = Window };
 
     [Test]
-    public async Task KeyedCache_OnEachPath_UsesTheKeyBehindItsPrefix([Values] bool isMeasured, [Values] bool ignoresFailures, [Values] bool blocks)
+    public async Task KeyedCache_OnEachPath_UsesTheKeyBehindItsPrefix(
+        [Values] bool isMeasured,
+        [Values] bool ignoresFailures,
+        [Values] bool blocks
+    )
     {
         using var metrics = isMeasured ? new CountedMetrics() : null;
         using var cluster = new InMemoryCluster("a");
         var (node, options) = (cluster.Nodes[0], new DistCacheOptions());
         using var whole = new DistributedCache(
-            node.Engine.Routing, node.Store, node.Engine.Reads, node.Engine.Writes, node.Clock, cluster.Time, options, NullLogger.Instance);
-        var keyed = new InstrumentedCache(whole, new StartGate(options), ignoresFailures ? new IgnoredWrites(cluster.Time, NullLogger.Instance) : null, "keyed:");
+            node.Engine.Routing,
+            node.Store,
+            node.Engine.Reads,
+            node.Engine.Writes,
+            node.Clock,
+            cluster.Time,
+            options,
+            NullLogger.Instance
+        );
+        var keyed = new InstrumentedCache(
+            whole,
+            new StartGate(options),
+            ignoresFailures ? new IgnoredWrites(cluster.Time, NullLogger.Instance) : null,
+            "keyed:"
+        );
 
         await CallAsync(() => keyed.Set("key", [1], Sliding), () => keyed.SetAsync("key", [1], Sliding));
         Assert.That(whole.Get("keyed:key"), Is.EqualTo(new byte[] { 1 }));
@@ -32,7 +49,10 @@ public sealed class KeyPrefixTests
         await CallAsync(() => keyed.Refresh("key"), () => keyed.RefreshAsync("key"));
         cluster.Time.Advance(Window * 0.75);
         Assert.That(blocks ? keyed.Get("key") : await keyed.GetAsync("key"), Is.EqualTo(new byte[] { 1 }));
-        Assert.That(blocks ? keyed.TryGet("key", new ArrayBufferWriter<byte>()) : await keyed.TryGetAsync("key", new ArrayBufferWriter<byte>()), Is.True);
+        Assert.That(
+            blocks ? keyed.TryGet("key", new ArrayBufferWriter<byte>()) : await keyed.TryGetAsync("key", new ArrayBufferWriter<byte>()),
+            Is.True
+        );
 
         await CallAsync(() => keyed.Remove("key"), () => keyed.RemoveAsync("key"));
         Assert.That(whole.Get("keyed:key"), Is.Null);

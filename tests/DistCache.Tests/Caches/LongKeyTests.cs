@@ -24,12 +24,16 @@ internal sealed class LongKeyTests : IDisposable
 
         Assert.That(
             async () => await cache.TryLockAsync(new string('n', LongestLockName + 1), InMemoryApplication.Lease),
-            Throws.ArgumentException.With.Message.Contains("4096 bytes").And.Message.Contains("at most 4095"));
+            Throws.ArgumentException.With.Message.Contains("4096 bytes").And.Message.Contains("at most 4095")
+        );
         Assert.That(await cache.TryLockAsync(new string('n', LongestLockName), InMemoryApplication.Lease), Is.Not.Null);
     }
 
     [Test]
-    public async Task SourceWrite_WithAKeyThatIsTooLongWithItsMarks_IsRefusedAndNotRetried([Values] SourceWrite write, [Values(1, 2, 3, 100)] int tooMany)
+    public async Task SourceWrite_WithAKeyThatIsTooLongWithItsMarks_IsRefusedAndNotRetried(
+        [Values] SourceWrite write,
+        [Values(1, 2, 3, 100)] int tooMany
+    )
     {
         var table = new RowTable();
         var rows = InMemoryApplication.On(_cluster)[0].AddSource(write, table);

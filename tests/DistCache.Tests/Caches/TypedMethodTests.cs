@@ -27,8 +27,8 @@ internal sealed class TypedMethodTests : IDisposable
             .AddSingleton<TimeProvider>(new ManualTime())
             .AddSingleton<IHybridCacheSerializerFactory, CodeSerializer>()
             .AddNode(seed: null, _log, static options => options.Cluster.Listen = null)
-            .AddKeyedDistCache("catalog", "catalog:").Services
-            .BuildServiceProvider();
+            .AddKeyedDistCache("catalog", "catalog:")
+            .Services.BuildServiceProvider();
         _cache = _services.GetRequiredService<IDistCache>();
     }
 
@@ -87,9 +87,18 @@ internal sealed class TypedMethodTests : IDisposable
     [Test]
     public async Task Set_OfANullThatWouldComeBackEmpty_ThrowsAndStoresNothing()
     {
-        Assert.That(async () => await _cache.SetAsync<string?>("k", null), Throws.ArgumentNullException.With.Message.Contains("cannot store null"));
-        Assert.That(async () => await _cache.SetAsync<byte[]?>("k", null), Throws.ArgumentNullException.With.Message.Contains("cannot store null"));
-        Assert.That(async () => await _cache.SetAsync<Code?>("k", null), Throws.ArgumentNullException.With.Message.Contains("cannot store null"));
+        Assert.That(
+            async () => await _cache.SetAsync<string?>("k", null),
+            Throws.ArgumentNullException.With.Message.Contains("cannot store null")
+        );
+        Assert.That(
+            async () => await _cache.SetAsync<byte[]?>("k", null),
+            Throws.ArgumentNullException.With.Message.Contains("cannot store null")
+        );
+        Assert.That(
+            async () => await _cache.SetAsync<Code?>("k", null),
+            Throws.ArgumentNullException.With.Message.Contains("cannot store null")
+        );
         Assert.That(await _cache.GetAsync("k"), Is.Null);
     }
 
@@ -144,11 +153,13 @@ internal sealed class TypedMethodTests : IDisposable
     public async Task Decorator_AfterItsFirstTypedCall_SeesOnlyTheApplicationsCalls()
     {
         List<string> calls = [];
-        var cache = Proxy.Of((method, arguments) =>
-        {
-            calls.Add($"{method.Name} {arguments[0]}");
-            return method.Invoke(_cache, arguments);
-        });
+        var cache = Proxy.Of(
+            (method, arguments) =>
+            {
+                calls.Add($"{method.Name} {arguments[0]}");
+                return method.Invoke(_cache, arguments);
+            }
+        );
 
         await cache.SetAsync("k", 1);
         await cache.GetAsync<int>("k");
@@ -170,11 +181,13 @@ internal sealed class TypedMethodTests : IDisposable
     public async Task OwnImplementation_ThatWrapsNoCache_StoresJson()
     {
         CacheItem? held = null;
-        var cache = Proxy.Of((method, arguments) =>
-        {
-            held = arguments[1] is ReadOnlyMemory<byte> value ? new CacheItem(value, CacheVersion.None, null) : held;
-            return method.Name == nameof(IDistCache.GetAsync) ? ValueTask.FromResult(held) : ValueTask.FromResult(CacheVersion.None);
-        });
+        var cache = Proxy.Of(
+            (method, arguments) =>
+            {
+                held = arguments[1] is ReadOnlyMemory<byte> value ? new CacheItem(value, CacheVersion.None, null) : held;
+                return method.Name == nameof(IDistCache.GetAsync) ? ValueTask.FromResult(held) : ValueTask.FromResult(CacheVersion.None);
+            }
+        );
 
         await cache.SetAsync("k", new Code("a"));
 
@@ -196,7 +209,10 @@ internal sealed class TypedMethodTests : IDisposable
 
         var found = await _cache.GetManyAsync(["array", "memory", "read-only", "segment", "collection"]);
         Assert.That(found.Values.Select(static item => item.Value.ToArray()), Has.Exactly(5).EqualTo(bytes));
-        Assert.That((await _cache.GetManyAsync(["default", "null"])).Values.Select(static item => item.Value.Length), Is.EqualTo(new[] { 0, 0 }));
+        Assert.That(
+            (await _cache.GetManyAsync(["default", "null"])).Values.Select(static item => item.Value.Length),
+            Is.EqualTo(new[] { 0, 0 })
+        );
     }
 
     [Test]
@@ -213,7 +229,10 @@ internal sealed class TypedMethodTests : IDisposable
         await _cache.UpdateAsync<int>("k", static held => held + 1, default);
         await _cache.UpdateAsync<int>("k", static held => held + 1, new() { SlidingExpiration = TimeSpan.FromMinutes(1) });
 
-        Assert.That(await _cache.GetAsync<int>("k"), Has.Property("Value").EqualTo(3).And.Property("ExpiresIn").EqualTo(TimeSpan.FromMinutes(1)));
+        Assert.That(
+            await _cache.GetAsync<int>("k"),
+            Has.Property("Value").EqualTo(3).And.Property("ExpiresIn").EqualTo(TimeSpan.FromMinutes(1))
+        );
     }
 
     [Test]
@@ -223,16 +242,22 @@ internal sealed class TypedMethodTests : IDisposable
         Assert.That((await _cache.GetAsync<string>("k"))?.Value, Is.EqualTo("\"a\""));
     }
 
-    private IDistCache CacheOf(Face face) => face switch
-    {
-        Face.Plain => _cache,
-        Face.Keyed => _services.GetRequiredKeyedService<IDistCache>("catalog"),
-        _ => Proxy.Of((method, arguments) => method.Invoke(_cache, [$"tenant:{arguments[0]}", .. arguments[1..]])),
-    };
+    private IDistCache CacheOf(Face face) =>
+        face switch
+        {
+            Face.Plain => _cache,
+            Face.Keyed => _services.GetRequiredKeyedService<IDistCache>("catalog"),
+            _ => Proxy.Of((method, arguments) => method.Invoke(_cache, [$"tenant:{arguments[0]}", .. arguments[1..]])),
+        };
 
     /// <summary>A decorator whose first reads miss without reaching the cache, as with an open circuit breaker.</summary>
-    private IDistCache DroppingReads(int count) => Proxy.Of((method, arguments) =>
-        method.Name == nameof(IDistCache.GetAsync) && count-- > 0 ? default(ValueTask<CacheItem?>) : method.Invoke(_cache, arguments));
+    private IDistCache DroppingReads(int count) =>
+        Proxy.Of(
+            (method, arguments) =>
+                method.Name == nameof(IDistCache.GetAsync) && count-- > 0
+                    ? default(ValueTask<CacheItem?>)
+                    : method.Invoke(_cache, arguments)
+        );
 
     internal sealed record Code(string Text);
 
@@ -263,7 +288,8 @@ internal sealed class TypedMethodTests : IDisposable
     {
         public CodeSerializer(IDistCache cache) => ArgumentNullException.ThrowIfNull(cache);
 
-        public bool TryCreateSerializer<T>(out IHybridCacheSerializer<T> serializer) => (serializer = (this as IHybridCacheSerializer<T>)!) is not null;
+        public bool TryCreateSerializer<T>(out IHybridCacheSerializer<T> serializer) =>
+            (serializer = (this as IHybridCacheSerializer<T>)!) is not null;
 
         public Code Deserialize(ReadOnlySequence<byte> source) => new(Encoding.UTF8.GetString(source));
 

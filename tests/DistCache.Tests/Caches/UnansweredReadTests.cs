@@ -13,8 +13,10 @@ internal sealed class UnansweredReadTests : IDisposable
 {
     private static readonly JsonTypeInfo<string> Text = (JsonTypeInfo<string>)JsonSerializerOptions.Default.GetTypeInfo(typeof(string));
 
-    private readonly InMemoryCluster _cluster =
-        new(new ReplicationOptions { OnReadFailure = OnReadFailure.Miss }, "a", "b", "c") { KeepsDelivered = false };
+    private readonly InMemoryCluster _cluster = new(new ReplicationOptions { OnReadFailure = OnReadFailure.Miss }, "a", "b", "c")
+    {
+        KeepsDelivered = false,
+    };
 
     public void Dispose() => _cluster.Dispose();
 
@@ -54,5 +56,6 @@ internal sealed class UnansweredReadTests : IDisposable
 
     private InMemoryApplication ApplicationWithout(byte[] key) => new(_cluster, _cluster.Nodes.Except(_cluster.OwnersOf(key)).Single());
 
-    private void LoseReads() => _cluster.Fault = static (_, _, request) => request is ReadRequest ? new PeerFault(FaultKind.Failed, "Test.") : null;
+    private void LoseReads() =>
+        _cluster.Fault = static (_, _, request) => request is ReadRequest ? new PeerFault(FaultKind.Failed, "Test.") : null;
 }

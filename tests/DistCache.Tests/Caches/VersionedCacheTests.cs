@@ -9,7 +9,8 @@ namespace DistCache.Tests.Caches;
 /// <summary>What <see cref="IDistCache"/> promises, on a cache without peers.</summary>
 internal sealed class VersionedCacheTests
 {
-    private static readonly JsonTypeInfo<List<int>> ListType = (JsonTypeInfo<List<int>>)JsonSerializerOptions.Default.GetTypeInfo(typeof(List<int>));
+    private static readonly JsonTypeInfo<List<int>> ListType =
+        (JsonTypeInfo<List<int>>)JsonSerializerOptions.Default.GetTypeInfo(typeof(List<int>));
     private static readonly TimeSpan[] LongWaits = [TimeSpan.FromHours(1), TimeSpan.MaxValue, Timeout.InfiniteTimeSpan];
 
     private readonly ManualTime _time = new();
@@ -170,18 +171,25 @@ internal sealed class VersionedCacheTests
     }
 
     [Test]
-    public void TryLock_WithANegativeWait_ThrowsAndNamesTheInfiniteOne() => Assert.That(
-        async () => await _cache.TryLockAsync("job", TimeSpan.FromMinutes(1), TimeSpan.FromSeconds(-1)),
-        Throws.InstanceOf<ArgumentOutOfRangeException>().With.Message.Contains("Timeout.InfiniteTimeSpan"));
+    public void TryLock_WithANegativeWait_ThrowsAndNamesTheInfiniteOne() =>
+        Assert.That(
+            async () => await _cache.TryLockAsync("job", TimeSpan.FromMinutes(1), TimeSpan.FromSeconds(-1)),
+            Throws.InstanceOf<ArgumentOutOfRangeException>().With.Message.Contains("Timeout.InfiniteTimeSpan")
+        );
 
     [Test]
     public void TryLock_WithAnImpossibleLease_Throws([Values(0, -1, 24 * 60 * 60)] int seconds) =>
-        Assert.That(async () => await _cache.TryLockAsync("job", TimeSpan.FromSeconds(seconds)), Throws.InstanceOf<ArgumentOutOfRangeException>());
+        Assert.That(
+            async () => await _cache.TryLockAsync("job", TimeSpan.FromSeconds(seconds)),
+            Throws.InstanceOf<ArgumentOutOfRangeException>()
+        );
 
     [Test]
     public async Task TryLock_InAFullCache_LastsForItsLease()
     {
-        await using var services = new ServiceCollection().AddDistCache(static options => options.Memory.SizeLimit = 4 << 20).Services.BuildServiceProvider();
+        await using var services = new ServiceCollection()
+            .AddDistCache(static options => options.Memory.SizeLimit = 4 << 20)
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistCache>();
         await using var held = await cache.TryLockAsync("job", TimeSpan.FromHours(1));
         for (var i = 0; i < 20_000; i++)
@@ -196,8 +204,11 @@ internal sealed class VersionedCacheTests
     [Test]
     public async Task Update_FromManyCallers_LosesNoChange()
     {
-        await Task.WhenAll(Enumerable.Range(0, 20).Select(i => Task.Run(async () =>
-            await _cache.UpdateAsync("list", list => [i, .. list ?? []], ListType))));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 20)
+                .Select(i => Task.Run(async () => await _cache.UpdateAsync("list", list => [i, .. list ?? []], ListType)))
+        );
         Assert.That(await _cache.UpdateAsync("list", static list => list, ListType), Is.EquivalentTo(Enumerable.Range(0, 20)));
         Assert.That(await _cache.UpdateAsync("list", static _ => null, ListType), Is.Null);
         Assert.That(await _cache.GetAsync("list"), Is.Null);
@@ -207,17 +218,23 @@ internal sealed class VersionedCacheTests
     public async Task Update_ThatThrowsOrIsAlwaysLate_LeavesTheEntry()
     {
         await _cache.UpdateAsync("list", static _ => [1], ListType);
-        Assert.That(async () => await _cache.UpdateAsync("list", static _ => throw new NotSupportedException(), ListType), Throws.InstanceOf<NotSupportedException>());
         Assert.That(
-            async () => await _cache.UpdateAsync(
-                "list",
-                list =>
-                {
-                    _plain.SetString("list", "[2]");
-                    return list;
-                },
-                ListType),
-            Throws.InstanceOf<DistCacheUnavailableException>());
+            async () => await _cache.UpdateAsync("list", static _ => throw new NotSupportedException(), ListType),
+            Throws.InstanceOf<NotSupportedException>()
+        );
+        Assert.That(
+            async () =>
+                await _cache.UpdateAsync(
+                    "list",
+                    list =>
+                    {
+                        _plain.SetString("list", "[2]");
+                        return list;
+                    },
+                    ListType
+                ),
+            Throws.InstanceOf<DistCacheUnavailableException>()
+        );
         Assert.That(await _plain.GetStringAsync("list"), Is.EqualTo("[2]"));
     }
 
@@ -266,5 +283,6 @@ internal sealed class VersionedCacheTests
 
     private static string Text(ReadOnlyMemory<byte> value) => Encoding.UTF8.GetString(value.Span);
 
-    private static DistributedCacheEntryOptions InSeconds(int seconds) => new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(seconds) };
+    private static DistributedCacheEntryOptions InSeconds(int seconds) =>
+        new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(seconds) };
 }

@@ -21,11 +21,17 @@ public sealed class WriteFailureTests
 
     [Test]
     public async Task Set_WhoseOnlyOwnerFails_NamesItAndTheCause([Values(10, 100_000)] int length) =>
-        Assert.That(await SetAsync(["a", "b"], replicas: 0, primary: 1, length), Is.EqualTo("1 copies are needed, 0 exist. Node b at b:1001 did not store it: The cable is out."));
+        Assert.That(
+            await SetAsync(["a", "b"], replicas: 0, primary: 1, length),
+            Is.EqualTo("1 copies are needed, 0 exist. Node b at b:1001 did not store it: The cable is out.")
+        );
 
     [Test]
     public async Task Set_WhoseReplicaFails_NamesItAndTheCause([Values(10, 100_000)] int length) =>
-        Assert.That(await SetAsync(["a", "b"], replicas: 1, primary: 0, length), Is.EqualTo("2 copies are needed, 1 exist. Node b at b:1001 did not store it: The cable is out."));
+        Assert.That(
+            await SetAsync(["a", "b"], replicas: 1, primary: 0, length),
+            Is.EqualTo("2 copies are needed, 1 exist. Node b at b:1001 did not store it: The cable is out.")
+        );
 
     /// <summary>The replica takes large values from the primary only, which does not send the cause.</summary>
     [TestCase(10, "Node c at c:1002 did not store it: The cable is out.")]
@@ -83,7 +89,11 @@ public sealed class WriteFailureTests
     {
         var log = new LineLogger();
         using var cluster = new InMemoryCluster("a");
-        using var cache = FailingCache(cluster, () => (Exception)Activator.CreateInstance(type, "wrong")!, new IgnoredWrites(TimeProvider.System, log));
+        using var cache = FailingCache(
+            cluster,
+            () => (Exception)Activator.CreateInstance(type, "wrong")!,
+            new IgnoredWrites(TimeProvider.System, log)
+        );
 
         Assert.That(() => cache.Set("key", [1], Forever), Throws.TypeOf(type));
         Assert.That(() => cache.SetAsync("key", [1], Forever), Throws.TypeOf(type));
@@ -99,19 +109,27 @@ public sealed class WriteFailureTests
         taken.Start();
         using var metrics = new CountedMetrics();
         var log = new LineLogger();
-        await using var services = new ServiceCollection().AddNode(seed: null, log, options =>
-        {
-            options.Cluster.Listen = taken.LocalEndpoint.ToString();
-            options.Replication.OnWriteFailure = onFailure;
-        }).BuildServiceProvider();
+        await using var services = new ServiceCollection()
+            .AddNode(seed: null, log, options =>
+            {
+                options.Cluster.Listen = taken.LocalEndpoint.ToString();
+                options.Replication.OnWriteFailure = onFailure;
+            })
+            .BuildServiceProvider();
         var cache = services.Cache();
 
         var isIgnored = onFailure == OnWriteFailure.Ignore;
-        Assert.That(() => cache.SetAsync("key", [1], Forever, token), isIgnored ? Throws.Nothing : Throws.TypeOf<DistCacheUnavailableException>());
+        Assert.That(
+            () => cache.SetAsync("key", [1], Forever, token),
+            isIgnored ? Throws.Nothing : Throws.TypeOf<DistCacheUnavailableException>()
+        );
         Assert.That(() => cache.Refresh("key"), isIgnored ? Throws.Nothing : Throws.TypeOf<DistCacheUnavailableException>());
         Assert.That(() => cache.RemoveAsync("key", token), Throws.TypeOf<DistCacheUnavailableException>());
 
-        Assert.That(log.Lines.Count(static line => line.Contains("OnWriteFailure", StringComparison.Ordinal)), Is.EqualTo(isIgnored ? 1 : 0));
+        Assert.That(
+            log.Lines.Count(static line => line.Contains("OnWriteFailure", StringComparison.Ordinal)),
+            Is.EqualTo(isIgnored ? 1 : 0)
+        );
         Assert.That(metrics["distcache.operations/set"], Is.GreaterThanOrEqualTo(1));
     }
 
@@ -120,12 +138,16 @@ public sealed class WriteFailureTests
     {
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = replicas }, nodes);
         var writer = cluster.Nodes[0];
-        var key = Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(writer, cluster.Nodes[primary], skip))
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(skip => InMemoryCluster.KeyLedBy(writer, cluster.Nodes[primary], skip))
             .First(key => cluster.OwnersOf(key).Last() == cluster.Nodes[^1]);
 
         // Neither does the writer, as a temporary replica.
         cluster.Fault = (_, to, request) =>
-            request is WriteRequest or ReplicateRequest && (to == cluster.Nodes[^1] || to == writer) ? new PeerFault(FaultKind.Failed, "The cable is out.") : null;
+            request is WriteRequest or ReplicateRequest && (to == cluster.Nodes[^1] || to == writer)
+                ? new PeerFault(FaultKind.Failed, "The cable is out.")
+                : null;
         cluster.Replied = static reply => reply is WriteReply written ? written with { Cause = null } : reply;
         using var cache = CacheOf(cluster, writer);
 
@@ -136,14 +158,24 @@ public sealed class WriteFailureTests
             await Task.Yield();
         }
 
-        return Assert.ThrowsAsync<DistCacheUnavailableException>(() => write)!.Message.Replace("The set was not acknowledged: ", "", StringComparison.Ordinal);
+        return Assert
+            .ThrowsAsync<DistCacheUnavailableException>(() => write)!
+            .Message.Replace("The set was not acknowledged: ", "", StringComparison.Ordinal);
     }
 
     private static DistributedCache CacheOf(InMemoryCluster cluster, InMemoryNode node)
     {
         var options = new DistCacheOptions { Cluster = { Listen = "127.0.0.1:1" } };
         var cache = new DistributedCache(
-            node.Engine.Routing, node.Store, node.Engine.Reads, node.Engine.Writes, node.Clock, cluster.Time, options, NullLogger.Instance);
+            node.Engine.Routing,
+            node.Store,
+            node.Engine.Reads,
+            node.Engine.Writes,
+            node.Clock,
+            cluster.Time,
+            options,
+            NullLogger.Instance
+        );
         return cache;
     }
 

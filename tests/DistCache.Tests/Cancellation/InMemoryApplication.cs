@@ -17,7 +17,9 @@ internal sealed class InMemoryApplication
     /// <summary>Leases last this long, so that a lock or claim which is free again was released and has not just expired.</summary>
     public static readonly TimeSpan Lease = TimeSpan.FromMinutes(20);
 
-    private static readonly IServiceScopeFactory Scopes = new ServiceCollection().BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
+    private static readonly IServiceScopeFactory Scopes = new ServiceCollection()
+        .BuildServiceProvider()
+        .GetRequiredService<IServiceScopeFactory>();
     private static readonly SerializerTable Serializers = SerializerTable.Default;
 
     private readonly HybridStore _store;
@@ -35,13 +37,32 @@ internal sealed class InMemoryApplication
 
         var engine = node.Engine;
         var inner = new DistributedCache(
-            engine.Routing, node.Store, engine.Reads, engine.Writes, node.Clock, _time, options, NullLogger.Instance);
+            engine.Routing,
+            node.Store,
+            engine.Reads,
+            engine.Writes,
+            node.Clock,
+            _time,
+            options,
+            NullLogger.Instance
+        );
         var plain = new InstrumentedCache(inner, new StartGate(options));
         Plain = plain;
         Items = new VersionedCache(plain, inner, engine.Entries, engine.Changes, engine.Locks, engine.Cleaner, _time);
         _store = new HybridStore(
-            plain, engine, node.Store.Cleared.Tags, node.Clock, plain.Gate.WaitToReadAsync, new ObjectMemory(0), _time,
-            hasSystemTime: false, options.Memory.MaximumKeyBytes, options.Memory.MaximumValueBytes, options.Hybrid, NullLogger.Instance);
+            plain,
+            engine,
+            node.Store.Cleared.Tags,
+            node.Clock,
+            plain.Gate.WaitToReadAsync,
+            new ObjectMemory(0),
+            _time,
+            hasSystemTime: false,
+            options.Memory.MaximumKeyBytes,
+            options.Memory.MaximumValueBytes,
+            options.Hybrid,
+            NullLogger.Instance
+        );
         Hybrid = new ClusterHybridCache(_store, Serializers, "hybrid:", new LossWarning(NullLogger.Instance));
     }
 
@@ -53,26 +74,57 @@ internal sealed class InMemoryApplication
 
     public HybridCache Hybrid { get; }
 
-    public static InMemoryApplication[] On(InMemoryCluster cluster) => [.. cluster.Nodes.Select(node => new InMemoryApplication(cluster, node))];
+    public static InMemoryApplication[] On(InMemoryCluster cluster) =>
+        [.. cluster.Nodes.Select(node => new InMemoryApplication(cluster, node))];
 
     /// <summary>Adds the source "rows", as <c>AddSourcedCache</c> does.</summary>
     public SourcedCache<string, string> AddSource(
-        SourceWrite write, RowTable table, Action<SourceOptions>? configure = null, TimeProvider? commitTime = null)
+        SourceWrite write,
+        RowTable table,
+        Action<SourceOptions>? configure = null,
+        TimeProvider? commitTime = null
+    )
     {
-        var options = new SourceOptions { Write = write, SaveTimeout = Lease, Expiration = 10 * Lease };
+        var options = new SourceOptions
+        {
+            Write = write,
+            SaveTimeout = Lease,
+            Expiration = 10 * Lease,
+        };
         configure?.Invoke(options);
         var records = Items.RecordsWithPrefix("rows:");
         return new SourcedCache<string, string>(
             "rows",
-            new ClusterHybridCache(_store, Serializers, "source/rows:", new LossRefusal("rows", new HashSet<string>(), NullLogger.Instance)),
+            new ClusterHybridCache(
+                _store,
+                Serializers,
+                "source/rows:",
+                new LossRefusal("rows", new HashSet<string>(), NullLogger.Instance)
+            ),
             new CachedRows(_store, "source/rows:"),
             Serializers.Get<string>(),
-            new SourceCalls<string, string>(Scopes, (_, _, _) => new(table.Row), (_, _, row, version, _) => table.SaveAsync(row, version), null),
+            new SourceCalls<string, string>(
+                Scopes,
+                (_, _, _) => new(table.Row),
+                (_, _, row, version, _) => table.SaveAsync(row, version),
+                null
+            ),
             options,
             commitTime ?? _time,
             NullLogger.Instance,
-            (save, forget) => new SourceWriter(
-                "rows", records, records.IsAbsentAsync, save, forget, () => _store.Self, options, _time, NullLogger.Instance));
+            (save, forget) =>
+                new SourceWriter(
+                    "rows",
+                    records,
+                    records.IsAbsentAsync,
+                    save,
+                    forget,
+                    () => _store.Self,
+                    options,
+                    _time,
+                    NullLogger.Instance
+                )
+        );
     }
 }
 

@@ -11,14 +11,16 @@ internal sealed class InterruptedCallTests
 {
     [Test]
     public Task Lock_ThatThrows_IsFreeAgain([Values] Interruption how) => InterruptedCall.AtEachMessageAsync(how, async call =>
-    {
-        CacheLock? held = null;
-        await call.RunAsync(async token => held = await call.Caller.Items.TryLockAsync("job", InMemoryApplication.Lease, default, token));
-        call.Release();
-        await call.Cluster.RunAsync(held?.DisposeAsync().AsTask() ?? Task.CompletedTask);
+        {
+            CacheLock? held = null;
+            await call.RunAsync(async token =>
+                held = await call.Caller.Items.TryLockAsync("job", InMemoryApplication.Lease, default, token)
+            );
+            call.Release();
+            await call.Cluster.RunAsync(held?.DisposeAsync().AsTask() ?? Task.CompletedTask);
 
-        await TakeLockAsync(call);
-    });
+            await TakeLockAsync(call);
+        });
 
     [Test]
     public Task Lock_WhoseReleaseIsInterrupted_IsFreeAgain([Values(Interruption.LateRequest, Interruption.LateReply)] Interruption how) =>
@@ -31,21 +33,22 @@ internal sealed class InterruptedCallTests
         });
 
     [Test]
-    public Task Lock_OfAnotherHolder_OutlivesACallThatThrows([Values] Interruption how) => InterruptedCall.AtEachMessageAsync(how, async call =>
-    {
-        Assert.That(await call.Other.Items.TryLockAsync("job", InMemoryApplication.Lease), Is.Not.Null);
-
-        // The primary refuses without a message, so the call also takes a second lock.
-        await call.RunAsync(async token =>
+    public Task Lock_OfAnotherHolder_OutlivesACallThatThrows([Values] Interruption how) =>
+        InterruptedCall.AtEachMessageAsync(how, async call =>
         {
-            await call.Caller.Items.TryLockAsync("job", InMemoryApplication.Lease, default, token);
-            await call.Caller.Items.TryLockAsync("second", InMemoryApplication.Lease, default, token);
-        });
-        call.Release();
-        await call.Cluster.RunForAsync(TimeSpan.FromSeconds(2));
+            Assert.That(await call.Other.Items.TryLockAsync("job", InMemoryApplication.Lease), Is.Not.Null);
 
-        Assert.That(await call.Cluster.RunAsync(call.Caller.Items.TryLockAsync("job", InMemoryApplication.Lease)), Is.Null, $"{call}");
-    });
+            // The primary refuses without a message, so the call also takes a second lock.
+            await call.RunAsync(async token =>
+            {
+                await call.Caller.Items.TryLockAsync("job", InMemoryApplication.Lease, default, token);
+                await call.Caller.Items.TryLockAsync("second", InMemoryApplication.Lease, default, token);
+            });
+            call.Release();
+            await call.Cluster.RunForAsync(TimeSpan.FromSeconds(2));
+
+            Assert.That(await call.Cluster.RunAsync(call.Caller.Items.TryLockAsync("job", InMemoryApplication.Lease)), Is.Null, $"{call}");
+        });
 
     [Test]
     public Task Claim_OfACallThatIsInterrupted_KeepsNoCallerWaiting([Values] Interruption how, [Values] bool isReadingLost) =>
@@ -58,7 +61,9 @@ internal sealed class InterruptedCallTests
                 isSent |= request is ChangeRequest;
                 return isReadingLost && isSent && from == call.Caller.Node && request is ReadRequest ? PeerFault.TimedOut : null;
             };
-            await call.RunAsync(token => call.Caller.Hybrid.GetOrCreateAsync("k", static _ => new ValueTask<int>(1), cancellationToken: token).AsTask());
+            await call.RunAsync(token =>
+                call.Caller.Hybrid.GetOrCreateAsync("k", static _ => new ValueTask<int>(1), cancellationToken: token).AsTask()
+            );
             call.Cluster.Fault = static (_, _, _) => null;
             call.Release();
 
@@ -73,11 +78,17 @@ internal sealed class InterruptedCallTests
         var applications = InMemoryApplication.On(cluster);
         var (started, never) = (new TaskCompletionSource(), new TaskCompletionSource<int>());
         using var cancellation = new CancellationTokenSource();
-        var first = applications[0].Hybrid.GetOrCreateAsync("k", _ =>
-        {
-            started.SetResult();
-            return new ValueTask<int>(never.Task);
-        }, cancellationToken: cancellation.Token).AsTask();
+        var first = applications[0]
+            .Hybrid.GetOrCreateAsync(
+                "k",
+                _ =>
+                {
+                    started.SetResult();
+                    return new ValueTask<int>(never.Task);
+                },
+                cancellationToken: cancellation.Token
+            )
+            .AsTask();
         await started.Task.WaitAsync(Patience.Time);
         await cancellation.CancelAsync();
         Assert.CatchAsync<OperationCanceledException>(() => first);
@@ -87,24 +98,34 @@ internal sealed class InterruptedCallTests
 
     [Test]
     public Task Change_ThatThrows_DoesNotReplaceTheNextWrite(
-        [Values] Interruption how, [Values("set", "increment")] string first, [Values("set", "plain set", "remove", "clear")] string next) =>
-        InterruptedCall.AtEachMessageAsync(how, async call =>
+        [Values] Interruption how,
+        [Values("set", "increment")] string first,
+        [Values("set", "plain set", "remove", "clear")] string next
+    ) => InterruptedCall.AtEachMessageAsync(how, async call =>
         {
             var (items, plain) = (call.Caller.Items, call.Caller.Plain);
-            await call.RunAsync(token => first == "set"
-                ? items.SetAsync("k", "1"u8.ToArray(), cancellationToken: token).AsTask()
-                : items.IncrementAsync("k", cancellationToken: token).AsTask());
-            await call.Cluster.RunAsync(next switch
-            {
-                "set" => items.SetAsync("k", "100"u8.ToArray()).AsTask(),
-                "plain set" => plain.SetStringAsync("k", "100"),
-                "remove" => plain.RemoveAsync("k"),
-                _ => items.ClearAsync("").AsTask(),
-            });
+            await call.RunAsync(token =>
+                first == "set"
+                    ? items.SetAsync("k", "1"u8.ToArray(), cancellationToken: token).AsTask()
+                    : items.IncrementAsync("k", cancellationToken: token).AsTask()
+            );
+            await call.Cluster.RunAsync(
+                next switch
+                {
+                    "set" => items.SetAsync("k", "100"u8.ToArray()).AsTask(),
+                    "plain set" => plain.SetStringAsync("k", "100"),
+                    "remove" => plain.RemoveAsync("k"),
+                    _ => items.ClearAsync("").AsTask(),
+                }
+            );
             call.Release();
 
             var found = await call.Cluster.RunAsync(call.Other.Items.GetAsync("k"));
-            Assert.That(found is null ? null : Encoding.UTF8.GetString(found.Value.Span), Is.EqualTo(next.EndsWith("set", StringComparison.Ordinal) ? "100" : null), $"{call}");
+            Assert.That(
+                found is null ? null : Encoding.UTF8.GetString(found.Value.Span),
+                Is.EqualTo(next.EndsWith("set", StringComparison.Ordinal) ? "100" : null),
+                $"{call}"
+            );
         });
 
     [Test]
@@ -139,7 +160,10 @@ internal sealed class InterruptedCallTests
             await call.RunAsync(token => rows.SetAsync("k", "older", token).AsTask());
             call.Release();
             await call.Cluster.RunAsync(rows.FlushAsync());
-            await call.Cluster.RunUntilAsync(async () => await call.Cluster.RunAsync(others.GetAsync("k")) == table.Row, $"cache and database agree: {call}");
+            await call.Cluster.RunUntilAsync(
+                async () => await call.Cluster.RunAsync(others.GetAsync("k")) == table.Row,
+                $"cache and database agree: {call}"
+            );
 
             await call.Cluster.RunAsync(others.SetAsync("k", "newest").AsTask());
             await call.Cluster.RunAsync(Task.WhenAll(rows.FlushAsync(), others.FlushAsync()));
@@ -182,7 +206,10 @@ internal sealed class InterruptedCallTests
         var table = new RowTable();
         var rows = new InMemoryApplication(cluster, others.Except(owners).Single()).AddSource(SourceWrite.Behind, table);
         var cut = new PeerFault(FaultKind.Unreachable, "Test.");
-        cluster.Fault = (from, to, request) => from == owners[0] || (to == owners[0] && request is not CompareAndSetRequest { Condition: ChangeCondition.Always }) ? cut : null;
+        cluster.Fault = (from, to, request) =>
+            from == owners[0] || (to == owners[0] && request is not CompareAndSetRequest { Condition: ChangeCondition.Always })
+                ? cut
+                : null;
         Assert.ThrowsAsync<DistCacheUnavailableException>(() => cluster.RunAsync(rows.SetAsync("k", "new").AsTask()));
         cluster.Settle(others);
         await cluster.RunAsync(rows.FlushAsync());
@@ -193,6 +220,9 @@ internal sealed class InterruptedCallTests
         await cluster.RunUntilAsync(() => new(table.Row == "new"), "the value that reads find is saved");
     }
 
-    private static Task TakeLockAsync(InterruptedCall call) => call.Cluster.RunUntilAsync(
-        async () => await call.Cluster.RunAsync(call.Other.Items.TryLockAsync("job", InMemoryApplication.Lease)) is not null, $"the lock is free: {call}");
+    private static Task TakeLockAsync(InterruptedCall call) =>
+        call.Cluster.RunUntilAsync(
+            async () => await call.Cluster.RunAsync(call.Other.Items.TryLockAsync("job", InMemoryApplication.Lease)) is not null,
+            $"the lock is free: {call}"
+        );
 }

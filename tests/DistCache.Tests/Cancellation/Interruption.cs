@@ -114,9 +114,11 @@ internal sealed class InterruptedCall : IDisposable
 
     private Task? HoldRequest(InMemoryNode from, InMemoryNode to, PeerRequest request)
     {
-        if (from != Caller.Node
+        if (
+            from != Caller.Node
             || request is not (ChangeRequest or ChangeCopyRequest or ReadRequest or WriteRequest or ReplicateRequest)
-            || Interlocked.Increment(ref _sent) != _number)
+            || Interlocked.Increment(ref _sent) != _number
+        )
         {
             return null;
         }

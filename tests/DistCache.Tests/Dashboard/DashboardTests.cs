@@ -48,24 +48,49 @@ internal sealed class DashboardTests : IAsyncDisposable
     [TestCase(false)]
     public async Task Dashboard_WithAPolicy_IsForThoseWhomItAdmits(bool isAdmitted, CancellationToken token)
     {
-        using var client = await StartAsync("Production", dashboard => dashboard.RequireAuthorization(policy => policy.RequireAssertion(_ => isAdmitted)), token);
-        Assert.That((await client.GetAsync("/distcache", token)).StatusCode, Is.EqualTo(isAdmitted ? HttpStatusCode.OK : HttpStatusCode.Forbidden));
+        using var client = await StartAsync(
+            "Production",
+            dashboard => dashboard.RequireAuthorization(policy => policy.RequireAssertion(_ => isAdmitted)),
+            token
+        );
+        Assert.That(
+            (await client.GetAsync("/distcache", token)).StatusCode,
+            Is.EqualTo(isAdmitted ? HttpStatusCode.OK : HttpStatusCode.Forbidden)
+        );
     }
 
     [Test]
     public async Task Dashboard_WithThePolicyOfItsGroup_IsForThoseWhomItAdmits([Values] bool isAdmitted, CancellationToken token)
     {
         using var client = await StartAsync(
-            "Production", _ => _application!.MapGroup("/admin").RequireAuthorization(policy => policy.RequireAssertion(_ => isAdmitted)).MapDistCacheDashboard(), token);
-        Assert.That((await client.GetAsync("/admin/distcache", token)).StatusCode, Is.EqualTo(isAdmitted ? HttpStatusCode.OK : HttpStatusCode.Forbidden));
+            "Production",
+            _ =>
+                _application!
+                    .MapGroup("/admin")
+                    .RequireAuthorization(policy => policy.RequireAssertion(_ => isAdmitted))
+                    .MapDistCacheDashboard(),
+            token
+        );
+        Assert.That(
+            (await client.GetAsync("/admin/distcache", token)).StatusCode,
+            Is.EqualTo(isAdmitted ? HttpStatusCode.OK : HttpStatusCode.Forbidden)
+        );
     }
 
     [Test]
     public async Task Dashboard_WithAFallbackPolicy_IsForThoseWhomItAdmits([Values] bool isAdmitted, CancellationToken token)
     {
         var policy = new AuthorizationPolicyBuilder().RequireAssertion(_ => isAdmitted).Build();
-        using var client = await StartAsync("Production", static dashboard => { }, token, services => services.AddAuthorizationBuilder().SetFallbackPolicy(policy));
-        Assert.That((await client.GetAsync("/distcache", token)).StatusCode, Is.EqualTo(isAdmitted ? HttpStatusCode.OK : HttpStatusCode.Forbidden));
+        using var client = await StartAsync(
+            "Production",
+            static dashboard => { },
+            token,
+            services => services.AddAuthorizationBuilder().SetFallbackPolicy(policy)
+        );
+        Assert.That(
+            (await client.GetAsync("/distcache", token)).StatusCode,
+            Is.EqualTo(isAdmitted ? HttpStatusCode.OK : HttpStatusCode.Forbidden)
+        );
     }
 
     [Test]
@@ -75,8 +100,11 @@ internal sealed class DashboardTests : IAsyncDisposable
             "Development",
             _ => _application!.MapDistCacheDashboard("/values", static options => options.ShowValues = true),
             token,
-            static services => services.AddSingleton<TimeProvider>(new ManualTime()));
-        await _application!.Services.Cache().SetStringAsync("k", "value", new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(1) }, token);
+            static services => services.AddSingleton<TimeProvider>(new ManualTime())
+        );
+        await _application!
+            .Services.Cache()
+            .SetStringAsync("k", "value", new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(1) }, token);
         var found = await client.GetFromJsonAsync<FoundEntry>("/values/key?name=k", token);
         Assert.That((found!.Value, found.MillisecondsLeft), Is.EqualTo(("value", (long?)60_000)));
     }
@@ -89,7 +117,12 @@ internal sealed class DashboardTests : IAsyncDisposable
         var feed = new DashboardFeed(node, time, _log);
         var unread = new Pipe(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
         using var leaving = new CancellationTokenSource();
-        var viewer = new DefaultHttpContext { RequestServices = services, RequestAborted = leaving.Token, Response = { Body = unread.Writer.AsStream() } };
+        var viewer = new DefaultHttpContext
+        {
+            RequestServices = services,
+            RequestAborted = leaving.Token,
+            Response = { Body = unread.Writer.AsStream() },
+        };
         var stalled = new DashboardEndpoints(node, feed, new DashboardOptions()).StreamAsync(viewer);
         for (var i = 0; i < 5; i++)
         {
@@ -139,19 +172,26 @@ internal sealed class DashboardTests : IAsyncDisposable
     {
         using var client = await StartAsync("Development", static dashboard => { }, token);
         var key = $"<script>{new string('k', 4_000)}";
-        await _application!.Services.GetRequiredService<IDistributedCache>().SetStringAsync(key, "secret", new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromHours(1) }, token);
+        await _application!
+            .Services.GetRequiredService<IDistributedCache>()
+            .SetStringAsync(key, "secret", new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromHours(1) }, token);
         var found = await client.GetFromJsonAsync<FoundEntry>($"/distcache/key?name={Uri.EscapeDataString(key)}", token);
         Assert.That(found, Is.Not.Null);
         Assert.That((found!.Bytes, found.Value, found.Owners.Length), Is.EqualTo((6, (string?)null, 1)));
         Assert.That(found.MillisecondsLeft, Is.GreaterThan(0));
-        Assert.That((await client.GetAsync($"/distcache/key?name={new string('k', 5_000)}", token)).StatusCode, Is.EqualTo(HttpStatusCode.BadRequest));
+        Assert.That(
+            (await client.GetAsync($"/distcache/key?name={new string('k', 5_000)}", token)).StatusCode,
+            Is.EqualTo(HttpStatusCode.BadRequest)
+        );
     }
 
     [Test]
     public async Task Live_BeyondItsLimit_IsRefusedAndEndsWithItsViewers(CancellationToken token)
     {
         using var client = await StartAsync("Development", static dashboard => { }, token);
-        var streams = await Task.WhenAll(Enumerable.Range(0, DashboardFeed.MaximumViewers).Select(_ => client.GetStreamAsync("/distcache/live", token)));
+        var streams = await Task.WhenAll(
+            Enumerable.Range(0, DashboardFeed.MaximumViewers).Select(_ => client.GetStreamAsync("/distcache/live", token))
+        );
         Assert.That((await client.GetAsync("/distcache/live", token)).StatusCode, Is.EqualTo(HttpStatusCode.ServiceUnavailable));
         Array.ForEach(streams, static stream => stream.Dispose());
         while (true)
@@ -166,11 +206,21 @@ internal sealed class DashboardTests : IAsyncDisposable
         }
     }
 
-    private async Task<HttpClient> StartAsync(string environment, Action<IEndpointConventionBuilder> protect, CancellationToken token, Action<IServiceCollection>? add = null)
+    private async Task<HttpClient> StartAsync(
+        string environment,
+        Action<IEndpointConventionBuilder> protect,
+        CancellationToken token,
+        Action<IServiceCollection>? add = null
+    )
     {
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { EnvironmentName = environment });
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
-        builder.Services.AddLogging().AddRouting().AddAuthorization().AddAuthentication("none").AddScheme<AuthenticationSchemeOptions, Nobody>("none", null);
+        builder
+            .Services.AddLogging()
+            .AddRouting()
+            .AddAuthorization()
+            .AddAuthentication("none")
+            .AddScheme<AuthenticationSchemeOptions, Nobody>("none", null);
         builder.Services.AddNode(seed: null, _log, static options => options.Cluster.Listen = null);
         add?.Invoke(builder.Services);
         _application = builder.Build();
@@ -183,8 +233,11 @@ internal sealed class DashboardTests : IAsyncDisposable
         return new HttpClient { BaseAddress = new Uri(_application.Urls.Single()) };
     }
 
-    private sealed class Nobody(Microsoft.Extensions.Options.IOptionsMonitor<AuthenticationSchemeOptions> options, Microsoft.Extensions.Logging.ILoggerFactory loggers, System.Text.Encodings.Web.UrlEncoder encoder)
-        : AuthenticationHandler<AuthenticationSchemeOptions>(options, loggers, encoder)
+    private sealed class Nobody(
+        Microsoft.Extensions.Options.IOptionsMonitor<AuthenticationSchemeOptions> options,
+        Microsoft.Extensions.Logging.ILoggerFactory loggers,
+        System.Text.Encodings.Web.UrlEncoder encoder
+    ) : AuthenticationHandler<AuthenticationSchemeOptions>(options, loggers, encoder)
     {
         protected override Task<AuthenticateResult> HandleAuthenticateAsync() => Task.FromResult(AuthenticateResult.NoResult());
 

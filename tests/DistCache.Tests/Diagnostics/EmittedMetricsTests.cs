@@ -45,8 +45,18 @@ internal sealed class EmittedMetricsTests
 
     private static async Task UseNodesAsync(Action observe, CancellationToken token)
     {
-        using var first = NodeRegistration.BuildHost(seed: null, configure: static options => options.Cluster.Name = "test", add: static services => services.AddSourcedCache<int, string>(
-            "names", static (_, _, _) => default, static (_, _, _, _, _) => default, static (_, _, _, _) => default, static options => options.Write = SourceWrite.Behind));
+        using var first = NodeRegistration.BuildHost(
+            seed: null,
+            configure: static options => options.Cluster.Name = "test",
+            add: static services =>
+                services.AddSourcedCache<int, string>(
+                    "names",
+                    static (_, _, _) => default,
+                    static (_, _, _, _, _) => default,
+                    static (_, _, _, _) => default,
+                    static options => options.Write = SourceWrite.Behind
+                )
+        );
         await first.StartAsync(token);
         await first.Services.GetRequiredService<SourcedCache<int, string>>().SetAsync(1, "one", token);
         await first.Services.Cache().RemoveAsync("removed", token);

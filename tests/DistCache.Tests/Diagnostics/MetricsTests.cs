@@ -13,7 +13,10 @@ public sealed class MetricsTests
     public void Counting_BesideAFaultyListener_ThrowsNothing()
     {
         using var listener = new FaultyListener();
-        var methods = typeof(Metrics).GetMethods(BindingFlags.Public | BindingFlags.Static | BindingFlags.DeclaredOnly).Where(static method => method.ReturnType == typeof(void)).ToArray();
+        var methods = typeof(Metrics)
+            .GetMethods(BindingFlags.Public | BindingFlags.Static | BindingFlags.DeclaredOnly)
+            .Where(static method => method.ReturnType == typeof(void))
+            .ToArray();
         foreach (var method in methods)
         {
             Assert.That(() => method.Invoke(null, [.. method.GetParameters().Select(ValueFor)]), Throws.Nothing, method.Name);
@@ -26,18 +29,34 @@ public sealed class MetricsTests
     [Test]
     public void Instruments_AreThoseOfThePage()
     {
-        var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "operations.md")).Where(static line => line.StartsWith("| `distcache.", StringComparison.Ordinal));
+        var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "operations.md"))
+            .Where(static line => line.StartsWith("| `distcache.", StringComparison.Ordinal));
         var rows = page.Select(static line => line.Split('|')[1].Split('`').Where(static (_, i) => i % 2 == 1).ToArray()).ToArray();
-        var documented = rows.SelectMany(static names => names.Select(name => name[0] != '.' ? [name] : PrefixesOf(names[0]).Select(prefix => prefix + name).ToArray())).ToArray();
+        var documented = rows.SelectMany(static names =>
+                names.Select(name => name[0] != '.' ? [name] : PrefixesOf(names[0]).Select(prefix => prefix + name).ToArray())
+            )
+            .ToArray();
 
         RuntimeHelpers.RunClassConstructor(typeof(Metrics).TypeHandle);
         List<string> published = [];
-        using var listener = new MeterListener { InstrumentPublished = (instrument, _) => published.AddRange(instrument.Meter.Name == Metrics.MeterName ? [instrument.Name] : []) };
+        using var listener = new MeterListener
+        {
+            InstrumentPublished = (instrument, _) =>
+                published.AddRange(instrument.Meter.Name == Metrics.MeterName ? [instrument.Name] : []),
+        };
         listener.Start();
         Assert.Multiple(() =>
         {
-            Assert.That(published.Distinct().Where(name => !documented.Any(names => names.Contains(name))), Is.Empty, "docs/operations.md lacks a row.");
-            Assert.That(documented.Where(names => !names.Any(published.Contains)).Select(static names => names[0]), Is.Empty, "There is no such instrument.");
+            Assert.That(
+                published.Distinct().Where(name => !documented.Any(names => names.Contains(name))),
+                Is.Empty,
+                "docs/operations.md lacks a row."
+            );
+            Assert.That(
+                documented.Where(names => !names.Any(published.Contains)).Select(static names => names[0]),
+                Is.Empty,
+                "There is no such instrument."
+            );
         });
     }
 
@@ -49,11 +68,12 @@ public sealed class MetricsTests
         }
     }
 
-    private static object ValueFor(ParameterInfo parameter) => parameter.ParameterType switch
-    {
-        var type when type == typeof(string) => "a text",
-        var type when type == typeof(long) => 1L,
-        var type when type == typeof(int) => 1,
-        var type => Activator.CreateInstance(type)!,
-    };
+    private static object ValueFor(ParameterInfo parameter) =>
+        parameter.ParameterType switch
+        {
+            var type when type == typeof(string) => "a text",
+            var type when type == typeof(long) => 1L,
+            var type when type == typeof(int) => 1,
+            var type => Activator.CreateInstance(type)!,
+        };
 }

@@ -40,12 +40,14 @@ public sealed class SafeLoggerTests
 
         public bool IsEnabled(LogLevel logLevel) => throw new InvalidOperationException("Ask somebody else.");
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
-        {
-        }
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) { }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

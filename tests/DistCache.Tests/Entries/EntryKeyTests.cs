@@ -10,11 +10,12 @@ internal sealed class EntryKeyTests
     [TestCase(" Kept As It Is ")]
     [TestCase("\0\u0001\uFFFF")]
     [TestCase("größe 鍵 🔑")]
-    public void Encode_WellFormedKey_IsItsUtf8(string key) =>
-        Assert.That(Encode(key), Is.EqualTo(Encoding.UTF8.GetBytes(key)));
+    public void Encode_WellFormedKey_IsItsUtf8(string key) => Assert.That(Encode(key), Is.EqualTo(Encoding.UTF8.GetBytes(key)));
 
     [Test]
-    public void Encode_KeyOfAnyLengthWithAnyCharacterAnywhere_IsItsUtf8([Values('\u007F', '\u0080', '\u00FF', '\u0100', '\u0161', '\u8080')] char other)
+    public void Encode_KeyOfAnyLengthWithAnyCharacterAnywhere_IsItsUtf8(
+        [Values('\u007F', '\u0080', '\u00FF', '\u0100', '\u0161', '\u8080')] char other
+    )
     {
         for (var length = 1; length <= 40; length++)
         {
@@ -36,15 +37,18 @@ internal sealed class EntryKeyTests
 
     [TestCase(EntryKey.MaximumBytes - 1)]
     [TestCase(EntryKey.MaximumBytes)]
-    public void Encode_KeyUpToTheLimit_IsTaken(int length) =>
-        Assert.That(Encode(new string('k', length)), Has.Length.EqualTo(length));
+    public void Encode_KeyUpToTheLimit_IsTaken(int length) => Assert.That(Encode(new string('k', length)), Has.Length.EqualTo(length));
 
     [Test]
     public void Encode_KeyOneByteOverTheLimit_IsRefusedWithBothNumbers() =>
         Assert.That(
             () => Encode(new string('k', EntryKey.MaximumBytes + 1)),
-            Throws.ArgumentException.With.Message.Contains("4097 bytes").And.Message.Contains("at most 4096")
-                .And.Property("ParamName").EqualTo("key"));
+            Throws
+                .ArgumentException.With.Message.Contains("4097 bytes")
+                .And.Message.Contains("at most 4096")
+                .And.Property("ParamName")
+                .EqualTo("key")
+        );
 
     [TestCase("é", 2048, true)]
     [TestCase("é", 2049, false)]
@@ -66,7 +70,8 @@ internal sealed class EntryKeyTests
         Assert.That(Encode("1234567890", maximumBytes: 10), Has.Length.EqualTo(10));
         Assert.That(
             () => Encode("12345678901", maximumBytes: 10),
-            Throws.ArgumentException.With.Message.Contains("11 bytes").And.Message.Contains("at most 10"));
+            Throws.ArgumentException.With.Message.Contains("11 bytes").And.Message.Contains("at most 10")
+        );
     }
 
     // Raw code units: an attribute would store these as replacement characters.
@@ -77,7 +82,9 @@ internal sealed class EntryKeyTests
         foreach (var key in new[] { $"{(char)surrogate}", $"a{(char)surrogate}", $"{(char)surrogate}a" })
         {
             Assert.That(
-                () => Encode(key), Throws.ArgumentException.With.Message.Contains("well-formed").And.Property("ParamName").EqualTo("key"));
+                () => Encode(key),
+                Throws.ArgumentException.With.Message.Contains("well-formed").And.Property("ParamName").EqualTo("key")
+            );
         }
     }
 

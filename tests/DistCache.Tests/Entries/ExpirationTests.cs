@@ -32,7 +32,8 @@ internal sealed class ExpirationTests
         Assert.That(AbsoluteAt(Relative(duration), now), Is.EqualTo(StartMilliseconds + milliseconds));
         Assert.That(
             AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = now + duration }, now),
-            Is.EqualTo(StartMilliseconds + milliseconds));
+            Is.EqualTo(StartMilliseconds + milliseconds)
+        );
     }
 
     [Test]
@@ -41,7 +42,8 @@ internal sealed class ExpirationTests
         var absolute = Start.AddHours(1).ToOffset(TimeSpan.FromHours(-9));
         Assert.That(
             AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = absolute }, Start),
-            Is.EqualTo(StartMilliseconds + 3_600_000));
+            Is.EqualTo(StartMilliseconds + 3_600_000)
+        );
     }
 
     [Test]
@@ -61,10 +63,14 @@ internal sealed class ExpirationTests
     public void From_AbsoluteNotInTheFuture_ThrowsWhatTheFrameworkDoes(long ticks)
     {
         var absolute = Start.AddTicks(ticks);
-        var error = Assert.Throws<ArgumentOutOfRangeException>(
-            () => Expiration.From(new DistributedCacheEntryOptions { AbsoluteExpiration = absolute }, Start))!;
+        var error = Assert.Throws<ArgumentOutOfRangeException>(() =>
+            Expiration.From(new DistributedCacheEntryOptions { AbsoluteExpiration = absolute }, Start)
+        )!;
         var expected = new ArgumentOutOfRangeException(
-            "AbsoluteExpiration", absolute, "The absolute expiration value must be in the future.");
+            "AbsoluteExpiration",
+            absolute,
+            "The absolute expiration value must be in the future."
+        );
         Assert.That(error.Message, Is.EqualTo(expected.Message));
         Assert.That(error.ParamName, Is.EqualTo("AbsoluteExpiration"));
         Assert.That(error.ActualValue, Is.EqualTo(absolute));
@@ -73,7 +79,9 @@ internal sealed class ExpirationTests
     [Test]
     public void From_OneTickInTheFuture_IsTaken() =>
         Assert.That(
-            AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = Start.AddTicks(1) }, Start), Is.EqualTo(StartMilliseconds + 1));
+            AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = Start.AddTicks(1) }, Start),
+            Is.EqualTo(StartMilliseconds + 1)
+        );
 
     [Test]
     public void From_ThousandDays_IsKeptExactly() =>
@@ -85,15 +93,16 @@ internal sealed class ExpirationTests
         Assert.That(AbsoluteAt(Relative(TimeSpan.MaxValue), Start), Is.EqualTo(Expiration.Never));
         Assert.That(AbsoluteAt(Relative(DateTimeOffset.MaxValue - Start + TimeSpan.FromTicks(1)), Start), Is.EqualTo(Expiration.Never));
         Assert.That(
-            AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = DateTimeOffset.MaxValue }, Start), Is.EqualTo(Expiration.Never));
+            AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = DateTimeOffset.MaxValue }, Start),
+            Is.EqualTo(Expiration.Never)
+        );
     }
 
     [Test]
     public void From_LastMillisecondOfTheCalendar_IsKept()
     {
         var last = DateTimeOffset.FromUnixTimeMilliseconds(253_402_300_799_999);
-        Assert.That(
-            AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = last }, Start), Is.EqualTo(253_402_300_799_999));
+        Assert.That(AbsoluteAt(new DistributedCacheEntryOptions { AbsoluteExpiration = last }, Start), Is.EqualTo(253_402_300_799_999));
     }
 
     [Test]

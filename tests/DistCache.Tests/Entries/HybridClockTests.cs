@@ -66,10 +66,13 @@ internal sealed class HybridClockTests
         const int Each = 20_000;
         var clock = new HybridClock(_time);
         var given = new ulong[Threads][];
-        var threads = Enumerable.Range(0, Threads).Select(index => new Thread(() =>
-        {
-            given[index] = [.. Enumerable.Range(0, Each).Select(_ => clock.Next())];
-        })).ToList();
+        var threads = Enumerable
+            .Range(0, Threads)
+            .Select(index => new Thread(() =>
+            {
+                given[index] = [.. Enumerable.Range(0, Each).Select(_ => clock.Next())];
+            }))
+            .ToList();
         threads.ForEach(thread => thread.Start());
         foreach (var thread in threads)
         {
@@ -139,13 +142,16 @@ internal sealed class HybridClockTests
         const int Each = 10_000;
         var clock = new HybridClock(_time);
         var start = Now;
-        var threads = Enumerable.Range(0, Threads).Select(index => new Thread(() =>
-        {
-            for (var i = 0; i < Each; i++)
+        var threads = Enumerable
+            .Range(0, Threads)
+            .Select(index => new Thread(() =>
             {
-                clock.TryMerge(start + (ulong)((i * Threads) + index));
-            }
-        })).ToList();
+                for (var i = 0; i < Each; i++)
+                {
+                    clock.TryMerge(start + (ulong)((i * Threads) + index));
+                }
+            }))
+            .ToList();
         threads.ForEach(thread => thread.Start());
         foreach (var thread in threads)
         {

@@ -96,7 +96,8 @@ internal sealed class SlotSetTests
     public void FromBitmap_WrongLength_IsRefusedWithBothNumbers(int length) =>
         Assert.That(
             () => SlotSet.FromBitmap(new byte[length]),
-            Throws.ArgumentException.With.Message.Contains("2048").And.Message.Contains($"got {length}"));
+            Throws.ArgumentException.With.Message.Contains("2048").And.Message.Contains($"got {length}")
+        );
 
     private static SlotSet Of(IEnumerable<int> numbers)
     {

@@ -35,7 +35,8 @@ internal sealed class StableHashTests
     [Test]
     public void Compute_TextsThatDifferInTheLastDigit_DifferInHalfOfTheBits()
     {
-        var differing = Enumerable.Range(0, 1_000)
+        var differing = Enumerable
+            .Range(0, 1_000)
             .Average(i => BitOperations.PopCount(StableHash.Compute($"10.0.0.1:7600#{i}") ^ StableHash.Compute($"10.0.0.1:7600#{i + 1}")));
         Assert.That(differing, Is.EqualTo(32).Within(1));
     }

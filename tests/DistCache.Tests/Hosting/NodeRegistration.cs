@@ -13,7 +13,12 @@ internal static class NodeRegistration
 {
     public static readonly DistributedCacheEntryOptions Forever = new();
 
-    public static IServiceCollection AddNode(this IServiceCollection services, string? seed, LineLogger? log = null, Action<DistCacheOptions>? configure = null)
+    public static IServiceCollection AddNode(
+        this IServiceCollection services,
+        string? seed,
+        LineLogger? log = null,
+        Action<DistCacheOptions>? configure = null
+    )
     {
         services.AddLogging(logging => logging.ClearProviders().AddProvider(new Provider(log ?? new LineLogger())));
         services.AddDistCache(options =>
@@ -36,7 +41,12 @@ internal static class NodeRegistration
     }
 
     /// <summary>A generic host with nothing but a node.</summary>
-    public static IHost BuildHost(string? seed, LineLogger? log = null, Action<DistCacheOptions>? configure = null, Action<IServiceCollection>? add = null)
+    public static IHost BuildHost(
+        string? seed,
+        LineLogger? log = null,
+        Action<DistCacheOptions>? configure = null,
+        Action<IServiceCollection>? add = null
+    )
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddNode(seed, log, configure);
@@ -68,10 +78,9 @@ internal static class NodeRegistration
 
     private sealed class Provider(LineLogger log) : ILoggerProvider
     {
-        public ILogger CreateLogger(string categoryName) => categoryName == "DistCache" ? log : Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
+        public ILogger CreateLogger(string categoryName) =>
+            categoryName == "DistCache" ? log : Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

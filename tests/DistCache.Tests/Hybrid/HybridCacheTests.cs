@@ -26,8 +26,14 @@ internal sealed class HybridCacheTests
     public async Task GetOrCreate_Twice_RunsTheFactoryOnce(CancellationToken token)
     {
         var cache = Create();
-        Assert.That(await cache.GetOrCreateAsync("k", 7, (state, _) => Count(new Product("pen", state)), cancellationToken: token), Is.EqualTo(new Product("pen", 7)));
-        Assert.That(await cache.GetOrCreateAsync("k", _ => Count(new Product("other", 0)), cancellationToken: token), Is.EqualTo(new Product("pen", 7)));
+        Assert.That(
+            await cache.GetOrCreateAsync("k", 7, (state, _) => Count(new Product("pen", state)), cancellationToken: token),
+            Is.EqualTo(new Product("pen", 7))
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync("k", _ => Count(new Product("other", 0)), cancellationToken: token),
+            Is.EqualTo(new Product("pen", 7))
+        );
         Assert.That(_runs, Is.EqualTo(1));
     }
 
@@ -60,12 +66,23 @@ internal sealed class HybridCacheTests
     {
         var cache = Create();
         var mayEnd = new TaskCompletionSource();
-        var callers = Enumerable.Range(0, 50).Select(_ => cache.GetOrCreateAsync("k", async _ =>
-        {
-            Interlocked.Increment(ref _runs);
-            await mayEnd.Task;
-            return new List<int> { 1 };
-        }, cancellationToken: token).AsTask()).ToArray();
+        var callers = Enumerable
+            .Range(0, 50)
+            .Select(_ =>
+                cache
+                    .GetOrCreateAsync(
+                        "k",
+                        async _ =>
+                        {
+                            Interlocked.Increment(ref _runs);
+                            await mayEnd.Task;
+                            return new List<int> { 1 };
+                        },
+                        cancellationToken: token
+                    )
+                    .AsTask()
+            )
+            .ToArray();
         mayEnd.SetResult();
 
         var lists = await Task.WhenAll(callers);
@@ -111,9 +128,19 @@ internal sealed class HybridCacheTests
         await cache.GetOrCreateAsync("k", _ => Count("old"), tags: ["a", "b"], cancellationToken: token);
         await cache.SetAsync("s", "old", tags: ["a", "b"], cancellationToken: token);
         await cache.RemoveByTagAsync(removed, token);
-        Assert.That(await cache.GetOrCreateAsync("k", _ => Count("new"), tags: ["a", "b"], cancellationToken: token), Is.EqualTo(isGone ? "new" : "old"));
-        Assert.That(await cache.GetOrCreateAsync("s", _ => Count("new"), tags: ["a", "b"], cancellationToken: token), Is.EqualTo(isGone ? "new" : "old"));
-        Assert.That(await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token), Is.EqualTo(isGone ? "new" : "old"), "A new object is not removed by an old removal.");
+        Assert.That(
+            await cache.GetOrCreateAsync("k", _ => Count("new"), tags: ["a", "b"], cancellationToken: token),
+            Is.EqualTo(isGone ? "new" : "old")
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync("s", _ => Count("new"), tags: ["a", "b"], cancellationToken: token),
+            Is.EqualTo(isGone ? "new" : "old")
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token),
+            Is.EqualTo(isGone ? "new" : "old"),
+            "A new object is not removed by an old removal."
+        );
     }
 
     [Test]
@@ -121,12 +148,19 @@ internal sealed class HybridCacheTests
     {
         var cache = Create();
         var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
-        var caller = cache.GetOrCreateAsync("k", async _ =>
-        {
-            runs.SetResult();
-            await mayEnd.Task;
-            return "old";
-        }, tags: ["a"], cancellationToken: token).AsTask();
+        var caller = cache
+            .GetOrCreateAsync(
+                "k",
+                async _ =>
+                {
+                    runs.SetResult();
+                    await mayEnd.Task;
+                    return "old";
+                },
+                tags: ["a"],
+                cancellationToken: token
+            )
+            .AsTask();
         await runs.Task;
         await cache.RemoveByTagAsync("a", token);
         mayEnd.SetResult();
@@ -140,12 +174,18 @@ internal sealed class HybridCacheTests
     {
         var cache = Create();
         var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
-        var caller = cache.GetOrCreateAsync("k", async _ =>
-        {
-            runs.SetResult();
-            await mayEnd.Task;
-            return "old";
-        }, cancellationToken: token).AsTask();
+        var caller = cache
+            .GetOrCreateAsync(
+                "k",
+                async _ =>
+                {
+                    runs.SetResult();
+                    await mayEnd.Task;
+                    return "old";
+                },
+                cancellationToken: token
+            )
+            .AsTask();
         await runs.Task;
         await cache.RemoveAsync("k", token);
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("new"), cancellationToken: token), Is.EqualTo("new"));
@@ -163,10 +203,14 @@ internal sealed class HybridCacheTests
         Assert.That(await GetAsync("other", HybridCacheEntryFlags.DisableCompression), Is.EqualTo("unstored"));
         Assert.That(await GetAsync("first", HybridCacheEntryFlags.DisableLocalCacheRead), Is.EqualTo("first"));
         Assert.That(await GetAsync("second", HybridCacheEntryFlags.DisableLocalCache), Is.EqualTo("first"));
-        Assert.That(await GetAsync("third", HybridCacheEntryFlags.DisableDistributedCacheRead | HybridCacheEntryFlags.DisableLocalCacheRead), Is.EqualTo("third"));
+        Assert.That(
+            await GetAsync("third", HybridCacheEntryFlags.DisableDistributedCacheRead | HybridCacheEntryFlags.DisableLocalCacheRead),
+            Is.EqualTo("third")
+        );
         Assert.That(await GetAsync("none", HybridCacheEntryFlags.DisableUnderlyingData), Is.EqualTo("third"));
 
-        ValueTask<string> GetAsync(string made, HybridCacheEntryFlags flags) => cache.GetOrCreateAsync("k", _ => Count(made), new HybridCacheEntryOptions { Flags = flags }, cancellationToken: token);
+        ValueTask<string> GetAsync(string made, HybridCacheEntryFlags flags) =>
+            cache.GetOrCreateAsync("k", _ => Count(made), new HybridCacheEntryOptions { Flags = flags }, cancellationToken: token);
     }
 
     [Test]
@@ -174,11 +218,17 @@ internal sealed class HybridCacheTests
     {
         var cache = Create();
         var items = _provider!.GetRequiredService<IDistCache>();
-        foreach (var change in (Func<Task>[])
-            [
-                () => cache.RemoveAsync("k", token).AsTask(), () => cache.RemoveByTagAsync("t", token).AsTask(), () => cache.SetAsync("k", "set", tags: ["t"], cancellationToken: token).AsTask(),
-                () => items.ClearAsync("hybrid:", token).AsTask(), () => _provider!.Cache().RemoveAsync("hybrid:k", token), () => Task.Run(() => _time.Advance(TimeSpan.FromMinutes(6)), token),
-            ])
+        foreach (
+            var change in (Func<Task>[])
+                [
+                    () => cache.RemoveAsync("k", token).AsTask(),
+                    () => cache.RemoveByTagAsync("t", token).AsTask(),
+                    () => cache.SetAsync("k", "set", tags: ["t"], cancellationToken: token).AsTask(),
+                    () => items.ClearAsync("hybrid:", token).AsTask(),
+                    () => _provider!.Cache().RemoveAsync("hybrid:k", token),
+                    () => Task.Run(() => _time.Advance(TimeSpan.FromMinutes(6)), token),
+                ]
+        )
         {
             await GetAsync();
             var kept = await GetAsync();
@@ -194,15 +244,25 @@ internal sealed class HybridCacheTests
     public async Task DisableDistributedCache_ObjectsOfThisNode_StayInTheHeap(CancellationToken token)
     {
         var cache = Create();
-        var options = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCache, LocalCacheExpiration = TimeSpan.FromMinutes(1) };
+        var options = new HybridCacheEntryOptions
+        {
+            Flags = HybridCacheEntryFlags.DisableDistributedCache,
+            LocalCacheExpiration = TimeSpan.FromMinutes(1),
+        };
         await AssertKeptAsync("text", "other");
         await AssertKeptAsync(new List<int> { 1 }, [2]);
         Assert.That(await _provider!.Cache().GetAsync("hybrid:k", token), Is.Null);
 
         async Task AssertKeptAsync<T>(T first, T second)
         {
-            foreach (var change in (Func<Task>[])
-                [() => cache.RemoveAsync("k", token).AsTask(), () => cache.RemoveByTagAsync("t", token).AsTask(), () => Task.Run(() => _time.Advance(TimeSpan.FromMinutes(2)), token)])
+            foreach (
+                var change in (Func<Task>[])
+                    [
+                        () => cache.RemoveAsync("k", token).AsTask(),
+                        () => cache.RemoveByTagAsync("t", token).AsTask(),
+                        () => Task.Run(() => _time.Advance(TimeSpan.FromMinutes(2)), token),
+                    ]
+            )
             {
                 Assert.That(await GetAsync(first), Is.EqualTo(first));
                 Assert.That(await GetAsync(second), Is.EqualTo(first));
@@ -225,19 +285,30 @@ internal sealed class HybridCacheTests
         await other.RemoveByTagAsync("t", token);
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("made"), cancellationToken: token), Is.EqualTo("one"));
         Assert.That(await other.GetOrCreateAsync("k", _ => Count("made"), cancellationToken: token), Is.EqualTo("made"));
-        Assert.That(() => new ServiceCollection().AddKeyedDistCacheHybridCache("a:b"), Throws.ArgumentException.With.Message.Contains("colon"));
+        Assert.That(
+            () => new ServiceCollection().AddKeyedDistCacheHybridCache("a:b"),
+            Throws.ArgumentException.With.Message.Contains("colon")
+        );
     }
 
     [Test]
     public async Task Serializers_OfTheApplication_ComeBeforeFactoriesAndJson(CancellationToken token)
     {
-        var cache = Create(add: services => services
-            .AddSingleton<IHybridCacheSerializer<Product>>(new NameSerializer("own "))
-            .AddSingleton<IHybridCacheSerializerFactory>(new NameSerializerFactory()));
+        var cache = Create(add: services =>
+            services
+                .AddSingleton<IHybridCacheSerializer<Product>>(new NameSerializer("own "))
+                .AddSingleton<IHybridCacheSerializerFactory>(new NameSerializerFactory())
+        );
         await cache.SetAsync("p", new Product("pen", 1), cancellationToken: token);
         await cache.SetAsync("c", new Other("cup"), cancellationToken: token);
-        Assert.That(await cache.GetOrCreateAsync("p", _ => Count<Product>(null!), cancellationToken: token), Is.EqualTo(new Product("own pen", 0)));
-        Assert.That(await cache.GetOrCreateAsync("c", _ => Count<Other>(null!), cancellationToken: token), Is.EqualTo(new Other("from a factory")));
+        Assert.That(
+            await cache.GetOrCreateAsync("p", _ => Count<Product>(null!), cancellationToken: token),
+            Is.EqualTo(new Product("own pen", 0))
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync("c", _ => Count<Other>(null!), cancellationToken: token),
+            Is.EqualTo(new Other("from a factory"))
+        );
     }
 
     [Test]
@@ -250,11 +321,19 @@ internal sealed class HybridCacheTests
         Assert.That(_runs, Is.EqualTo(1));
         _time.Advance(TimeSpan.FromSeconds(70));
         var mayEnd = new TaskCompletionSource();
-        Assert.That(await cache.GetOrCreateAsync("k", async _ =>
-        {
-            await mayEnd.Task;
-            return "new";
-        }, cancellationToken: token), Is.EqualTo("old"), "The caller does not wait.");
+        Assert.That(
+            await cache.GetOrCreateAsync(
+                "k",
+                async _ =>
+                {
+                    await mayEnd.Task;
+                    return "new";
+                },
+                cancellationToken: token
+            ),
+            Is.EqualTo("old"),
+            "The caller does not wait."
+        );
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token), Is.EqualTo("old"));
         mayEnd.SetResult();
         while (await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token) != "new")
@@ -279,7 +358,11 @@ internal sealed class HybridCacheTests
         _time.Advance(TimeSpan.FromMinutes(10));
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("new"), tags: ["t"], cancellationToken: token), Is.EqualTo("new"));
         await cache.RemoveByTagAsync("t", token);
-        Assert.That(async () => await cache.GetOrCreateAsync("k", _ => Fail(), cancellationToken: token), Throws.TypeOf<IOException>(), "What was removed does not come back.");
+        Assert.That(
+            async () => await cache.GetOrCreateAsync("k", _ => Fail(), cancellationToken: token),
+            Throws.TypeOf<IOException>(),
+            "What was removed does not come back."
+        );
         _time.Advance(TimeSpan.FromHours(2));
         Assert.That(async () => await cache.GetOrCreateAsync("k", _ => Fail(), cancellationToken: token), Throws.TypeOf<IOException>());
     }

@@ -32,9 +32,11 @@ internal sealed class HybridContractTests
     [TestCase(3, 1, 3, 1)]
     public async Task Expiration_InBothOptions_IsOursUnlessThatIsTheDefault(int ours, int microsofts, int minutes, int warnings)
     {
-        var cache = Create(services => services
-            .AddDistCacheHybridCache(options => options.Expiration = TimeSpan.FromMinutes(ours))
-            .AddHybridCache(options => options.DefaultEntryOptions = new() { Expiration = TimeSpan.FromMinutes(microsofts) }));
+        var cache = Create(services =>
+            services
+                .AddDistCacheHybridCache(options => options.Expiration = TimeSpan.FromMinutes(ours))
+                .AddHybridCache(options => options.DefaultEntryOptions = new() { Expiration = TimeSpan.FromMinutes(microsofts) })
+        );
         await GetAsync(cache, "old");
         _time.Advance(TimeSpan.FromMinutes(minutes) - TimeSpan.FromSeconds(1));
         Assert.That(await GetAsync(cache, "new"), Is.EqualTo("old"));
@@ -46,9 +48,13 @@ internal sealed class HybridContractTests
     [Test]
     public async Task Options_WithAName_CountForTheKeyedCacheOnly()
     {
-        var cache = Create(static services => services
-            .AddKeyedDistCacheHybridCache("off")
-            .Configure<HybridCacheOptions>("off", static options => options.DefaultEntryOptions = new() { Flags = DisableUnderlyingData }));
+        var cache = Create(static services =>
+            services
+                .AddKeyedDistCacheHybridCache("off")
+                .Configure<HybridCacheOptions>("off", static options =>
+                    options.DefaultEntryOptions = new() { Flags = DisableUnderlyingData }
+                )
+        );
         Assert.That(await GetAsync(cache, "made"), Is.EqualTo("made"));
         Assert.That(await GetAsync(_provider!.GetRequiredKeyedService<HybridCache>("off"), "made"), Is.Null);
     }
@@ -56,26 +62,35 @@ internal sealed class HybridContractTests
     [Test]
     public void Options_WithoutEffect_AreNamed()
     {
-        Create(static services => services.AddHybridCache(static options => (options.ReportTagMetrics, options.DistributedCacheServiceKey) = (true, "redis")));
-        Assert.That(_log.Lines, Has.One.Contains("ReportTagMetrics has no effect").And.One.Contains("DistributedCacheServiceKey has no effect"));
+        Create(static services =>
+            services.AddHybridCache(static options => (options.ReportTagMetrics, options.DistributedCacheServiceKey) = (true, "redis"))
+        );
+        Assert.That(
+            _log.Lines,
+            Has.One.Contains("ReportTagMetrics has no effect").And.One.Contains("DistributedCacheServiceKey has no effect")
+        );
     }
 
     [Test]
-    public void Options_ThatAllowNoObject_AreRefused() => Assert.That(
-        () => Create(static services => services.AddHybridCache(static options => options.MaximumPayloadBytes = 0)),
-        Throws.TypeOf<OptionsValidationException>().With.Message.Contains("MaximumPayloadBytes is 0"));
+    public void Options_ThatAllowNoObject_AreRefused() =>
+        Assert.That(
+            () => Create(static services => services.AddHybridCache(static options => options.MaximumPayloadBytes = 0)),
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("MaximumPayloadBytes is 0")
+        );
 
     [TestCase(true, 2)]
     [TestCase(false, 1)]
     public async Task Limits_OfMicrosoftsDefaultSize_CountOnlyIfTheApplicationSetsThem(bool areSet, int runsEach)
     {
-        var cache = Create(services => services.AddHybridCache(options =>
-        {
-            if (areSet)
+        var cache = Create(services =>
+            services.AddHybridCache(options =>
             {
-                (options.MaximumKeyLength, options.MaximumPayloadBytes) = (1024, 1 << 20);
-            }
-        }));
+                if (areSet)
+                {
+                    (options.MaximumKeyLength, options.MaximumPayloadBytes) = (1024, 1 << 20);
+                }
+            })
+        );
         for (var i = 0; i < 2; i++)
         {
             await GetAsync(cache, "small", key: new string('k', 1025));
@@ -107,9 +122,9 @@ internal sealed class HybridContractTests
     [Test]
     public async Task AddHybridCache_WithSerializers_UsesThemAndOurJsonForTheRest()
     {
-        var cache = Create(static services => services.AddHybridCache()
-            .AddSerializer(new Fixed<Animal>(new() { Name = "registered" }))
-            .AddSerializerFactory<DogFactory>());
+        var cache = Create(static services =>
+            services.AddHybridCache().AddSerializer(new Fixed<Animal>(new() { Name = "registered" })).AddSerializerFactory<DogFactory>()
+        );
         Assert.That((await GetTwiceAsync(cache, new Animal())).Name, Is.EqualTo("registered"));
         Assert.That((await GetTwiceAsync(cache, new Dog())).Name, Is.EqualTo("from a factory"));
         Assert.That($"{await GetTwiceAsync(cache, Account.Usual())}", Is.EqualTo($"{Account.Usual()}"));
@@ -118,8 +133,12 @@ internal sealed class HybridContractTests
     [Test]
     public async Task JsonOptions_WithoutAResolver_AreUsed()
     {
-        var cache = Create(static services => services.AddKeyedSingleton<JsonSerializerOptions>(
-            typeof(IHybridCacheSerializer<>), new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve }));
+        var cache = Create(static services =>
+            services.AddKeyedSingleton<JsonSerializerOptions>(
+                typeof(IHybridCacheSerializer<>),
+                new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve }
+            )
+        );
         var team = await GetTwiceAsync(cache, Team.WithOneMember());
         Assert.That((team.Members.Single().Parent, _runs), Is.EqualTo((team, 1)));
     }
@@ -208,16 +227,28 @@ internal sealed class HybridContractTests
     {
         const int Keys = 5_000;
         var cache = Create();
-        await Task.WhenAll(Enumerable.Range(0, 4).Select(thread => Task.Run(
-            async () =>
-            {
-                for (var i = 0; i < Keys; i++)
-                {
-                    await cache.SetAsync($"{thread} {i % 300}", i, new() { Flags = DisableDistributedCache }, cancellationToken: token);
-                    await GetAsync(cache, i, DisableDistributedCache, $"k{i}");
-                }
-            },
-            token)));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 4)
+                .Select(thread =>
+                    Task.Run(
+                        async () =>
+                        {
+                            for (var i = 0; i < Keys; i++)
+                            {
+                                await cache.SetAsync(
+                                    $"{thread} {i % 300}",
+                                    i,
+                                    new() { Flags = DisableDistributedCache },
+                                    cancellationToken: token
+                                );
+                                await GetAsync(cache, i, DisableDistributedCache, $"k{i}");
+                            }
+                        },
+                        token
+                    )
+                )
+        );
         Assert.That(_runs, Is.EqualTo(Keys));
     }
 
@@ -226,7 +257,12 @@ internal sealed class HybridContractTests
     {
         var cache = Create();
         var mayEnd = new TaskCompletionSource<string>();
-        var slow = cache.GetOrCreateAsync("k", _ => new ValueTask<string>(mayEnd.Task), new() { Flags = (HybridCacheEntryFlags)flags }, cancellationToken: CancellationToken.None);
+        var slow = cache.GetOrCreateAsync(
+            "k",
+            _ => new ValueTask<string>(mayEnd.Task),
+            new() { Flags = (HybridCacheEntryFlags)flags },
+            cancellationToken: CancellationToken.None
+        );
         await cache.RemoveAsync("k", token);
         mayEnd.SetResult("old");
         Assert.That(await slow, Is.EqualTo("old"));
@@ -235,13 +271,17 @@ internal sealed class HybridContractTests
 
     [Test]
     public async Task TwoFactories_ThatReplaceAnObject_LeaveThatOfTheLaterCall(
-        [Values] bool isFirstARefresh, [Values] bool endsFirstFirst, CancellationToken token)
+        [Values] bool isFirstARefresh,
+        [Values] bool endsFirstFirst,
+        CancellationToken token
+    )
     {
         const HybridCacheEntryFlags Force = DisableLocalCache | DisableDistributedCacheRead;
         var cache = Create(static services => services.AddDistCacheHybridCache(static options => options.RefreshAhead = true));
         await GetAsync(cache, "price 1");
         _time.Advance(TimeSpan.FromSeconds(270));
-        TaskCompletionSource<string> older = new(), newer = new();
+        TaskCompletionSource<string> older = new(),
+            newer = new();
         _ = Ask(older, isFirstARefresh ? None : Force | DisableCompression);
         var second = Ask(newer, Force);
         if (endsFirstFirst)
@@ -261,7 +301,14 @@ internal sealed class HybridContractTests
         Assert.That(await GetAsync(cache, "none", DisableLocalCache | DisableUnderlyingData), Is.EqualTo("price 3"));
 
         Task<string> Ask(TaskCompletionSource<string> made, HybridCacheEntryFlags flags) =>
-            cache.GetOrCreateAsync("k", _ => new ValueTask<string>(made.Task), new() { Flags = flags }, cancellationToken: CancellationToken.None).AsTask();
+            cache
+                .GetOrCreateAsync(
+                    "k",
+                    _ => new ValueTask<string>(made.Task),
+                    new() { Flags = flags },
+                    cancellationToken: CancellationToken.None
+                )
+                .AsTask();
 
         async Task WaitForAsync(string stored)
         {
@@ -277,8 +324,13 @@ internal sealed class HybridContractTests
     {
         var cache = Create();
         Assert.That(
-            await cache.GetOrCreateAsync("k", async _ => $"outer {await GetAsync(cache, "inner", DisableLocalCache)}", cancellationToken: token),
-            Is.EqualTo("outer inner"));
+            await cache.GetOrCreateAsync(
+                "k",
+                async _ => $"outer {await GetAsync(cache, "inner", DisableLocalCache)}",
+                cancellationToken: token
+            ),
+            Is.EqualTo("outer inner")
+        );
     }
 
     [Test]
@@ -291,8 +343,16 @@ internal sealed class HybridContractTests
         await cache.RemoveByTagAsync((string)null!, token);
         Assert.That(await GetAsync(cache, "uncached", key: null!), Is.EqualTo("uncached"));
         Assert.That(
-            await cache.GetOrCreateAsync("k", 0, (Func<int, CancellationToken, ValueTask<string>>)null!, new() { Flags = DisableUnderlyingData }, null, token),
-            Is.EqualTo("stays"));
+            await cache.GetOrCreateAsync(
+                "k",
+                0,
+                (Func<int, CancellationToken, ValueTask<string>>)null!,
+                new() { Flags = DisableUnderlyingData },
+                null,
+                token
+            ),
+            Is.EqualTo("stays")
+        );
     }
 
     [Test]
@@ -305,34 +365,47 @@ internal sealed class HybridContractTests
     }
 
     [Test]
-    public async Task Cancellation_WhileTheFactoryBlocks_ReachesIt([Values(None, DisableDistributedCache)] HybridCacheEntryFlags flags, CancellationToken token)
+    public async Task Cancellation_WhileTheFactoryBlocks_ReachesIt(
+        [Values(None, DisableDistributedCache)] HybridCacheEntryFlags flags,
+        CancellationToken token
+    )
     {
         var cache = Create();
         using var aborted = new CancellationTokenSource();
         var wasCancelled = new TaskCompletionSource<bool>();
-        var call = cache.GetOrCreateAsync(
-            "k",
-            factoryToken =>
-            {
-                aborted.Cancel();
-                wasCancelled.SetResult(factoryToken.WaitHandle.WaitOne(Patience.Time / 2));
-                return new ValueTask<int>(1);
-            },
-            new() { Flags = flags },
-            cancellationToken: aborted.Token).AsTask();
+        var call = cache
+            .GetOrCreateAsync(
+                "k",
+                factoryToken =>
+                {
+                    aborted.Cancel();
+                    wasCancelled.SetResult(factoryToken.WaitHandle.WaitOne(Patience.Time / 2));
+                    return new ValueTask<int>(1);
+                },
+                new() { Flags = flags },
+                cancellationToken: aborted.Token
+            )
+            .AsTask();
 
         Assert.That(await wasCancelled.Task.WaitAsync(token), Is.True);
-        Assert.That(async () => await call, Throws.InstanceOf<OperationCanceledException>().With.Property("CancellationToken").EqualTo(aborted.Token));
+        Assert.That(
+            async () => await call,
+            Throws.InstanceOf<OperationCanceledException>().With.Property("CancellationToken").EqualTo(aborted.Token)
+        );
     }
 
     [Test]
     public async Task FirstCaller_IsCancelledAndItsFactoryFails_TheOthersRunOneOfTheirOwn(
-        [Values(None, DisableDistributedCache, DisableDistributedCacheRead)] HybridCacheEntryFlags flags, CancellationToken token)
+        [Values(None, DisableDistributedCache, DisableDistributedCacheRead)] HybridCacheEntryFlags flags,
+        CancellationToken token
+    )
     {
         var cache = Create();
         using var aborted = new CancellationTokenSource();
         var query = new TaskCompletionSource<string>();
-        var first = cache.GetOrCreateAsync("k", _ => new ValueTask<string>(query.Task), new() { Flags = flags }, cancellationToken: aborted.Token).AsTask();
+        var first = cache
+            .GetOrCreateAsync("k", _ => new ValueTask<string>(query.Task), new() { Flags = flags }, cancellationToken: aborted.Token)
+            .AsTask();
         var others = Enumerable.Range(0, 5).Select(_ => GetAsync(cache, "row", flags).AsTask()).ToArray();
         await aborted.CancelAsync();
         query.SetException(new ObjectDisposedException("The request's database context"));
@@ -347,14 +420,21 @@ internal sealed class HybridContractTests
     {
         Create();
         var cache = HybridRegistration.CreateForSource(_provider!, "rows", new HashSet<string>());
-        await (isSerializable ? AssertAsync(static () => new Account { PasswordHash = "hash" }, new Account()) : AssertAsync(Team.WithOneMember, new Team()));
+        await (
+            isSerializable
+                ? AssertAsync(static () => new Account { PasswordHash = "hash" }, new Account())
+                : AssertAsync(Team.WithOneMember, new Team())
+        );
         Assert.That(_log.Lines, Has.One.Contains("A value of rows is not cached"));
 
         async Task AssertAsync<T>(Func<T> load, T whole)
             where T : class
         {
             var (mayEnd, loaded) = (new TaskCompletionSource(), new System.Collections.Concurrent.ConcurrentBag<T>());
-            var callers = Enumerable.Range(0, 3).Select(_ => cache.GetOrCreateAsync("k", LoadAsync, cancellationToken: token).AsTask()).ToArray();
+            var callers = Enumerable
+                .Range(0, 3)
+                .Select(_ => cache.GetOrCreateAsync("k", LoadAsync, cancellationToken: token).AsTask())
+                .ToArray();
             mayEnd.SetResult();
             List<T> got = [.. await Task.WhenAll(callers), await cache.GetOrCreateAsync("k", LoadAsync, cancellationToken: token)];
             await cache.SetAsync("k", whole, cancellationToken: token);
@@ -374,11 +454,21 @@ internal sealed class HybridContractTests
 
     [TestCase("", 1)]
     [TestCase("PasswordHash", 0)]
-    public async Task CacheOfASource_ValueThatAnEarlierReleaseHasStored_IsLoadedAgainIfItsTypeHidesData(string mayBeLost, int loads, CancellationToken token)
+    public async Task CacheOfASource_ValueThatAnEarlierReleaseHasStored_IsLoadedAgainIfItsTypeHidesData(
+        string mayBeLost,
+        int loads,
+        CancellationToken token
+    )
     {
         Create();
         var cache = HybridRegistration.CreateForSource(_provider!, "rows", new HashSet<string> { mayBeLost });
-        var entry = new HybridEntry { HasObject = true, StartedAt = 1, Lifetime = 60_000, Payload = JsonSerializer.SerializeToUtf8Bytes(Account.Usual()) };
+        var entry = new HybridEntry
+        {
+            HasObject = true,
+            StartedAt = 1,
+            Lifetime = 60_000,
+            Payload = JsonSerializer.SerializeToUtf8Bytes(Account.Usual()),
+        };
         await _provider!.Cache().SetAsync("source/rows:k", entry.ToBytes().ToArray(), new(), token);
         await GetAsync(cache, Account.Usual());
         Assert.That(((await GetAsync(cache, Account.Usual())).Balance, _runs), Is.EqualTo((70m, loads)));
@@ -425,7 +515,8 @@ internal sealed class HybridContractTests
                 Interlocked.Increment(ref _runs);
                 return new ValueTask<T>(made);
             },
-            new() { Flags = flags });
+            new() { Flags = flags }
+        );
 
     private async Task<T> GetTwiceAsync<T>(HybridCache cache, T made)
     {

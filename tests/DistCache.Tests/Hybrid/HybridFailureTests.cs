@@ -28,12 +28,23 @@ internal sealed class HybridFailureTests
     {
         var cache = Create();
         var mayEnd = new TaskCompletionSource();
-        var callers = Enumerable.Range(0, 10).Select(_ => cache.GetOrCreateAsync<string>("k", async _ =>
-        {
-            Interlocked.Increment(ref _runs);
-            await mayEnd.Task;
-            throw new IOException("The database is gone.");
-        }, cancellationToken: token).AsTask()).ToArray();
+        var callers = Enumerable
+            .Range(0, 10)
+            .Select(_ =>
+                cache
+                    .GetOrCreateAsync<string>(
+                        "k",
+                        async _ =>
+                        {
+                            Interlocked.Increment(ref _runs);
+                            await mayEnd.Task;
+                            throw new IOException("The database is gone.");
+                        },
+                        cancellationToken: token
+                    )
+                    .AsTask()
+            )
+            .ToArray();
         mayEnd.SetResult();
         foreach (var caller in callers)
         {
@@ -41,8 +52,14 @@ internal sealed class HybridFailureTests
         }
 
         Assert.That(_runs, Is.EqualTo(1));
-        Assert.That(async () => await cache.GetOrCreateAsync<string>("k", _ => throw new IOException("At once."), cancellationToken: token), Throws.TypeOf<IOException>());
-        Assert.That(await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), cancellationToken: token), Is.EqualTo("made"));
+        Assert.That(
+            async () => await cache.GetOrCreateAsync<string>("k", _ => throw new IOException("At once."), cancellationToken: token),
+            Throws.TypeOf<IOException>()
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), cancellationToken: token),
+            Is.EqualTo("made")
+        );
     }
 
     [Test]
@@ -52,12 +69,22 @@ internal sealed class HybridFailureTests
         using var first = CancellationTokenSource.CreateLinkedTokenSource(token);
         using var second = CancellationTokenSource.CreateLinkedTokenSource(token);
         var isCancelled = new TaskCompletionSource();
-        var callers = new[] { first, second }.Select(caller => cache.GetOrCreateAsync("k", async cancel =>
-        {
-            cancel.Register(isCancelled.SetResult);
-            await Task.Delay(Timeout.Infinite, cancel);
-            return "never";
-        }, cancellationToken: caller.Token).AsTask()).ToArray();
+        var callers = new[] { first, second }
+            .Select(caller =>
+                cache
+                    .GetOrCreateAsync(
+                        "k",
+                        async cancel =>
+                        {
+                            cancel.Register(isCancelled.SetResult);
+                            await Task.Delay(Timeout.Infinite, cancel);
+                            return "never";
+                        },
+                        cancellationToken: caller.Token
+                    )
+                    .AsTask()
+            )
+            .ToArray();
 
         await first.CancelAsync();
         Assert.That(async () => await callers[0], Throws.InstanceOf<OperationCanceledException>());
@@ -65,7 +92,10 @@ internal sealed class HybridFailureTests
         await second.CancelAsync();
         Assert.That(async () => await callers[1], Throws.InstanceOf<OperationCanceledException>());
         await isCancelled.Task.WaitAsync(token);
-        Assert.That(await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), cancellationToken: token), Is.EqualTo("made"));
+        Assert.That(
+            await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), cancellationToken: token),
+            Is.EqualTo("made")
+        );
     }
 
     [TestCase(false, HybridCacheEntryFlags.None)]
@@ -76,23 +106,29 @@ internal sealed class HybridFailureTests
         var cache = Create(static options => options.FactoryTimeout = Short);
         using var mayEnd = new ManualResetEventSlim();
         Assert.That(
-            async () => await cache.GetOrCreateAsync(
-                "k",
-                async cancel =>
-                {
-                    if (isBlocking)
+            async () =>
+                await cache.GetOrCreateAsync(
+                    "k",
+                    async cancel =>
                     {
-                        mayEnd.Wait(token);
-                    }
+                        if (isBlocking)
+                        {
+                            mayEnd.Wait(token);
+                        }
 
-                    await Task.Delay(Timeout.Infinite, cancel);
-                    return "never";
-                },
-                new HybridCacheEntryOptions { Flags = flags },
-                cancellationToken: token),
-            Throws.TypeOf<TimeoutException>().With.Message.Contains("Hybrid.FactoryTimeout"));
+                        await Task.Delay(Timeout.Infinite, cancel);
+                        return "never";
+                    },
+                    new HybridCacheEntryOptions { Flags = flags },
+                    cancellationToken: token
+                ),
+            Throws.TypeOf<TimeoutException>().With.Message.Contains("Hybrid.FactoryTimeout")
+        );
         mayEnd.Set();
-        Assert.That(await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), cancellationToken: token), Is.EqualTo("made"));
+        Assert.That(
+            await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("made"), cancellationToken: token),
+            Is.EqualTo("made")
+        );
     }
 
     [Test]
@@ -115,14 +151,24 @@ internal sealed class HybridFailureTests
             Assert.That(async () => await caller, Throws.InvalidOperationException.With.Message.Contains("itself"));
         }
 
-        Assert.That(await cache.GetOrCreateAsync("one", static _ => new ValueTask<string>("made"), cancellationToken: token), Is.EqualTo("made"));
+        Assert.That(
+            await cache.GetOrCreateAsync("one", static _ => new ValueTask<string>("made"), cancellationToken: token),
+            Is.EqualTo("made")
+        );
 
-        Task<string> AskAsync(string key, string other, TaskCompletionSource runs, Task otherRuns) => cache.GetOrCreateAsync(key, async _ =>
-        {
-            runs.TrySetResult();
-            await otherRuns;
-            return await AskAsync(other, key, runs, otherRuns);
-        }, cancellationToken: token).AsTask();
+        Task<string> AskAsync(string key, string other, TaskCompletionSource runs, Task otherRuns) =>
+            cache
+                .GetOrCreateAsync(
+                    key,
+                    async _ =>
+                    {
+                        runs.TrySetResult();
+                        await otherRuns;
+                        return await AskAsync(other, key, runs, otherRuns);
+                    },
+                    cancellationToken: token
+                )
+                .AsTask();
     }
 
     [Test]
@@ -130,21 +176,33 @@ internal sealed class HybridFailureTests
     {
         var cache = Create(add: static services => services.AddSingleton<IHybridCacheSerializer<Thing>>(new BrokenSerializer()));
         var unwritable = new Thing { IsWritable = false };
-        Assert.That(await cache.GetOrCreateAsync("w", _ => new ValueTask<Thing>(unwritable), cancellationToken: token), Is.SameAs(unwritable));
+        Assert.That(
+            await cache.GetOrCreateAsync("w", _ => new ValueTask<Thing>(unwritable), cancellationToken: token),
+            Is.SameAs(unwritable)
+        );
         Assert.That(_log.Lines, Has.One.Contains("was not stored, because its serializer threw"));
         Assert.That(async () => await cache.SetAsync("w", unwritable, cancellationToken: token), Throws.TypeOf<NotSupportedException>());
 
         var unreadable = new Thing();
         await cache.SetAsync("r", unreadable, cancellationToken: token);
-        Assert.That(await cache.GetOrCreateAsync("r", _ => new ValueTask<Thing>(unreadable), cancellationToken: token), Is.SameAs(unreadable));
+        Assert.That(
+            await cache.GetOrCreateAsync("r", _ => new ValueTask<Thing>(unreadable), cancellationToken: token),
+            Is.SameAs(unreadable)
+        );
     }
 
     [Test]
     public async Task Object_ThatIsTooLarge_IsMadeEachTime(CancellationToken token)
     {
         var cache = Create(node: static options => options.Memory.MaximumValueBytes = 1_000);
-        Assert.That(await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>(new string('1', 1_000)), cancellationToken: token), Does.StartWith("1"));
-        Assert.That(await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>(new string('2', 1_000)), cancellationToken: token), Does.StartWith("2"));
+        Assert.That(
+            await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>(new string('1', 1_000)), cancellationToken: token),
+            Does.StartWith("1")
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>(new string('2', 1_000)), cancellationToken: token),
+            Does.StartWith("2")
+        );
         Assert.That(_log.Lines, Has.One.Contains("at most 1000 are allowed (Memory.MaximumValueBytes)"));
         Assert.That(async () => await cache.SetAsync("k", new string('3', 1_000), cancellationToken: token), Throws.ArgumentException);
     }
@@ -163,11 +221,20 @@ internal sealed class HybridFailureTests
         await cache.RemoveByTagAsync(Enumerable.Range(0, Tags).Select(static i => $"{i}"), token);
         for (var i = 0; i < Tags; i += 1_000)
         {
-            Assert.That(await cache.GetOrCreateAsync($"{i}", static _ => new ValueTask<string>("new"), tags: ["0"], cancellationToken: token), Is.EqualTo("new"));
-            Assert.That(await cache.GetOrCreateAsync($"{i}", static _ => new ValueTask<string>("newer"), tags: ["0"], cancellationToken: token), Is.EqualTo("new"));
+            Assert.That(
+                await cache.GetOrCreateAsync($"{i}", static _ => new ValueTask<string>("new"), tags: ["0"], cancellationToken: token),
+                Is.EqualTo("new")
+            );
+            Assert.That(
+                await cache.GetOrCreateAsync($"{i}", static _ => new ValueTask<string>("newer"), tags: ["0"], cancellationToken: token),
+                Is.EqualTo("new")
+            );
         }
 
-        Assert.That(await cache.GetOrCreateAsync("untagged", static _ => new ValueTask<string>("new"), cancellationToken: token), Is.EqualTo("old"));
+        Assert.That(
+            await cache.GetOrCreateAsync("untagged", static _ => new ValueTask<string>("new"), cancellationToken: token),
+            Is.EqualTo("old")
+        );
     }
 
     [Test]
@@ -195,8 +262,14 @@ internal sealed class HybridFailureTests
         };
         await cache.SetAsync(key, "set", cancellationToken: token);
         await cache.RemoveAsync(key, token);
-        Assert.That(await cache.GetOrCreateAsync(key, static _ => new ValueTask<string>("first"), cancellationToken: token), Is.EqualTo("first"));
-        Assert.That(await cache.GetOrCreateAsync(key, static _ => new ValueTask<string>("second"), cancellationToken: token), Is.EqualTo("second"));
+        Assert.That(
+            await cache.GetOrCreateAsync(key, static _ => new ValueTask<string>("first"), cancellationToken: token),
+            Is.EqualTo("first")
+        );
+        Assert.That(
+            await cache.GetOrCreateAsync(key, static _ => new ValueTask<string>("second"), cancellationToken: token),
+            Is.EqualTo("second")
+        );
         Assert.That(_log.Lines, Has.One.Contains("HybridCache stores no object whose key is empty"));
     }
 
@@ -210,7 +283,16 @@ internal sealed class HybridFailureTests
         Assert.That(await GetAsync(), Is.EqualTo("old"));
         await cache.RemoveByTagAsync(longest, token);
         Assert.That(await GetAsync(), Is.EqualTo("new"));
-        foreach (string[] wrong in (string[][])[[""], [" "], [null!], ["*"], [.. Enumerable.Range(0, 1_000_000).Select(static i => $"{i}")]])
+        foreach (
+            string[] wrong in (string[][])
+                [
+                    [""],
+                    [" "],
+                    [null!],
+                    ["*"],
+                    [.. Enumerable.Range(0, 1_000_000).Select(static i => $"{i}")],
+                ]
+        )
         {
             Assert.That(async () => await SetAsync(wrong), Throws.ArgumentException);
         }
@@ -219,17 +301,20 @@ internal sealed class HybridFailureTests
         ValueTask<string> GetAsync() => cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("new"), cancellationToken: token);
     }
 
-    private HybridCache Create(Action<HybridOptions>? configure = null, Action<IServiceCollection>? add = null, Action<DistCacheOptions>? node = null)
+    private HybridCache Create(
+        Action<HybridOptions>? configure = null,
+        Action<IServiceCollection>? add = null,
+        Action<DistCacheOptions>? node = null
+    )
     {
         var services = new ServiceCollection();
-        services.AddNode(
-            seed: null,
-            _log,
-            options =>
+        services
+            .AddNode(seed: null, _log, options =>
             {
                 options.Cluster.Listen = null;
                 node?.Invoke(options);
-            }).AddDistCacheHybridCache(configure);
+            })
+            .AddDistCacheHybridCache(configure);
         add?.Invoke(services);
         _provider = services.BuildServiceProvider();
         return _provider.GetRequiredService<HybridCache>();

@@ -28,7 +28,8 @@ internal sealed class ObjectMemoryTests
         Assert.That(_table, Does.ContainKey("used").And.ContainKey($"{(10 * Fitting) - 1}").And.Not.ContainKey("0"));
         Assert.That(
             (memory.MayKeepCopy(ObjectBytes), memory.MayKeepCopy(Fitting * ObjectBytes), new ObjectMemory(0).MayKeepCopy(1)),
-            Is.EqualTo((true, false, false)));
+            Is.EqualTo((true, false, false))
+        );
     }
 
     [Test]

@@ -72,7 +72,9 @@ internal sealed class CentralSeedTests
     {
         await using var server = await ServeAsync("", "utf-8");
         var page = $"https://{new Uri(server.Urls.Single()).Authority}/seeds";
-        using var host = NodeRegistration.BuildHost($"{page}?token=hidden", _log, static options => options.Cluster.JoinTimeout = TimeSpan.FromMilliseconds(100));
+        using var host = NodeRegistration.BuildHost($"{page}?token=hidden", _log, static options =>
+            options.Cluster.JoinTimeout = TimeSpan.FromMilliseconds(100)
+        );
         await host.StartAsync(token);
         await host.StopAsync(token);
         Assert.That(_log.Lines, Has.Some.Contains($"Seeds: {page}").And.None.Contains("hidden"));
@@ -115,7 +117,11 @@ internal sealed class CentralSeedTests
     /// <summary>Answers without a network; null is an error of the server.</summary>
     private sealed class Server(Func<string?> answer) : HttpMessageHandler
     {
-        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) => Task.FromResult(
-            answer() is { } text ? new HttpResponseMessage { Content = new StringContent(text) } : new HttpResponseMessage(HttpStatusCode.BadGateway));
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+            Task.FromResult(
+                answer() is { } text
+                    ? new HttpResponseMessage { Content = new StringContent(text) }
+                    : new HttpResponseMessage(HttpStatusCode.BadGateway)
+            );
     }
 }

@@ -29,7 +29,11 @@ public sealed class GossipLoopFaultTests
         random.IsFaulty = true;
         network.Time.Advance(TimeSpan.FromSeconds(30));
         random.IsFaulty = false;
-        Assert.That(log.Lines.Count(line => line.Contains("unexpected exception", StringComparison.Ordinal)), Is.EqualTo(1), string.Join('\n', log.Lines));
+        Assert.That(
+            log.Lines.Count(line => line.Contains("unexpected exception", StringComparison.Ordinal)),
+            Is.EqualTo(1),
+            string.Join('\n', log.Lines)
+        );
 
         network.Silent.Add(other.Address);
         network.Time.Advance(TimeSpan.FromSeconds(40));
@@ -64,10 +68,21 @@ public sealed class GossipLoopFaultTests
         await Task.WhenAll(nodes.Select(node => Task.Run(() => node.Loop.JoinAsync(CancellationToken.None))));
 
         var clock = Task.Run(() => TickAsync(network, nodes));
-        await WithTimersAsync(network, Task.WhenAll(Enumerable.Range(0, Messengers).Select(messenger => Task.Run(() => SendAsync(nodes, new Random(seed + messenger), MessagesEach))).Append(clock)));
+        await WithTimersAsync(
+            network,
+            Task.WhenAll(
+                Enumerable
+                    .Range(0, Messengers)
+                    .Select(messenger => Task.Run(() => SendAsync(nodes, new Random(seed + messenger), MessagesEach)))
+                    .Append(clock)
+            )
+        );
 
         // Now the stop, in the middle of messages.
-        var messages = Enumerable.Range(0, Messengers).Select(messenger => Task.Run(() => SendAsync(nodes, new Random(seed - messenger), MessagesEach / 4))).ToArray();
+        var messages = Enumerable
+            .Range(0, Messengers)
+            .Select(messenger => Task.Run(() => SendAsync(nodes, new Random(seed - messenger), MessagesEach / 4)))
+            .ToArray();
         await Task.WhenAll(nodes.Select(node => Task.Run(async () => await node.Loop.DisposeAsync())));
         var seen = nodes[0].Loop.View;
         await WithTimersAsync(network, Task.WhenAll(messages));
@@ -137,8 +152,15 @@ public sealed class GossipLoopFaultTests
     private static NodeIdentity Stranger(Random random) =>
         new(NodeName.Parse(string.Create(CultureInfo.InvariantCulture, $"stranger-{random.Next(20)}")), 1_000 + random.Next(5));
 
-    private static MemberRecord RecordOf(NodeIdentity identity, Random random) => new(
-        identity, (uint)random.Next(3), (MemberState)random.Next(5), PeerAddress.Parse($"{identity.Name.ToString().Split(':')[0]}:1"), "", 1);
+    private static MemberRecord RecordOf(NodeIdentity identity, Random random) =>
+        new(
+            identity,
+            (uint)random.Next(3),
+            (MemberState)random.Next(5),
+            PeerAddress.Parse($"{identity.Name.ToString().Split(':')[0]}:1"),
+            "",
+            1
+        );
 
     /// <summary>Notes views that come two at once or out of order.</summary>
     private sealed class ViewWatch
@@ -183,6 +205,7 @@ public sealed class GossipLoopFaultTests
 
         public override int Next(int maxValue) => IsFaulty ? throw new InvalidOperationException("A defect.") : base.Next(maxValue);
 
-        public override long NextInt64(long maxValue) => IsFaulty ? throw new InvalidOperationException("A defect.") : base.NextInt64(maxValue);
+        public override long NextInt64(long maxValue) =>
+            IsFaulty ? throw new InvalidOperationException("A defect.") : base.NextInt64(maxValue);
     }
 }

@@ -137,7 +137,10 @@ public sealed class GossipLoopTests
         _network.Time.Advance(TimeSpan.FromSeconds(60));
 
         Assert.That(node.StateOf(other), Is.EqualTo(MemberState.Dead));
-        Assert.That(log.Lines.Where(line => line.StartsWith("Seed", StringComparison.Ordinal)), Has.One.Items.And.All.StartsWith("Seed s:1 does not respond"));
+        Assert.That(
+            log.Lines.Where(line => line.StartsWith("Seed", StringComparison.Ordinal)),
+            Has.One.Items.And.All.StartsWith("Seed s:1 does not respond")
+        );
     }
 
     [Test]
@@ -298,9 +301,11 @@ public sealed class GossipLoopTests
         Assert.That(nodes[0].Loop.Self, Is.EqualTo(self));
         Assert.That(nodes[0].Loop.View.Members, Has.Length.EqualTo(2));
 
-        (long TooMany, long TooFarAhead) Counts() => (
-            metrics[$"distcache.membership.refused/{RecordRejection.TooManyRecords}"],
-            metrics[$"distcache.membership.refused/{RecordRejection.IncarnationTooFarAhead}"]);
+        (long TooMany, long TooFarAhead) Counts() =>
+            (
+                metrics[$"distcache.membership.refused/{RecordRejection.TooManyRecords}"],
+                metrics[$"distcache.membership.refused/{RecordRejection.IncarnationTooFarAhead}"]
+            );
     }
 
     [Test]
@@ -331,10 +336,12 @@ public sealed class GossipLoopTests
     }
 
     private MemoryNode[] Start(params string[] addresses) =>
-        [.. addresses.Select(address =>
-        {
-            var node = _network.Add(address, Addresses);
-            _ = node.Loop.JoinAsync(CancellationToken.None);
-            return node;
-        })];
+        [
+            .. addresses.Select(address =>
+            {
+                var node = _network.Add(address, Addresses);
+                _ = node.Loop.JoinAsync(CancellationToken.None);
+                return node;
+            }),
+        ];
 }

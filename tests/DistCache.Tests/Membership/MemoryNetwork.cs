@@ -33,7 +33,8 @@ internal sealed class MemoryNetwork : IAsyncDisposable
         TimeSpan? joinTimeout = null,
         Random? random = null,
         ILogger? logger = null,
-        ISeedSource? source = null)
+        ISeedSource? source = null
+    )
     {
         var at = PeerAddress.Parse(address);
         var settings = new MembershipSettings(NodeName.Parse(name ?? address), at, "", 1, profile, joinTimeout ?? TimeSpan.FromSeconds(5));
@@ -72,7 +73,12 @@ internal sealed class MemoryNetwork : IAsyncDisposable
 
         public MemoryNode? Node { get; set; }
 
-        public async ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken)
+        public async ValueTask<PeerReply> SendAsync(
+            PeerAddress to,
+            PeerRequest request,
+            TimeSpan timeout,
+            CancellationToken cancellationToken
+        )
         {
             if (network.IsConcurrent)
             {

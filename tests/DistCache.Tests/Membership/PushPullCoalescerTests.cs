@@ -97,17 +97,20 @@ public sealed class PushPullCoalescerTests
     {
         var waiting = 3;
         var allWentOn = new TaskCompletionSource();
-        var callers = Enumerable.Range(0, 3).Select(async _ =>
-        {
-            await _exchanges.ExchangeAsync(Address, CancellationToken.None);
-            if (Interlocked.Decrement(ref waiting) == 0)
+        var callers = Enumerable
+            .Range(0, 3)
+            .Select(async _ =>
             {
-                allWentOn.SetResult();
-            }
+                await _exchanges.ExchangeAsync(Address, CancellationToken.None);
+                if (Interlocked.Decrement(ref waiting) == 0)
+                {
+                    allWentOn.SetResult();
+                }
 
-            // Of a thread that waits for a task the pool knows, and gives another one at once.
-            Assert.That(allWentOn.Task.Wait(Patience.Milliseconds, token), "another caller waits for this one");
-        }).ToArray();
+                // Of a thread that waits for a task the pool knows, and gives another one at once.
+                Assert.That(allWentOn.Task.Wait(Patience.Milliseconds, token), "another caller waits for this one");
+            })
+            .ToArray();
         _time.Run = callback => ThreadPool.QueueUserWorkItem(_ => callback());
         ThreadPool.QueueUserWorkItem(_ => _answer.SetResult());
         while (!Task.WhenAll(callers).IsCompleted)

@@ -104,7 +104,10 @@ public sealed class ReachabilityTests
             ExchangeWithOther(accusation);
         }
 
-        Assert.That(_swim.TakeEffects().AddressProblems, Is.EqualTo(new[] { new AddressProblem(_swim.Self.Identity.Name, _swim.Self.Address, Sharer: null) }));
+        Assert.That(
+            _swim.TakeEffects().AddressProblems,
+            Is.EqualTo(new[] { new AddressProblem(_swim.Self.Identity.Name, _swim.Self.Address, Sharer: null) })
+        );
     }
 
     [Test]
@@ -135,9 +138,14 @@ public sealed class ReachabilityTests
         _swim.Replied(check, isAnother ? new ProbeReply([twin]) : new PeerFault(FaultKind.Self, ""), At(1));
 
         Assert.That(_swim.IsTakingPart, Is.True);
-        Assert.That(_swim.Self.Identity, Is.EqualTo(isAnother
-            ? new NodeIdentity(NodeName.Parse($"self:7600/{Start}"), Start)
-            : new NodeIdentity(NodeName.Parse("self"), Start + 501)));
+        Assert.That(
+            _swim.Self.Identity,
+            Is.EqualTo(
+                isAnother
+                    ? new NodeIdentity(NodeName.Parse($"self:7600/{Start}"), Start)
+                    : new NodeIdentity(NodeName.Parse("self"), Start + 501)
+            )
+        );
         Assert.That(Counting(), Is.EqualTo(isAnother ? new[] { "other" } : ["other", "self"]));
         Assert.That(_swim.TakeEffects().AddressProblems, Has.Count.EqualTo(isAnother ? 1 : 0));
     }
@@ -163,7 +171,10 @@ public sealed class ReachabilityTests
 
         _swim.Tick(At(2 * SwimTiming.Lan.RedialInterval));
 
-        Assert.That(_swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.NameCheck).Select(send => send.To), Is.EqualTo(new[] { _swim.Self.Address }));
+        Assert.That(
+            _swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.NameCheck).Select(send => send.To),
+            Is.EqualTo(new[] { _swim.Self.Address })
+        );
     }
 
     [Test]
@@ -196,7 +207,10 @@ public sealed class ReachabilityTests
         }
 
         Assert.That(_swim.Self.Identity.Incarnation, Is.EqualTo(Start));
-        Assert.That(_swim.TakeEffects().AddressProblems, Is.EqualTo(new[] { new AddressProblem(twin.Identity.Name, twin.Address, twin.Identity.Name) }));
+        Assert.That(
+            _swim.TakeEffects().AddressProblems,
+            Is.EqualTo(new[] { new AddressProblem(twin.Identity.Name, twin.Address, twin.Identity.Name) })
+        );
     }
 
     /// <summary>What the one answers on the data channel is no sign of the other.</summary>
@@ -214,7 +228,9 @@ public sealed class ReachabilityTests
             _now += SwimTiming.Lan.ProbeInterval;
             _swim.Heard(second.Identity.Name, _now);
             _swim.Tick(At(0));
-            probed.UnionWith(_swim.TakeEffects().Sends.Select(send => send.Request).OfType<ProbeRequest>().Select(probe => probe.Target.Name));
+            probed.UnionWith(
+                _swim.TakeEffects().Sends.Select(send => send.Request).OfType<ProbeRequest>().Select(probe => probe.Target.Name)
+            );
         }
 
         Assert.That(probed, Does.Contain(second.Identity.Name));
@@ -222,11 +238,15 @@ public sealed class ReachabilityTests
 
     private static Swim New(string name, bool isNamedByAddress)
     {
-        var settings = new MembershipSettings(NodeName.Parse(name), new(name, 7_600), "", 1, ClusterProfile.Lan, TimeSpan.FromSeconds(5)) { IsNamedByAddress = isNamedByAddress };
+        var settings = new MembershipSettings(NodeName.Parse(name), new(name, 7_600), "", 1, ClusterProfile.Lan, TimeSpan.FromSeconds(5))
+        {
+            IsNamedByAddress = isNamedByAddress,
+        };
         return new Swim(settings, Start, new Random(1), new SwimTime(0, Start));
     }
 
-    private static MemberRecord Record(string name) => new(new NodeIdentity(NodeName.Parse(name), 10), 0, MemberState.Alive, new(name, 7_600), "", 1);
+    private static MemberRecord Record(string name) =>
+        new(new NodeIdentity(NodeName.Parse(name), 10), 0, MemberState.Alive, new(name, 7_600), "", 1);
 
     /// <summary>So many milliseconds later.</summary>
     private SwimTime At(long later)

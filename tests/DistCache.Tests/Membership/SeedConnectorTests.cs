@@ -51,7 +51,13 @@ public sealed class SeedConnectorTests
         {
             foreach (var address in (await connector.ResolveAsync(default)).Addresses)
             {
-                connector.IsNobodyThere(address, new PeerFault(isThisNodeInIt && address.Port == range.FirstPort ? FaultKind.Self : FaultKind.NotListening, "Connection refused."));
+                connector.IsNobodyThere(
+                    address,
+                    new PeerFault(
+                        isThisNodeInIt && address.Port == range.FirstPort ? FaultKind.Self : FaultKind.NotListening,
+                        "Connection refused."
+                    )
+                );
             }
         }
 
@@ -74,9 +80,14 @@ public sealed class SeedConnectorTests
         var connector = new SeedConnector(new StaticSeedSource(ranges), NullLogger.Instance);
         Assert.That(connector.FindProblem(self), Is.EqualTo("Not all seeds could be read."), "before the first attempt");
 
-        foreach (var address in (await connector.ResolveAsync(default)).Addresses.Where(address => address != self && address.Host != "10.0.0.3"))
+        foreach (
+            var address in (await connector.ResolveAsync(default)).Addresses.Where(address => address != self && address.Host != "10.0.0.3")
+        )
         {
-            var kind = address.Host == "10.0.0.9" ? FaultKind.Self : address.Port == 7_603 ? FaultKind.Refused : FaultKind.NotListening;
+            var kind =
+                address.Host == "10.0.0.9" ? FaultKind.Self
+                : address.Port == 7_603 ? FaultKind.Refused
+                : FaultKind.NotListening;
             connector.IsNobodyThere(address, new PeerFault(kind, $"{kind}"));
         }
 

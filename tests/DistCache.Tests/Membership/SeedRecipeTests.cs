@@ -23,8 +23,20 @@ internal sealed class SeedRecipeTests
         var folder = Path.Combine(Path.GetTempPath(), $"distcache-etcd-{Guid.NewGuid():N}");
         var (clients, peers) = ($"http://127.0.0.1:{ports[0]}", $"http://127.0.0.1:{ports[1]}");
         using var server = StartServer(
-            "etcd", "--data-dir", folder, "--listen-client-urls", clients, "--advertise-client-urls", clients,
-            "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", $"default={peers}");
+            "etcd",
+            "--data-dir",
+            folder,
+            "--listen-client-urls",
+            clients,
+            "--advertise-client-urls",
+            clients,
+            "--listen-peer-urls",
+            peers,
+            "--initial-advertise-peer-urls",
+            peers,
+            "--initial-cluster",
+            $"default={peers}"
+        );
         try
         {
             using var client = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}") };
@@ -34,7 +46,10 @@ internal sealed class SeedRecipeTests
             await first.StartAsync(token);
             await second.StartAsync(token);
 
-            Assert.That(second.Services.View().Members.Select(static member => member.Address), Is.EquivalentTo(ports[2..].Select(static port => $"127.0.0.1:{port}")));
+            Assert.That(
+                second.Services.View().Members.Select(static member => member.Address),
+                Is.EquivalentTo(ports[2..].Select(static port => $"127.0.0.1:{port}"))
+            );
             await second.StopAsync(token);
             await first.StopAsync(token);
         }
@@ -51,8 +66,15 @@ internal sealed class SeedRecipeTests
     {
         var ports = FreePorts(4);
         using var server = StartServer(
-            "consul", "agent", "-dev", "-node=test", "-bind=127.0.0.1", "-client=127.0.0.1", "-hcl=disable_update_check=true",
-            $"-hcl=ports {{ http={ports[0]} dns={ports[1]} server={ports[2]} serf_lan={ports[3]} serf_wan=-1 grpc=-1 }}");
+            "consul",
+            "agent",
+            "-dev",
+            "-node=test",
+            "-bind=127.0.0.1",
+            "-client=127.0.0.1",
+            "-hcl=disable_update_check=true",
+            $"-hcl=ports {{ http={ports[0]} dns={ports[1]} server={ports[2]} serf_lan={ports[3]} serf_wan=-1 grpc=-1 }}"
+        );
         try
         {
             using var client = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}") };
@@ -60,16 +82,27 @@ internal sealed class SeedRecipeTests
             using var first = NodeRegistration.BuildHost(seed: null);
             await first.StartAsync(token);
             var address = PeerAddress.Parse(first.Services.Address());
-            var instance = new { Node = "first", Address = address.Host, Service = new { Service = "shop-cache", address.Port } };
+            var instance = new
+            {
+                Node = "first",
+                Address = address.Host,
+                Service = new { Service = "shop-cache", address.Port },
+            };
             (await client.PutAsJsonAsync("/v1/catalog/register", instance, token)).EnsureSuccessStatusCode();
 
-            using var second = NodeRegistration.BuildHost(seed: null, configure: options => options.Cluster.FindSeeds(new ConsulSeeds(client).FindAsync));
+            using var second = NodeRegistration.BuildHost(seed: null, configure: options =>
+                options.Cluster.FindSeeds(new ConsulSeeds(client).FindAsync)
+            );
             await second.StartAsync(token);
             Assert.That(second.Services.View().Members, Has.Length.EqualTo(2));
             await second.StopAsync(token);
             await first.StopAsync(token);
 
-            var byName = PolledSeedSource.OfName(PeerAddressRange.Parse($"shop-cache.service.consul:{address.Port}"), (name, end) => ResolveAsync(ports[1], name, end), new LineLogger());
+            var byName = PolledSeedSource.OfName(
+                PeerAddressRange.Parse($"shop-cache.service.consul:{address.Port}"),
+                (name, end) => ResolveAsync(ports[1], name, end),
+                new LineLogger()
+            );
             Assert.That((await byName.ResolveAsync(token)).Addresses, Is.EqualTo(new[] { address }));
         }
         finally
@@ -88,15 +121,35 @@ internal sealed class SeedRecipeTests
     }
 
     private static IHost BuildNode(HttpClient etcd, string address) => NodeRegistration.BuildHost(seed: null, configure: options =>
-    {
-        options.Cluster.Listen = address;
-        options.Cluster.FindSeeds(new EtcdSeeds(etcd, address).FindAsync);
-    });
+        {
+            options.Cluster.Listen = address;
+            options.Cluster.FindSeeds(new EtcdSeeds(etcd, address).FindAsync);
+        });
 
     /// <summary>The system's resolver takes no port, so this asks for the A records itself (RFC 1035, 4.1). Each answer has 16 bytes, and ends with the address.</summary>
     private static async Task<IPAddress[]> ResolveAsync(int port, string name, CancellationToken token)
     {
-        byte[] question = [0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, .. name.Split('.').SelectMany(static label => NodeRegistration.Bytes(label).Prepend((byte)label.Length)), 0, 0, 1, 0, 1];
+        byte[] question =
+        [
+            0,
+            1,
+            0,
+            0,
+            0,
+            1,
+            0,
+            0,
+            0,
+            0,
+            0,
+            0,
+            .. name.Split('.').SelectMany(static label => NodeRegistration.Bytes(label).Prepend((byte)label.Length)),
+            0,
+            0,
+            1,
+            0,
+            1,
+        ];
         using var udp = new UdpClient("127.0.0.1", port);
         await udp.SendAsync(question, token);
         var reply = (await udp.ReceiveAsync(token)).Buffer;
@@ -108,7 +161,9 @@ internal sealed class SeedRecipeTests
     {
         try
         {
-            var process = Process.Start(new ProcessStartInfo(program, words) { RedirectStandardError = true, RedirectStandardOutput = true })!;
+            var process = Process.Start(
+                new ProcessStartInfo(program, words) { RedirectStandardError = true, RedirectStandardOutput = true }
+            )!;
             process.BeginErrorReadLine();
             process.BeginOutputReadLine();
             return process;
@@ -133,9 +188,7 @@ internal sealed class SeedRecipeTests
                     return;
                 }
             }
-            catch (HttpRequestException)
-            {
-            }
+            catch (HttpRequestException) { }
 
             await Task.Delay(50, token);
         }

@@ -37,8 +37,10 @@ public sealed class SeedSourceTests
         var isKnown = false;
         var seeds = PolledSeedSource.OfName(
             PeerAddress.Parse("cache.svc:7600"),
-            (_, _) => isKnown ? Task.FromResult<IPAddress[]>([IPAddress.Loopback]) : throw new SocketException((int)SocketError.HostNotFound),
-            _log);
+            (_, _) =>
+                isKnown ? Task.FromResult<IPAddress[]>([IPAddress.Loopback]) : throw new SocketException((int)SocketError.HostNotFound),
+            _log
+        );
 
         for (var dial = 0; dial < 3; dial++)
         {
@@ -65,7 +67,8 @@ public sealed class SeedSourceTests
         var seeds = PolledSeedSource.OfName(
             PeerAddress.Parse("cache.svc:7600"),
             (_, _) => throw new SocketException((int)(dial++ % 2 == 0 ? SocketError.HostNotFound : SocketError.TryAgain)),
-            _log);
+            _log
+        );
 
         for (var i = 0; i < 4; i++)
         {
@@ -101,9 +104,12 @@ public sealed class SeedSourceTests
             (_, _) =>
             {
                 dials++;
-                return isKnown ? Task.FromResult<IPAddress[]>([IPAddress.Parse("10.0.0.2")]) : throw new SocketException((int)SocketError.HostNotFound);
+                return isKnown
+                    ? Task.FromResult<IPAddress[]>([IPAddress.Parse("10.0.0.2")])
+                    : throw new SocketException((int)SocketError.HostNotFound);
             },
-            _log);
+            _log
+        );
         var there = network.Add("10.0.0.2:1");
         var here = network.Add("10.0.0.1:1", source: source);
         await there.Loop.JoinAsync(CancellationToken.None);
@@ -186,7 +192,11 @@ public sealed class SeedSourceTests
         await File.WriteAllTextAsync(_path, "b:1");
         network.Time.Advance(TimeSpan.FromSeconds(0.5));
 
-        Assert.That(() => here.StateOf(there), Is.EqualTo(MemberState.Alive).After(Patience.Milliseconds, 5), "the file is read on another thread");
+        Assert.That(
+            () => here.StateOf(there),
+            Is.EqualTo(MemberState.Alive).After(Patience.Milliseconds, 5),
+            "the file is read on another thread"
+        );
     }
 
     [Test]
@@ -243,7 +253,10 @@ public sealed class SeedSourceTests
     [Test]
     public void Entries_NameAndAddress_NameIsResolvedAndAddressIsNot()
     {
-        Assert.That(new[] { "10.0.0.1:7600", "[::1]:7600" }.Select(entry => CombinedSeedSource.SourceOf(entry, _log)), Is.All.InstanceOf<StaticSeedSource>());
+        Assert.That(
+            new[] { "10.0.0.1:7600", "[::1]:7600" }.Select(entry => CombinedSeedSource.SourceOf(entry, _log)),
+            Is.All.InstanceOf<StaticSeedSource>()
+        );
         Assert.That(CombinedSeedSource.SourceOf("cache.svc:7600", _log), Is.InstanceOf<PolledSeedSource>());
         Assert.That(() => CombinedSeedSource.Parse(["no port"], _log), Throws.InstanceOf<FormatException>());
     }

@@ -112,7 +112,12 @@ public sealed class SwimTests
     [TestCase(MemberState.Left)]
     public void OwnName_OfAPastLife_IsOutlivedAtOnce(MemberState state)
     {
-        var past = _swim.Self with { Identity = new NodeIdentity(_swim.Self.Identity.Name, Start + 500), State = state, Address = new("elsewhere", 7_600) };
+        var past = _swim.Self with
+        {
+            Identity = new NodeIdentity(_swim.Self.Identity.Name, Start + 500),
+            State = state,
+            Address = new("elsewhere", 7_600),
+        };
 
         _swim.Exchanged(Teller, new ExchangeRequest([past]), At(1));
 
@@ -124,7 +129,11 @@ public sealed class SwimTests
     public void OwnName_OfAnotherAddress_YieldsOnlyToALiveProcess(bool isAlive)
     {
         Know("Alive 10.5");
-        var twin = _swim.Self with { Identity = new NodeIdentity(_swim.Self.Identity.Name, Start + 500), Address = new("elsewhere", 7_600) };
+        var twin = _swim.Self with
+        {
+            Identity = new NodeIdentity(_swim.Self.Identity.Name, Start + 500),
+            Address = new("elsewhere", 7_600),
+        };
         _swim.Exchanged(Teller, new ExchangeRequest([twin]), At(1));
         var check = _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.NameCheck);
 
@@ -140,17 +149,23 @@ public sealed class SwimTests
     [TestCase(6, 1, ExpectedResult = false)]
     public bool Refusal_ConfirmedByTwoOrByAllThereAre_IsDeathWithoutSuspicion(int members, int confirmations)
     {
-        var others = Enumerable.Range(0, members - 2).Select(number => Record("Alive 10.0") with
-        {
-            Identity = new NodeIdentity(NodeName.Parse($"other{number}"), 1),
-            Address = new($"other{number}", 1),
-        });
+        var others = Enumerable
+            .Range(0, members - 2)
+            .Select(number =>
+                Record("Alive 10.0") with
+                {
+                    Identity = new NodeIdentity(NodeName.Parse($"other{number}"), 1),
+                    Address = new($"other{number}", 1),
+                }
+            );
         Know("Alive 10.5", [.. others]);
         _swim.Broke(new("peer", 7_600), At(10));
         var probe = _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe);
 
         _swim.Replied(probe, new PeerFault(FaultKind.NotListening, ""), At(11));
-        foreach (var (ask, number) in _swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.IndirectProbe).Select((send, i) => (send, i)))
+        foreach (
+            var (ask, number) in _swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.IndirectProbe).Select((send, i) => (send, i))
+        )
         {
             _swim.Replied(ask, new IndirectProbeReply(Reached: false, Refused: number < confirmations, []), At(12));
         }
@@ -165,12 +180,20 @@ public sealed class SwimTests
         var witness = Record("Alive 10.0") with { Identity = new NodeIdentity(NodeName.Parse("witness"), 1), Address = new("witness", 1) };
         Know("Alive 10.5", witness);
         _swim.Broke(witness.Address, At(10));
-        _swim.Replied(_swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe), new PeerFault(FaultKind.NotListening, ""), At(11));
+        _swim.Replied(
+            _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe),
+            new PeerFault(FaultKind.NotListening, ""),
+            At(11)
+        );
         _swim.Gossiped(Teller, new GossipRequest([witness with { Identity = witness.Identity with { Incarnation = 2 } }]), At(12));
         _swim.TakeEffects();
 
         _swim.Broke(new("peer", 7_600), At(13));
-        _swim.Replied(_swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe), new PeerFault(FaultKind.NotListening, ""), At(14));
+        _swim.Replied(
+            _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe),
+            new PeerFault(FaultKind.NotListening, ""),
+            At(14)
+        );
 
         Assert.That(Believed(), Is.EqualTo("Alive 10.5"));
         Assert.That(_swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.IndirectProbe).To, Is.EqualTo(witness.Address));
@@ -194,7 +217,11 @@ public sealed class SwimTests
     {
         Know("Dead 10.5");
 
-        var dialledAt = Enumerable.Range(1, 1_200).Select(i => i * 100L).Where(now => IsDialled(now, Record("Dead 10.5").Address)).ToArray();
+        var dialledAt = Enumerable
+            .Range(1, 1_200)
+            .Select(i => i * 100L)
+            .Where(now => IsDialled(now, Record("Dead 10.5").Address))
+            .ToArray();
 
         Assert.That(dialledAt, Is.EqualTo(Enumerable.Range(0, 60).Select(i => 100 + (1_000L * i))));
     }
@@ -261,7 +288,11 @@ public sealed class SwimTests
     public void Suspicion_OfANewcomerWhereOthersCount_KeepsItOut()
     {
         Know("Alive 10.5", new MemberRecord(Teller, 0, MemberState.Alive, new("teller", 7_600), "", 1));
-        var newcomer = Record("Alive 20.0") with { Identity = new NodeIdentity(NodeName.Parse("newcomer"), 20), Address = new("newcomer", 7_600) };
+        var newcomer = Record("Alive 20.0") with
+        {
+            Identity = new NodeIdentity(NodeName.Parse("newcomer"), 20),
+            Address = new("newcomer", 7_600),
+        };
         _swim.Gossiped(Teller, new GossipRequest([newcomer]), At(100));
         _swim.Gossiped(Teller, new GossipRequest([newcomer with { State = MemberState.Suspect }]), At(2_900));
 
@@ -292,7 +323,12 @@ public sealed class SwimTests
     public void Newcomer_ThatIsToldHowLongOthersHaveToWait_CountsThemThen(bool isItsNameKnown, int expected)
     {
         var teller = new MemberRecord(Teller, 0, MemberState.Alive, new("teller", 7_600), "", 1);
-        var longest = Record("Alive 1.0") with { Identity = new NodeIdentity(NodeName.Parse("longest"), 1), UnsettledMilliseconds = 300, WaitedMilliseconds = 8_700 };
+        var longest = Record("Alive 1.0") with
+        {
+            Identity = new NodeIdentity(NodeName.Parse("longest"), 1),
+            UnsettledMilliseconds = 300,
+            WaitedMilliseconds = 8_700,
+        };
         MemberRecord[] records = [teller, Record("Alive 10.5") with { UnsettledMilliseconds = 2_000 }, longest];
         if (isItsNameKnown)
         {
@@ -310,13 +346,18 @@ public sealed class SwimTests
             Counting(now).Where(name => !countsAt.ContainsKey(name)).ToList().ForEach(name => countsAt.Add(name, now));
         }
 
-        Assert.That(countsAt, Is.EquivalentTo(new Dictionary<string, int>
-        {
-            ["teller"] = 0,
-            ["longest"] = 300,
-            ["peer"] = expected,
-            ["self"] = isItsNameKnown ? 0 : 3_000,
-        }));
+        Assert.That(
+            countsAt,
+            Is.EquivalentTo(
+                new Dictionary<string, int>
+                {
+                    ["teller"] = 0,
+                    ["longest"] = 300,
+                    ["peer"] = expected,
+                    ["self"] = isItsNameKnown ? 0 : 3_000,
+                }
+            )
+        );
     }
 
     /// <summary>Back before anybody missed it: it keeps its place with the others, and so must it with itself.</summary>
@@ -330,7 +371,11 @@ public sealed class SwimTests
         _swim.Exchanged(Teller, new ExchangeRequest([teller, peer, earlier]), At(0));
         Assert.That(Counting(0), Is.EqualTo(new[] { "peer", "self", "teller" }), "nobody for certain");
 
-        Assert.That(_swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Exchange).To, Is.EqualTo(teller.Address), "it has to know");
+        Assert.That(
+            _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Exchange).To,
+            Is.EqualTo(teller.Address),
+            "it has to know"
+        );
         Assert.That(_swim.HasMet, Is.False);
         _swim.Exchanged(Teller, new ExchangeRequest([teller, peer, earlier]), At(0));
         Assert.That(_swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.Exchange), Is.Empty, "once for each life");
@@ -346,9 +391,17 @@ public sealed class SwimTests
     public void Newcomer_ToldByOneWhoKnowsAnotherInAnEarlierLife_CountsThatOneAsHeWill()
     {
         var teller = new MemberRecord(Teller, 0, MemberState.Alive, new("teller", 7_600), "", 1);
-        _swim.Exchanged(Record("Alive 11.0").Identity, new ExchangeRequest([Record("Alive 11.0") with { UnsettledMilliseconds = 3_000 }]), At(0));
+        _swim.Exchanged(
+            Record("Alive 11.0").Identity,
+            new ExchangeRequest([Record("Alive 11.0") with { UnsettledMilliseconds = 3_000 }]),
+            At(0)
+        );
 
-        _swim.Exchanged(Teller, new ExchangeRequest([teller, Record("Alive 10.5"), _swim.Self with { UnsettledMilliseconds = 3_000 }]), At(1));
+        _swim.Exchanged(
+            Teller,
+            new ExchangeRequest([teller, Record("Alive 10.5"), _swim.Self with { UnsettledMilliseconds = 3_000 }]),
+            At(1)
+        );
 
         Assert.That(Counting(1), Is.EqualTo(new[] { "peer", "teller" }));
         Assert.That(Believed(), Is.EqualTo("Alive 11.0"));
@@ -375,7 +428,11 @@ public sealed class SwimTests
     {
         const int Quarantine = 200_000;
         var teller = new MemberRecord(Teller, 0, MemberState.Alive, new("teller", 7_600), "", 1);
-        _swim.Exchanged(Teller, new ExchangeRequest([teller, Record("Alive 10.5") with { UnsettledMilliseconds = Quarantine }, _swim.Self]), At(0));
+        _swim.Exchanged(
+            Teller,
+            new ExchangeRequest([teller, Record("Alive 10.5") with { UnsettledMilliseconds = Quarantine }, _swim.Self]),
+            At(0)
+        );
         Tell("Suspect 10.5");
         Tell("Dead 10.5");
         Assert.That(Counting(1), Is.EqualTo(new[] { "self", "teller" }));
@@ -383,7 +440,10 @@ public sealed class SwimTests
         var newcomer = New("newcomer", Start);
         var reply = (ExchangeReply)_swim.Exchanged(newcomer.Self.Identity, new ExchangeRequest([newcomer.Self]), At(1));
 
-        Assert.That(reply.Members.Single(member => member.Identity.Name == Peer.Name), Has.Property("State").EqualTo(MemberState.Dead).And.Property("IsDeadInPlace").False);
+        Assert.That(
+            reply.Members.Single(member => member.Identity.Name == Peer.Name),
+            Has.Property("State").EqualTo(MemberState.Dead).And.Property("IsDeadInPlace").False
+        );
     }
 
     /// <summary>A newcomer does not count yet; it must not wait for what it would get from the dead.</summary>
@@ -403,7 +463,11 @@ public sealed class SwimTests
     [Test]
     public void Dead_WhereItAnsweredItselfAfterAnother_IsDialledEveryProbeInterval()
     {
-        var moved = Record("Alive 20.0") with { Identity = new NodeIdentity(NodeName.Parse("moved"), 20), Address = new("elsewhere", 7_600) };
+        var moved = Record("Alive 20.0") with
+        {
+            Identity = new NodeIdentity(NodeName.Parse("moved"), 20),
+            Address = new("elsewhere", 7_600),
+        };
         var peer = Record("Alive 10.5");
         var dial = _swim.ExchangeWith(peer.Address, At(0));
         _swim.Replied(dial, new ExchangeReply([moved]), At(0));
@@ -427,16 +491,30 @@ public sealed class SwimTests
     private static IEnumerable<TestCaseData> Unbelievable()
     {
         var good = Record("Alive 10.0");
-        yield return new TestCaseData(good with { Identity = good.Identity with { Incarnation = Start + SwimTiming.MaximumIncarnationLead + 1_000 } })
-            .Returns(RecordRejection.IncarnationTooFarAhead).SetArgDisplayNames("incarnation");
-        yield return new TestCaseData(good with { Identity = good.Identity with { Name = default } }).Returns(RecordRejection.Malformed).SetArgDisplayNames("name");
+        yield return new TestCaseData(
+            good with
+            {
+                Identity = good.Identity with { Incarnation = Start + SwimTiming.MaximumIncarnationLead + 1_000 },
+            }
+        )
+            .Returns(RecordRejection.IncarnationTooFarAhead)
+            .SetArgDisplayNames("incarnation");
+        yield return new TestCaseData(good with { Identity = good.Identity with { Name = default } })
+            .Returns(RecordRejection.Malformed)
+            .SetArgDisplayNames("name");
         yield return new TestCaseData(good with { State = (MemberState)9 }).Returns(RecordRejection.Malformed).SetArgDisplayNames("state");
         yield return new TestCaseData(good with { Address = default }).Returns(RecordRejection.Malformed).SetArgDisplayNames("address");
         yield return new TestCaseData(good with { Address = new("peer", 0) }).Returns(RecordRejection.Malformed).SetArgDisplayNames("port");
-        yield return new TestCaseData(good with { Zone = new string('z', 65) }).Returns(RecordRejection.Malformed).SetArgDisplayNames("zone");
+        yield return new TestCaseData(good with { Zone = new string('z', 65) })
+            .Returns(RecordRejection.Malformed)
+            .SetArgDisplayNames("zone");
         yield return new TestCaseData(good with { ReplicaCount = 8 }).Returns(RecordRejection.Malformed).SetArgDisplayNames("replicas");
-        yield return new TestCaseData(good with { UnsettledMilliseconds = -1 }).Returns(RecordRejection.Malformed).SetArgDisplayNames("unsettled");
-        yield return new TestCaseData(good with { WaitedMilliseconds = -1 }).Returns(RecordRejection.Malformed).SetArgDisplayNames("waited");
+        yield return new TestCaseData(good with { UnsettledMilliseconds = -1 })
+            .Returns(RecordRejection.Malformed)
+            .SetArgDisplayNames("unsettled");
+        yield return new TestCaseData(good with { WaitedMilliseconds = -1 })
+            .Returns(RecordRejection.Malformed)
+            .SetArgDisplayNames("waited");
     }
 
     [TestCaseSource(nameof(Unbelievable))]
@@ -466,7 +544,10 @@ public sealed class SwimTests
     [Test]
     public void OwnName_MoreThanADayAhead_IsNeitherOutlivedNorYieldedTo()
     {
-        var wrong = _swim.Self with { Identity = _swim.Self.Identity with { Incarnation = Start + (2 * SwimTiming.MaximumIncarnationLead) } };
+        var wrong = _swim.Self with
+        {
+            Identity = _swim.Self.Identity with { Incarnation = Start + (2 * SwimTiming.MaximumIncarnationLead) },
+        };
 
         _swim.Exchanged(Teller, new ExchangeRequest([wrong]), At(1));
         _swim.Probed(Teller, new ProbeRequest(wrong.Identity, []), At(1));
@@ -475,12 +556,20 @@ public sealed class SwimTests
         Assert.That(
             _swim.TakeEffects().Rejections,
             Is.EqualTo(new[] { RecordRejection.IncarnationTooFarAhead, RecordRejection.IncarnationTooFarAhead }),
-            "the record, and the target of the probe");
+            "the record, and the target of the probe"
+        );
     }
 
     private static Swim New(string name, long incarnation, string? host = null)
     {
-        var settings = new MembershipSettings(NodeName.Parse(name), new(host ?? name, 7_600), "", 1, ClusterProfile.Lan, TimeSpan.FromSeconds(5));
+        var settings = new MembershipSettings(
+            NodeName.Parse(name),
+            new(host ?? name, 7_600),
+            "",
+            1,
+            ClusterProfile.Lan,
+            TimeSpan.FromSeconds(5)
+        );
         return new Swim(settings, incarnation, new Random(1), At(0));
     }
 
@@ -518,9 +607,11 @@ public sealed class SwimTests
         return _swim.TakeEffects().Sends;
     }
 
-    private bool IsDialled(long elapsed, PeerAddress address) => Tick(elapsed).Any(send => send.Kind == SendKind.Exchange && send.To == address);
+    private bool IsDialled(long elapsed, PeerAddress address) =>
+        Tick(elapsed).Any(send => send.Kind == SendKind.Exchange && send.To == address);
 
-    private string[] Counting(long elapsed) => [.. _swim.BuildView(At(elapsed)).Members.Where(member => member.IsSettled).Select(member => $"{member.Name}")];
+    private string[] Counting(long elapsed) =>
+        [.. _swim.BuildView(At(elapsed)).Members.Where(member => member.IsSettled).Select(member => $"{member.Name}")];
 
     private string Believed()
     {

@@ -47,7 +47,12 @@ public sealed class SubscriptionTableTests
 
     private Subscription<string> Add(string name)
     {
-        var subscription = new Subscription<string>(static _ => { }, static () => { }, new CallbackQueue(TimeProvider.System), NullLogger.Instance);
+        var subscription = new Subscription<string>(
+            static _ => { },
+            static () => { },
+            new CallbackQueue(TimeProvider.System),
+            NullLogger.Instance
+        );
         _table.Add(name, subscription);
         return subscription;
     }

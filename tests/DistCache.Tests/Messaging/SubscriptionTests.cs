@@ -53,7 +53,8 @@ public sealed class SubscriptionTests
             },
             () => throw new InvalidOperationException("Another one."),
             new CallbackQueue(_time),
-            _log);
+            _log
+        );
         subscription.Add("a", 1);
         subscription.AddLoss();
         subscription.Add("b", 1);

@@ -22,7 +22,11 @@ public sealed class ReceivedNumbersTests
         numbers.Add(3);
 
         Assert.That(new[] { numbers.Settle(1), numbers.Settle(3), numbers.Settle(3) }, Is.EqualTo(new[] { false, true, false }));
-        Assert.That(new[] { numbers.Add(3), numbers.Add(2), numbers.Add(2), numbers.Add(4) }, Is.EqualTo(new[] { false, true, false, true }), "a late one is taken, once");
+        Assert.That(
+            new[] { numbers.Add(3), numbers.Add(2), numbers.Add(2), numbers.Add(4) },
+            Is.EqualTo(new[] { false, true, false, true }),
+            "a late one is taken, once"
+        );
     }
 
     [Test]
@@ -31,6 +35,9 @@ public sealed class ReceivedNumbersTests
         var numbers = new ReceivedNumbers();
 
         Assert.That(numbers.Settle(long.MaxValue - 1), Is.True);
-        Assert.That(new[] { numbers.Add(1), numbers.Add(long.MaxValue - 1), numbers.Add(long.MaxValue) }, Is.EqualTo(new[] { false, true, true }));
+        Assert.That(
+            new[] { numbers.Add(1), numbers.Add(long.MaxValue - 1), numbers.Add(long.MaxValue) },
+            Is.EqualTo(new[] { false, true, true })
+        );
     }
 }

@@ -72,7 +72,9 @@ internal sealed class OutputCacheTests : IAsyncDisposable
         var (one, two) = (Site.StoreOf(await StartAsync(token)), Site.StoreOf(await StartAsync(token)));
         await one.SetAsync("key", [1], ["a"], Valid, token);
 
-        await two.EvictByTagAsync("a", new CancellationToken(canceled: true)).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await two.EvictByTagAsync("a", new CancellationToken(canceled: true))
+            .AsTask()
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         await NodeRegistration.WaitAsync(() => one.GetAsync("key", token).AsTask().GetAwaiter().GetResult() is null, token);
     }
@@ -140,7 +142,11 @@ internal sealed class OutputCacheTests : IAsyncDisposable
 
         var entry = (await services.Cache().GetAsync(name, token))!;
         Assert.That(entry[..5], Is.EqualTo(new byte[] { 1, 0, 0, 1, 0 }), "format, further parts, tags");
-        Assert.That(entry[21..], Is.EqualTo((byte[])[.. BitConverter.GetBytes(HybridStore.TagOf("\u0001output:", "a")), 7]), "tag and value");
+        Assert.That(
+            entry[21..],
+            Is.EqualTo((byte[])[.. BitConverter.GetBytes(HybridStore.TagOf("\u0001output:", "a")), 7]),
+            "tag and value"
+        );
     }
 
     [Test]
@@ -161,13 +167,18 @@ internal sealed class OutputCacheTests : IAsyncDisposable
     {
         static int CountAfterFilling(IServiceCollection services)
         {
-            using var provider = services.AddDistCache(static options => options.Memory.SizeLimit = 16 << 20).Services.BuildServiceProvider();
+            using var provider = services
+                .AddDistCache(static options => options.Memory.SizeLimit = 16 << 20)
+                .Services.BuildServiceProvider();
             string[] keys = [.. Enumerable.Range(0, 20_000).Select(static i => $"key{i}")];
             Array.ForEach(keys, key => provider.Cache().Set(key, new byte[1_000], NodeRegistration.Forever));
             return keys.Count(key => provider.Cache().Get(key) is not null);
         }
 
-        Assert.That(CountAfterFilling(new ServiceCollection().AddDistCacheOutputCache()), Is.EqualTo(CountAfterFilling(new ServiceCollection())).Within(3).Percent);
+        Assert.That(
+            CountAfterFilling(new ServiceCollection().AddDistCacheOutputCache()),
+            Is.EqualTo(CountAfterFilling(new ServiceCollection())).Within(3).Percent
+        );
     }
 
     [Test]
@@ -209,16 +220,18 @@ internal sealed class OutputCacheTests : IAsyncDisposable
         return services.BuildServiceProvider();
     }
 
-    private Task<WebApplication> StartAsync(CancellationToken token) => _site.StartAsync(
-        instance =>
-        {
-            instance.MapGet("/page", () => $"page {Interlocked.Increment(ref _made)}");
-            instance.MapGet("/slow", async () =>
+    private Task<WebApplication> StartAsync(CancellationToken token) =>
+        _site.StartAsync(
+            instance =>
             {
-                var number = Interlocked.Increment(ref _made);
-                await _pause.WaitAsync();
-                return $"slow {number}";
-            });
-        },
-        token);
+                instance.MapGet("/page", () => $"page {Interlocked.Increment(ref _made)}");
+                instance.MapGet("/slow", async () =>
+                {
+                    var number = Interlocked.Increment(ref _made);
+                    await _pause.WaitAsync();
+                    return $"slow {number}";
+                });
+            },
+            token
+        );
 }

@@ -26,11 +26,14 @@ internal sealed class PageStartTests : IAsyncDisposable
     [Test]
     public async Task Page_ThatLooksUpAFragmentAfterTheEviction_IsNotShownAgain(CancellationToken token)
     {
-        var instance = await StartAsync(async store =>
-        {
-            await _pause.WaitAsync();
-            await store.GetAsync(Fragment, token);
-        }, token);
+        var instance = await StartAsync(
+            async store =>
+            {
+                await _pause.WaitAsync();
+                await store.GetAsync(Fragment, token);
+            },
+            token
+        );
 
         await EvictDuringAsync(instance, HttpMethod.Get, token);
 
@@ -51,19 +54,25 @@ internal sealed class PageStartTests : IAsyncDisposable
     }
 
     [Test]
-    public async Task Fragment_ThatWasMissedBeforeTheEviction_IsNotFound([Values(null, Fragment, "other")] string? secondLookup, CancellationToken token)
+    public async Task Fragment_ThatWasMissedBeforeTheEviction_IsNotFound(
+        [Values(null, Fragment, "other")] string? secondLookup,
+        CancellationToken token
+    )
     {
-        var instance = await StartAsync(async store =>
-        {
-            await store.GetAsync(Fragment, token);
-            await _pause.WaitAsync();
-            if (secondLookup is not null)
+        var instance = await StartAsync(
+            async store =>
             {
-                await store.GetAsync(secondLookup, token);
-            }
+                await store.GetAsync(Fragment, token);
+                await _pause.WaitAsync();
+                if (secondLookup is not null)
+                {
+                    await store.GetAsync(secondLookup, token);
+                }
 
-            await StoreFragmentAsync(store);
-        }, token);
+                await StoreFragmentAsync(store);
+            },
+            token
+        );
 
         await EvictDuringAsync(instance, HttpMethod.Post, token);
 
@@ -72,24 +81,31 @@ internal sealed class PageStartTests : IAsyncDisposable
 
     [Test]
     public async Task Fragment_WhoseLookupHitOrThrewBeforeTheEviction_IsNotFound(
-        [Values] bool throws, [Values] bool usesPipe, [Values] bool looksUpAgain, CancellationToken token)
+        [Values] bool throws,
+        [Values] bool usesPipe,
+        [Values] bool looksUpAgain,
+        CancellationToken token
+    )
     {
-        var instance = await StartAsync(async store =>
-        {
-            var cancelled = new CancellationToken(throws);
-            Task lookup = usesPipe
-                ? ((IOutputCacheBufferStore)store).TryGetAsync(Fragment, PipeWriter.Create(Stream.Null), cancelled).AsTask()
-                : store.GetAsync(Fragment, cancelled).AsTask();
-            await lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            Assert.That(lookup.IsCanceled, Is.EqualTo(throws));
-            await _pause.WaitAsync();
-            if (looksUpAgain)
+        var instance = await StartAsync(
+            async store =>
             {
-                await store.GetAsync(Fragment, token);
-            }
+                var cancelled = new CancellationToken(throws);
+                Task lookup = usesPipe
+                    ? ((IOutputCacheBufferStore)store).TryGetAsync(Fragment, PipeWriter.Create(Stream.Null), cancelled).AsTask()
+                    : store.GetAsync(Fragment, cancelled).AsTask();
+                await lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                Assert.That(lookup.IsCanceled, Is.EqualTo(throws));
+                await _pause.WaitAsync();
+                if (looksUpAgain)
+                {
+                    await store.GetAsync(Fragment, token);
+                }
 
-            await StoreFragmentAsync(store);
-        }, token);
+                await StoreFragmentAsync(store);
+            },
+            token
+        );
         await StoreFragmentAsync(Site.StoreOf(instance));
 
         await EvictDuringAsync(instance, HttpMethod.Post, token);
@@ -99,20 +115,26 @@ internal sealed class PageStartTests : IAsyncDisposable
 
     [Test]
     public async Task Fragment_ThatALongRequestBeginsAfterTheEviction_IsFound(
-        [Values("GET", "POST")] string method, [Values] bool looksUp, CancellationToken token)
+        [Values("GET", "POST")] string method,
+        [Values] bool looksUp,
+        CancellationToken token
+    )
     {
-        var instance = await StartAsync(async store =>
-        {
-            await store.GetAsync(Fragment, token);
-            await StoreFragmentAsync(store);
-            await _pause.WaitAsync();
-            if (looksUp)
+        var instance = await StartAsync(
+            async store =>
             {
                 await store.GetAsync(Fragment, token);
-            }
+                await StoreFragmentAsync(store);
+                await _pause.WaitAsync();
+                if (looksUp)
+                {
+                    await store.GetAsync(Fragment, token);
+                }
 
-            await StoreFragmentAsync(store);
-        }, token);
+                await StoreFragmentAsync(store);
+            },
+            token
+        );
 
         await EvictDuringAsync(instance, HttpMethod.Parse(method), token);
 
@@ -123,17 +145,23 @@ internal sealed class PageStartTests : IAsyncDisposable
     public async Task Value_OfATaskThatOutlivesItsRequest_IsFound(CancellationToken token)
     {
         var background = Task.CompletedTask;
-        var instance = await StartAsync(async store =>
-        {
-            await store.GetAsync(Fragment, token);
-            var requests = new HttpContextAccessor();
-            background = Task.Run(async () =>
+        var instance = await StartAsync(
+            async store =>
             {
-                await Hosting.NodeRegistration.WaitAsync(() => requests.HttpContext is null, token);
-                await _pause.WaitAsync();
-                await StoreFragmentAsync(store);
-            }, token);
-        }, token);
+                await store.GetAsync(Fragment, token);
+                var requests = new HttpContextAccessor();
+                background = Task.Run(
+                    async () =>
+                    {
+                        await Hosting.NodeRegistration.WaitAsync(() => requests.HttpContext is null, token);
+                        await _pause.WaitAsync();
+                        await StoreFragmentAsync(store);
+                    },
+                    token
+                );
+            },
+            token
+        );
 
         await EvictDuringAsync(instance, HttpMethod.Post, token);
         await background;
@@ -175,16 +203,16 @@ internal sealed class PageStartTests : IAsyncDisposable
         Assert.That(starts.TakeLookUp(Fragment, second + ValueStarts.HitLifetime), Is.EqualTo(late == 0 ? 7 : second));
     }
 
-    private static Task StoreFragmentAsync(IOutputCacheStore store) => store.SetAsync(Fragment, [1], [Site.Tag], Site.Valid, CancellationToken.None).AsTask();
+    private static Task StoreFragmentAsync(IOutputCacheStore store) =>
+        store.SetAsync(Fragment, [1], [Site.Tag], Site.Valid, CancellationToken.None).AsTask();
 
-    private Task<WebApplication> StartAsync(Func<IOutputCacheStore, Task> endpoint, CancellationToken token) => _site.StartAsync(
-        instance => instance.Map("/", async (IOutputCacheStore store) =>
-        {
-            var number = Interlocked.Increment(ref _renders);
-            await endpoint(store);
-            return $"render {number}";
-        }),
-        token);
+    private Task<WebApplication> StartAsync(Func<IOutputCacheStore, Task> endpoint, CancellationToken token) =>
+        _site.StartAsync(instance => instance.Map("/", async (IOutputCacheStore store) =>
+                {
+                    var number = Interlocked.Increment(ref _renders);
+                    await endpoint(store);
+                    return $"render {number}";
+                }), token);
 
     private async Task EvictDuringAsync(WebApplication instance, HttpMethod method, CancellationToken token, string? cacheControl = null)
     {

@@ -70,7 +70,10 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     [Test]
     public async Task Page_WhoseTagIsRemovedDuringTwoRendersInARow_IsNotWaitedFor(CancellationToken token)
     {
-        _render = (number, _) => number <= 2 ? Site.EvictAsync(_instances[0]) : number == 3 ? PauseOf(3).WaitAsync() : Task.CompletedTask;
+        _render = (number, _) =>
+            number <= 2 ? Site.EvictAsync(_instances[0])
+            : number == 3 ? PauseOf(3).WaitAsync()
+            : Task.CompletedTask;
         await StartAsync(token);
         await GetAsync(0, token);
         await GetAsync(1, token);
@@ -93,7 +96,8 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         Assert.That(await request, Is.EqualTo("render 1"));
         Assert.That(ClaimEntry()?.Claimant, Is.EqualTo(Hybrid.Self), "the request has left the claim to its holder");
 
-        bool ClaimAgain() => Claim.TakeAsync(Hybrid, ClaimKey, ClaimEntry(), keepsObject: false).AsTask().GetAwaiter().GetResult().Claim is not null;
+        bool ClaimAgain() =>
+            Claim.TakeAsync(Hybrid, ClaimKey, ClaimEntry(), keepsObject: false).AsTask().GetAwaiter().GetResult().Claim is not null;
     }
 
     [Test]
@@ -120,7 +124,10 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     [Test]
     public async Task Page_ThatThrowsTwiceInARow_IsNotWaitedFor(CancellationToken token)
     {
-        _render = (number, _) => number <= 2 ? throw new InvalidOperationException("Test.") : number == 3 ? PauseOf(3).WaitAsync() : Task.CompletedTask;
+        _render = (number, _) =>
+            number <= 2 ? throw new InvalidOperationException("Test.")
+            : number == 3 ? PauseOf(3).WaitAsync()
+            : Task.CompletedTask;
         await StartAsync(token);
         await GetAsync(0, token);
         await NodeRegistration.WaitAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Failed, token);
@@ -144,7 +151,10 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     }
 
     [Test]
-    public async Task Response_ThatIsNotStored_ReleasesTheOthers_AndLaterRequestsDoNotWait([Values] Refusal refusal, CancellationToken token)
+    public async Task Response_ThatIsNotStored_ReleasesTheOthers_AndLaterRequestsDoNotWait(
+        [Values] Refusal refusal,
+        CancellationToken token
+    )
     {
         _render = (number, context) =>
         {
@@ -187,7 +197,9 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     public async Task Note_OfAPageThatIsAskedForOnce_HasAShortLife([Values] bool throws, CancellationToken token)
     {
         _render = (_, context) =>
-            throws ? throw new InvalidOperationException("Test.") : Task.FromResult(context.Response.StatusCode = StatusCodes.Status404NotFound);
+            throws
+                ? throw new InvalidOperationException("Test.")
+                : Task.FromResult(context.Response.StatusCode = StatusCodes.Status404NotFound);
         await StartAsync(token);
 
         await GetAsync(0, token);

@@ -27,7 +27,8 @@ internal sealed class Site : IAsyncDisposable
 
     public static IOutputCacheStore StoreOf(WebApplication instance) => instance.Services.GetRequiredService<IOutputCacheStore>();
 
-    public static Task EvictAsync(WebApplication instance, string tag = Tag) => StoreOf(instance).EvictByTagAsync(tag, CancellationToken.None).AsTask();
+    public static Task EvictAsync(WebApplication instance, string tag = Tag) =>
+        StoreOf(instance).EvictByTagAsync(tag, CancellationToken.None).AsTask();
 
     /// <summary>Starts a further instance, and waits until all instances know each other.</summary>
     public async Task<WebApplication> StartAsync(Action<WebApplication> map, CancellationToken token)
@@ -35,12 +36,16 @@ internal sealed class Site : IAsyncDisposable
         var builder = WebApplication.CreateEmptyBuilder(new());
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
         builder.Services.AddRoutingCore();
-        builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), new LineLogger(), options => options.Hybrid.MaximumWait = MaximumWait);
-        builder.Services.AddDistCacheOutputCache().AddOutputCache(options =>
-        {
-            options.MaximumBodySize = MaximumBodySize;
-            options.AddBasePolicy(policy => Policy(policy.Expire(Valid).SetVaryByHost(false).Tag(Tag)));
-        });
+        builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), new LineLogger(), options =>
+            options.Hybrid.MaximumWait = MaximumWait
+        );
+        builder
+            .Services.AddDistCacheOutputCache()
+            .AddOutputCache(options =>
+            {
+                options.MaximumBodySize = MaximumBodySize;
+                options.AddBasePolicy(policy => Policy(policy.Expire(Valid).SetVaryByHost(false).Tag(Tag)));
+            });
         var instance = builder.Build();
         instance.UseRouting();
         instance.UseOutputCache();
@@ -52,10 +57,17 @@ internal sealed class Site : IAsyncDisposable
     }
 
     /// <summary>The body of the response, whatever its status is.</summary>
-    public Task<string> GetAsync(WebApplication instance, string path, CancellationToken token) => SendAsync(instance, HttpMethod.Get, path, token);
+    public Task<string> GetAsync(WebApplication instance, string path, CancellationToken token) =>
+        SendAsync(instance, HttpMethod.Get, path, token);
 
     /// <inheritdoc cref="GetAsync"/>
-    public async Task<string> SendAsync(WebApplication instance, HttpMethod method, string path, CancellationToken token, string? cacheControl = null)
+    public async Task<string> SendAsync(
+        WebApplication instance,
+        HttpMethod method,
+        string path,
+        CancellationToken token,
+        string? cacheControl = null
+    )
     {
         using var request = new HttpRequestMessage(method, instance.Urls.Single() + path);
         request.Headers.CacheControl = cacheControl is null ? null : System.Net.Http.Headers.CacheControlHeaderValue.Parse(cacheControl);

@@ -19,15 +19,34 @@ internal sealed class StoreComparisonTests : IDisposable
 
     private static readonly string[] Keys =
     [
-        "", " ", "a", "A", "ä", "{a}", "😀", "\uD800", "\uD801", "GET\u001eHTTP\u001eHOST/PAGE",
-        new('k', 512), new('k', 513), new('€', 512), new string('k', 5_000) + "\uD800", new string('k', 5_000) + "\uD801",
+        "",
+        " ",
+        "a",
+        "A",
+        "ä",
+        "{a}",
+        "😀",
+        "\uD800",
+        "\uD801",
+        "GET\u001eHTTP\u001eHOST/PAGE",
+        new('k', 512),
+        new('k', 513),
+        new('€', 512),
+        new string('k', 5_000) + "\uD800",
+        new string('k', 5_000) + "\uD801",
     ];
 
     private static readonly string[] Tags = ["", " ", "a", "A", "b", "ä", "a*", new('t', 5_000)];
     private static readonly int[] Lengths = [0, 0, 1, 2, 21, 100, 5_000, 300_000];
 
     private static readonly TimeSpan[] Lifetimes =
-        [TimeSpan.FromMilliseconds(1), TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(40), TimeSpan.FromHours(1), TimeSpan.FromDays(3_650)];
+    [
+        TimeSpan.FromMilliseconds(1),
+        TimeSpan.FromSeconds(1),
+        TimeSpan.FromSeconds(40),
+        TimeSpan.FromHours(1),
+        TimeSpan.FromDays(3_650),
+    ];
 
     private readonly ManualTime _time = new();
     private readonly MemoryCache _memory;
@@ -41,7 +60,10 @@ internal sealed class StoreComparisonTests : IDisposable
     public StoreComparisonTests()
     {
         _memory = new MemoryCache(new MemoryCacheOptions { Clock = new Clock(_time) });
-        var type = typeof(IOutputCacheStore).Assembly.GetType("Microsoft.AspNetCore.OutputCaching.Memory.MemoryOutputCacheStore", throwOnError: true)!;
+        var type = typeof(IOutputCacheStore).Assembly.GetType(
+            "Microsoft.AspNetCore.OutputCaching.Memory.MemoryOutputCacheStore",
+            throwOnError: true
+        )!;
         _theirs = (IOutputCacheStore)type.GetConstructors(BindingFlags.Instance | BindingFlags.NonPublic).Single().Invoke([_memory]);
         _services = new ServiceCollection()
             .AddSingleton<TimeProvider>(_time)
@@ -82,7 +104,8 @@ internal sealed class StoreComparisonTests : IDisposable
                     var actual = random.Next(2) == 0 ? await _ours.GetAsync(key, default) : await GetThroughPipeAsync(key);
                     Assert.That(
                         expected is null ? actual is null : actual is not null && actual.AsSpan().SequenceEqual(expected),
-                        $"run {run}, seed {seed}, call {call}, key {Array.IndexOf(Keys, key)}: expected {Describe(expected)}, got {Describe(actual)}");
+                        $"run {run}, seed {seed}, call {call}, key {Array.IndexOf(Keys, key)}: expected {Describe(expected)}, got {Describe(actual)}"
+                    );
                     (hits, misses) = expected is null ? (hits, misses + 1) : (hits + 1, misses);
                     break;
             }
@@ -131,7 +154,10 @@ internal sealed class StoreComparisonTests : IDisposable
         await _theirs.SetAsync("k", [1], null, Site.Valid, cancelled);
         Assert.That(await _theirs.GetAsync("k", cancelled), Is.Not.Null);
 
-        Assert.That(async () => await _ours.SetAsync("k", [1], null, Site.Valid, cancelled), Throws.InstanceOf<OperationCanceledException>());
+        Assert.That(
+            async () => await _ours.SetAsync("k", [1], null, Site.Valid, cancelled),
+            Throws.InstanceOf<OperationCanceledException>()
+        );
         Assert.That(async () => await _ours.GetAsync("k", cancelled), Throws.InstanceOf<OperationCanceledException>());
     }
 
@@ -143,7 +169,10 @@ internal sealed class StoreComparisonTests : IDisposable
             await store.SetAsync("plain", [1], null, Site.Valid, default);
             await store.SetAsync("tagged", [1], ["a"], Site.Valid, default);
             await store.EvictByTagAsync("*", default);
-            Assert.That(new[] { await store.GetAsync("plain", default), await store.GetAsync("tagged", default) }, store == _ours ? Is.All.Null : Is.All.Not.Null);
+            Assert.That(
+                new[] { await store.GetAsync("plain", default), await store.GetAsync("tagged", default) },
+                store == _ours ? Is.All.Null : Is.All.Not.Null
+            );
         }
     }
 
@@ -165,7 +194,10 @@ internal sealed class StoreComparisonTests : IDisposable
         await _ours.SetAsync("k", [1], tags[1..], Site.Valid, default);
 
         Assert.That(await _ours.GetAsync("k", default), Is.Not.Null);
-        Assert.That(async () => await _ours.SetAsync("k", [1], tags, Site.Valid, default), Throws.ArgumentException.With.Message.Contains("65535"));
+        Assert.That(
+            async () => await _ours.SetAsync("k", [1], tags, Site.Valid, default),
+            Throws.ArgumentException.With.Message.Contains("65535")
+        );
     }
 
     [Test]
@@ -190,14 +222,19 @@ internal sealed class StoreComparisonTests : IDisposable
         _written[key] = (tags ?? [], _time.GetUtcNow() + lifetime);
 
         await _theirs.SetAsync(key, value, tags, lifetime, default);
-        await (random.Next(2) == 0
-            ? _ours.SetAsync(key, value, tags, lifetime, default)
-            : _ours.SetAsync(key, await InSegmentsAsync(value, random), tags, lifetime, default));
+        await (
+            random.Next(2) == 0
+                ? _ours.SetAsync(key, value, tags, lifetime, default)
+                : _ours.SetAsync(key, await InSegmentsAsync(value, random), tags, lifetime, default)
+        );
     }
 
     private async Task EvictAsync(string tag)
     {
-        var others = _written.Where(entry => !entry.Value.Tags.Contains(tag)).Select(entry => (entry.Key, Value: _memory.Get<byte[]>(entry.Key))).ToList();
+        var others = _written
+            .Where(entry => !entry.Value.Tags.Contains(tag))
+            .Select(entry => (entry.Key, Value: _memory.Get<byte[]>(entry.Key)))
+            .ToList();
         await _theirs.EvictByTagAsync(tag, default);
         await _ours.EvictByTagAsync(tag, default);
 

@@ -13,13 +13,19 @@ internal sealed class HashRingTests
     {
         var nodes = Nodes(count);
         var ring = HashRing.Build(nodes);
-        var expected = Enumerable.Range(0, count)
-            .SelectMany(node => Enumerable.Range(0, HashRing.VirtualNodes).Select(i => (Hash: StableHash.Compute($"{nodes[node].Name}#{i}"), Node: node)))
+        var expected = Enumerable
+            .Range(0, count)
+            .SelectMany(node =>
+                Enumerable.Range(0, HashRing.VirtualNodes).Select(i => (Hash: StableHash.Compute($"{nodes[node].Name}#{i}"), Node: node))
+            )
             .OrderBy(point => point.Hash)
             .ToList();
 
         Assert.That(ring.PointCount, Is.EqualTo(count * HashRing.VirtualNodes));
-        Assert.That(Enumerable.Range(0, ring.PointCount).Select(position => (int)ring.NodeAt(position)), Is.EqualTo(expected.Select(point => point.Node)));
+        Assert.That(
+            Enumerable.Range(0, ring.PointCount).Select(position => (int)ring.NodeAt(position)),
+            Is.EqualTo(expected.Select(point => point.Node))
+        );
         foreach (var slot in (int[])[0, 1, 2, 4_095, 8_192, 12_739, Slot.Count - 2, Slot.Count - 1])
         {
             var first = expected.FindIndex(point => point.Hash >= (ulong)slot << 50);

@@ -1,5 +1,5 @@
-using DistCache.Protocol;
 using DistCache.Partitioning;
+using DistCache.Protocol;
 
 namespace DistCache.Tests.Partitioning;
 
@@ -9,7 +9,18 @@ internal static class NodeSets
     public const int SetCount = 20;
 
     private static readonly string[] Applications =
-        ["shop", "cart", "api", "web", "orders", "billing", "session", "catalog", "gateway", "search"];
+    [
+        "shop",
+        "cart",
+        "api",
+        "web",
+        "orders",
+        "billing",
+        "session",
+        "catalog",
+        "gateway",
+        "search",
+    ];
 
     public enum Kind
     {
@@ -25,7 +36,10 @@ internal static class NodeSets
     public static List<RingNode> Build(Kind kind, int set, int count, Func<int, string>? zoneOf = null)
     {
         var random = new Random(set);
-        return [.. Enumerable.Range(0, count).Select(i => new RingNode(NodeName.Parse(Name(kind, set, i, random)), zoneOf?.Invoke(i) ?? ""))];
+        return
+        [
+            .. Enumerable.Range(0, count).Select(i => new RingNode(NodeName.Parse(Name(kind, set, i, random)), zoneOf?.Invoke(i) ?? "")),
+        ];
     }
 
     private static string Name(Kind kind, int set, int index, Random random)

@@ -7,8 +7,7 @@ namespace DistCache.Tests.Partitioning;
 internal sealed class SlotMapBalanceTests
 {
     [Test]
-    public void Build_AnyNames_SharesPrimariesAndCopiesEvenly(
-        [Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
+    public void Build_AnyNames_SharesPrimariesAndCopiesEvenly([Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
     {
         foreach (var set in Enumerable.Range(0, NodeSets.SetCount))
         {
@@ -19,8 +18,7 @@ internal sealed class SlotMapBalanceTests
     }
 
     [Test]
-    public void Build_OneNodeMore_MovesLittleMoreThanItsShare(
-        [Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
+    public void Build_OneNodeMore_MovesLittleMoreThanItsShare([Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
     {
         var joins = Enumerable.Range(0, NodeSets.SetCount).Select(set => Join(NodeSets.Build(kind, set, count + 1))).ToList();
         using (Assert.EnterMultipleScope())

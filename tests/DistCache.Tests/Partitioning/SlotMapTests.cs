@@ -1,7 +1,7 @@
 using System.Text;
 using DistCache.Entries;
-using DistCache.Protocol;
 using DistCache.Partitioning;
+using DistCache.Protocol;
 
 namespace DistCache.Tests.Partitioning;
 
@@ -15,7 +15,8 @@ internal sealed class SlotMapTests
     public void Build_TwoNodesOfOneName_IsRefusedWithTheName() =>
         Assert.That(
             () => SlotMap.Build([Node("a"), Node("b"), new RingNode(NodeName.Parse("a"), "other zone")], 1),
-            Throws.ArgumentException.With.Message.Contains("name a"));
+            Throws.ArgumentException.With.Message.Contains("name a")
+        );
 
     [Test]
     public void Build_NegativeReplicaCount_IsRefused() =>
@@ -63,15 +64,18 @@ internal sealed class SlotMapTests
     public void Nodes_AreInTheOrdinalOrderOfTheirNames() =>
         Assert.That(
             SlotMap.Build([Node("b"), Node("a"), Node("B"), Node("a-10"), Node("a-9")], 0).Nodes.Select(node => node.Name.ToString()),
-            Is.EqualTo((string[])["B", "a", "a-10", "a-9", "b"]));
+            Is.EqualTo((string[])["B", "a", "a-10", "a-9", "b"])
+        );
 
     [Test]
     public void IndexOf_EachNode_IsWhereItStandsAndOfAStrangerMinusOne()
     {
         var slotMap = Build(13, 1);
         Assert.That(slotMap.Nodes.Select(node => slotMap.IndexOf(node.Name)), Is.EqualTo(Enumerable.Range(0, 13)));
-        Assert.That((string[])["", "0", "10.0.0.13:760", "10.0.0.14:7600", "zzz"], Is.All.Matches<string>(
-            name => slotMap.IndexOf(name.Length == 0 ? default : NodeName.Parse(name)) == -1));
+        Assert.That(
+            (string[])["", "0", "10.0.0.13:760", "10.0.0.14:7600", "zzz"],
+            Is.All.Matches<string>(name => slotMap.IndexOf(name.Length == 0 ? default : NodeName.Parse(name)) == -1)
+        );
     }
 
     [Test]
@@ -80,7 +84,9 @@ internal sealed class SlotMapTests
         var slotMap = Build(7, 1);
         var primaries = Enumerable.Range(0, Slot.Count).CountBy(slot => (int)slotMap.Owners(new Slot(slot))[0]).ToDictionary();
         Assert.That(
-            Enumerable.Range(0, 7).Select(slotMap.ShareOf), Is.EqualTo(Enumerable.Range(0, 7).Select(node => (double)primaries[node] / Slot.Count)));
+            Enumerable.Range(0, 7).Select(slotMap.ShareOf),
+            Is.EqualTo(Enumerable.Range(0, 7).Select(node => (double)primaries[node] / Slot.Count))
+        );
         Assert.That(Enumerable.Range(0, 7).Sum(slotMap.ShareOf), Is.EqualTo(1).Within(1e-12));
     }
 
@@ -92,7 +98,10 @@ internal sealed class SlotMapTests
         for (var slot = 0; slot < Slot.Count; slot += 61)
         {
             var owners = slotMap.Owners(new Slot(slot)).ToArray();
-            Assert.That(slotMap.Successors(new Slot(slot)), Is.EqualTo(ring.NodesFrom(new Slot(slot)).Where(node => !owners.Contains(node))));
+            Assert.That(
+                slotMap.Successors(new Slot(slot)),
+                Is.EqualTo(ring.NodesFrom(new Slot(slot)).Where(node => !owners.Contains(node)))
+            );
             Assert.That(slotMap.Successors(new Slot(slot)).Count(), Is.EqualTo(6));
         }
     }
@@ -143,7 +152,8 @@ internal sealed class SlotMapTests
         // One zone is as good as none.
         Assert.That(
             SlotMap.Build(NodeSets.Build(NodeSets.Kind.Addresses, 0, 5, _ => "a"), 1).Hash,
-            Is.EqualTo(SlotMap.Build(NodeSets.Build(NodeSets.Kind.Addresses, 0, 5), 1).Hash));
+            Is.EqualTo(SlotMap.Build(NodeSets.Build(NodeSets.Kind.Addresses, 0, 5), 1).Hash)
+        );
     }
 
     [Test]

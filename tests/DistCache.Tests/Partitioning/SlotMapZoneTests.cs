@@ -46,9 +46,14 @@ internal sealed class SlotMapZoneTests
             var zones = random.Next(1, 6);
             var replicaCount = random.Next(8);
             var slotMap = SlotMap.Build(
-                NodeSets.Build(NodeSets.Kind.Guids, random.Next(), nodes, _ => $"{random.Next(zones)}"), replicaCount);
+                NodeSets.Build(NodeSets.Kind.Guids, random.Next(), nodes, _ => $"{random.Next(zones)}"),
+                replicaCount
+            );
             Assert.That(
-                TableFacts.CopyImbalance(slotMap), Is.LessThanOrEqualTo(1.25), $"{nodes} nodes, {zones} zones, {replicaCount} replicas");
+                TableFacts.CopyImbalance(slotMap),
+                Is.LessThanOrEqualTo(1.25),
+                $"{nodes} nodes, {zones} zones, {replicaCount} replicas"
+            );
         }
     }
 
@@ -72,11 +77,13 @@ internal sealed class SlotMapZoneTests
     [Test]
     public void Build_OneNodeMoreInZonesOfEqualSize_MovesLittleMoreThanItsShare([Values(5, 29)] int count)
     {
-        var moved = Enumerable.Range(0, NodeSets.SetCount).Average(set =>
-        {
-            var nodes = NodeSets.Build(NodeSets.Kind.Addresses, set, count + 1, i => $"zone-{i % 3}");
-            return TableFacts.CopiesMoved(SlotMap.Build(nodes[..count], 1), SlotMap.Build(nodes, 1));
-        });
+        var moved = Enumerable
+            .Range(0, NodeSets.SetCount)
+            .Average(set =>
+            {
+                var nodes = NodeSets.Build(NodeSets.Kind.Addresses, set, count + 1, i => $"zone-{i % 3}");
+                return TableFacts.CopiesMoved(SlotMap.Build(nodes[..count], 1), SlotMap.Build(nodes, 1));
+            });
         Assert.That(moved, Is.LessThanOrEqualTo(1.10));
     }
 

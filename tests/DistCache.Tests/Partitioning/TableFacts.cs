@@ -61,8 +61,11 @@ internal static class TableFacts
     public static double SpreadOverZones(SlotMap slotMap)
     {
         var possible = Math.Min(slotMap.OwnerCount, slotMap.Nodes.Select(node => node.Zone).Distinct().Count());
-        var spread = Enumerable.Range(0, Slot.Count).Count(
-            slot => slotMap.Owners(new Slot(slot)).ToArray().Select(owner => slotMap.Nodes[owner].Zone).Distinct().Count() == possible);
+        var spread = Enumerable
+            .Range(0, Slot.Count)
+            .Count(slot =>
+                slotMap.Owners(new Slot(slot)).ToArray().Select(owner => slotMap.Nodes[owner].Zone).Distinct().Count() == possible
+            );
         return (double)spread / Slot.Count;
     }
 

@@ -46,7 +46,10 @@ internal sealed class DiskLogTests
         await (await SampleLog.BeginAsync(disk, time)).WriteAsync();
         var log = SampleLog.Create(disk, time);
         await log.OpenAsync();
-        Assert.That(async () => await log.ReadAsync(static (_, _) => throw new InvalidDataException(), static _ => { }), Throws.TypeOf<InvalidDataException>());
+        Assert.That(
+            async () => await log.ReadAsync(static (_, _) => throw new InvalidDataException(), static _ => { }),
+            Throws.TypeOf<InvalidDataException>()
+        );
         var hanging = new TaskCompletionSource();
         disk.Syncing = hanging.Task;
         log.Begin(SampleLog.Alive);

@@ -28,7 +28,8 @@ internal sealed class GoldenFileTests
     private static string Folder => Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Persistence", "Format1");
 
     [Test]
-    public async Task FilesOfVersion1_AreRead() => Assert.That(await SampleLog.ReadAsync(new MemoryDisk { Files = ReadGolden() }), Is.EqualTo(Expected));
+    public async Task FilesOfVersion1_AreRead() =>
+        Assert.That(await SampleLog.ReadAsync(new MemoryDisk { Files = ReadGolden() }), Is.EqualTo(Expected));
 
     /// <summary>A change of the format by mistake would show here first.</summary>
     [Test]

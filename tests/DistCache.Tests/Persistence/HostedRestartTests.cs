@@ -42,13 +42,15 @@ internal sealed class HostedRestartTests
         Assert.That(HasEntries("b"), Is.True);
         using var first = Build("a");
         var started = first.StartAsync(token);
-        var sessions = Task.WhenAll(Keys.Select(async key =>
-        {
-            if (await first.Services.Cache().GetAsync(key, token) is null)
+        var sessions = Task.WhenAll(
+            Keys.Select(async key =>
             {
-                await first.Services.Cache().SetStringAsync(key, "empty", token);
-            }
-        }));
+                if (await first.Services.Cache().GetAsync(key, token) is null)
+                {
+                    await first.Services.Cache().SetStringAsync(key, "empty", token);
+                }
+            })
+        );
         await WaitAsync(first.Services.Listens, token);
         await WaitForHealthAsync(first, HealthStatus.Unhealthy, "waits until the other members have started", token);
         Assert.That(sessions.IsCompleted, Is.False);
@@ -81,8 +83,14 @@ internal sealed class HostedRestartTests
         using var a = await StartAsync(Build("a"), token);
         using var b = await StartAsync(Build("b", a, configure: static options => options.Persistence.Folder = null), token);
         await WaitAsync(() => a.Services.View().Members.Length == 2, token);
-        await Assert.ThatAsync(() => SaveAsync(a, token), Throws.TypeOf<DistCacheUnavailableException>().With.Message.EndsWith("b: Persistence.Folder is not set."));
-        await Assert.ThatAsync(() => SaveAsync(b, token), Throws.TypeOf<DistCacheUnavailableException>().With.Message.EndsWith("saved: Persistence.Folder is not set."));
+        await Assert.ThatAsync(
+            () => SaveAsync(a, token),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.EndsWith("b: Persistence.Folder is not set.")
+        );
+        await Assert.ThatAsync(
+            () => SaveAsync(b, token),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.EndsWith("saved: Persistence.Folder is not set.")
+        );
     }
 
     [Test]
@@ -138,7 +146,12 @@ internal sealed class HostedRestartTests
     [TestCase("cut snapshot", "snapshot is damaged", HealthStatus.Healthy)]
     [TestCase("flipped", "is damaged at byte", HealthStatus.Healthy)]
     [TestCase("cut log", "Reading the entries", HealthStatus.Healthy)]
-    public async Task Node_WithAFaultyFolder_StartsAndSaysWhy_AndServesNothingWrong(string fault, string message, HealthStatus status, CancellationToken token)
+    public async Task Node_WithAFaultyFolder_StartsAndSaysWhy_AndServesNothingWrong(
+        string fault,
+        string message,
+        HealthStatus status,
+        CancellationToken token
+    )
     {
         using (var earlier = await StartAsync(Build("a"), token))
         {
@@ -150,11 +163,17 @@ internal sealed class HostedRestartTests
         Damage(FolderOf("a"), fault);
         using var other = fault == "shared" ? await StartAsync(Build("a"), token) : null;
         var log = new LineLogger();
-        using var host = await StartAsync(Build("a", log: log, configure: options => options.Cluster.Name = fault == "foreign" ? "other" : "shop"), token);
+        using var host = await StartAsync(
+            Build("a", log: log, configure: options => options.Cluster.Name = fault == "foreign" ? "other" : "shop"),
+            token
+        );
         var cache = host.Services.Cache();
         Assert.That(log.Lines, Has.Some.Contain(message));
         Assert.That((await host.Services.HealthAsync(token)).Status, Is.EqualTo(status));
-        Assert.That(await Task.WhenAll(Keys.Select(key => cache.GetStringAsync(key, token))), Is.EqualTo(Keys.Select(key => fault == "cut log" && key != Keys[0] ? key : null)));
+        Assert.That(
+            await Task.WhenAll(Keys.Select(key => cache.GetStringAsync(key, token))),
+            Is.EqualTo(Keys.Select(key => fault == "cut log" && key != Keys[0] ? key : null))
+        );
         await cache.SetStringAsync("new", "value", token);
         Assert.That(await cache.GetStringAsync("new", token), Is.EqualTo("value"));
     }
@@ -185,20 +204,36 @@ internal sealed class HostedRestartTests
         File.WriteAllBytes(file, bytes);
     }
 
-    private IHost Build(string name, IHost? seed = null, LineLogger? log = null, MemoryDisk? disk = null, TimeProvider? time = null, Action<DistCacheOptions>? configure = null) => BuildHost(
-        seed?.Services.Address(),
-        log,
-        options =>
-        {
-            (options.Cluster.Name, options.Cluster.NodeName, options.Persistence.Folder) = ("shop", name, FolderOf(name));
-            configure?.Invoke(options);
-        },
-        services => services.AddSingleton(provider => new Node(
-            provider.GetRequiredService<IOptions<DistCacheOptions>>(), time ?? TimeProvider.System, time ?? TimeProvider.System, provider.GetRequiredService<ILoggerFactory>(), disk: disk)));
+    private IHost Build(
+        string name,
+        IHost? seed = null,
+        LineLogger? log = null,
+        MemoryDisk? disk = null,
+        TimeProvider? time = null,
+        Action<DistCacheOptions>? configure = null
+    ) =>
+        BuildHost(
+            seed?.Services.Address(),
+            log,
+            options =>
+            {
+                (options.Cluster.Name, options.Cluster.NodeName, options.Persistence.Folder) = ("shop", name, FolderOf(name));
+                configure?.Invoke(options);
+            },
+            services =>
+                services.AddSingleton(provider => new Node(
+                    provider.GetRequiredService<IOptions<DistCacheOptions>>(),
+                    time ?? TimeProvider.System,
+                    time ?? TimeProvider.System,
+                    provider.GetRequiredService<ILoggerFactory>(),
+                    disk: disk
+                ))
+        );
 
     private string FolderOf(string name) => Path.Combine(_root.FullName, name);
 
-    private bool HasEntries(string name) => Directory.GetFiles(FolderOf(name), "0*").Any(static file => File.ReadAllBytes(file).AsSpan().IndexOf("session"u8) >= 0);
+    private bool HasEntries(string name) =>
+        Directory.GetFiles(FolderOf(name), "0*").Any(static file => File.ReadAllBytes(file).AsSpan().IndexOf("session"u8) >= 0);
 
     private static async Task<IHost> StartAsync(IHost host, CancellationToken token)
     {
@@ -206,17 +241,30 @@ internal sealed class HostedRestartTests
         return host;
     }
 
-    private static Task SaveAsync(IHost host, CancellationToken token) => host.Services.GetRequiredService<DistCacheCluster>().SaveAsync(token);
+    private static Task SaveAsync(IHost host, CancellationToken token) =>
+        host.Services.GetRequiredService<DistCacheCluster>().SaveAsync(token);
 
     private static async Task FillAsync(IHost[] hosts, CancellationToken token)
     {
-        await WaitAsync(() => hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Routing.Current.SlotMap.Nodes.Length == hosts.Length), token);
+        await WaitAsync(
+            () => hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Routing.Current.SlotMap.Nodes.Length == hosts.Length),
+            token
+        );
         await Task.WhenAll(Keys.Select(key => hosts[0].Services.Cache().SetStringAsync(key, key, token)));
     }
 
-    private static async Task WaitForHealthAsync(IHost host, HealthStatus status, string pattern, CancellationToken token, ManualTime? time = null)
+    private static async Task WaitForHealthAsync(
+        IHost host,
+        HealthStatus status,
+        string pattern,
+        CancellationToken token,
+        ManualTime? time = null
+    )
     {
-        while (await host.Services.HealthAsync(token) is var health && !(health.Status == status && Does.Match(pattern).ApplyTo(health.Description).IsSuccess))
+        while (
+            await host.Services.HealthAsync(token) is var health
+            && !(health.Status == status && Does.Match(pattern).ApplyTo(health.Description).IsSuccess)
+        )
         {
             time?.Advance(TimeSpan.FromSeconds(1));
             await Task.Delay(5, token);

@@ -53,9 +53,7 @@ internal sealed class MemoryDisk : IDisk
         return default;
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private sealed class OpenFile(MemoryDisk disk, string name) : IDiskFile
     {
@@ -78,8 +76,6 @@ internal sealed class MemoryDisk : IDisk
             return new(rest.Length);
         }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

@@ -13,7 +13,10 @@ internal sealed class RestartRuleTests
 
     [Test]
     public void MemberIsRunning_FilesDoNotCount() =>
-        Assert.That(Decide(File("a", 0, "a", "b"), [new StartStateReply(StartPhase.Finished, Name("b"), 0, [])]), Is.EqualTo(new RestartDecision(false, "b is running already and has the present entries")));
+        Assert.That(
+            Decide(File("a", 0, "a", "b"), [new StartStateReply(StartPhase.Finished, Name("b"), 0, [])]),
+            Is.EqualTo(new RestartDecision(false, "b is running already and has the present entries"))
+        );
 
     [Test]
     public void MemberIsMissing_IsWaitedFor_ThenMoreThanHalfAreEnough()
@@ -22,7 +25,11 @@ internal sealed class RestartRuleTests
         Assert.That(Decide(File("a", 0, "a", "b", "c"), others).Counts, Is.Null);
         Assert.That(Decide(File("a", 0, "a", "b", "c"), others, isTimeUp: true).Counts, Is.True);
         Assert.That(Decide(File("a", 0, "a", "b"), [], isTimeUp: true).Counts, Is.False, "Half of them are not enough.");
-        Assert.That(Decide(File("a", 0, "a", "b", "c"), [File("b", 0, "a", "b", "c") with { Phase = StartPhase.Reading }]).Counts, Is.True, "The other one has decided.");
+        Assert.That(
+            Decide(File("a", 0, "a", "b", "c"), [File("b", 0, "a", "b", "c") with { Phase = StartPhase.Reading }]).Counts,
+            Is.True,
+            "The other one has decided."
+        );
     }
 
     /// <summary>It may have gone on after this node, and removed entries that this one still has.</summary>
@@ -42,11 +49,19 @@ internal sealed class RestartRuleTests
     /// <summary>It went on for a minute after the others, and removed entries that they still have.</summary>
     [Test]
     public void FilesThatEndEarlier_ThanThoseOfAMemberThatStartsEmpty_DoNotCount() =>
-        Assert.That(Decide(File("a", 60, "a", "b", "c"), [File("b", 60, "a", "b", "c"), File("c", 0, "c", "d", "e") with { Phase = StartPhase.Empty }], isTimeUp: true).Counts, Is.False);
+        Assert.That(
+            Decide(
+                File("a", 60, "a", "b", "c"),
+                [File("b", 60, "a", "b", "c"), File("c", 0, "c", "d", "e") with { Phase = StartPhase.Empty }],
+                isTimeUp: true
+            ).Counts,
+            Is.False
+        );
 
     /// <summary>The member names another one that this node has forgotten, and that may have later entries.</summary>
     [Test]
-    public void MissingMember_ThatOnlyAnotherFileNames_IsWaitedFor() => Assert.That(Decide(File("a", 0, "a", "b"), [File("b", 0, "a", "b", "c")]).Counts, Is.Null);
+    public void MissingMember_ThatOnlyAnotherFileNames_IsWaitedFor() =>
+        Assert.That(Decide(File("a", 0, "a", "b"), [File("b", 0, "a", "b", "c")]).Counts, Is.Null);
 
     [TestCase(49, true)]
     [TestCase(50, false)]
@@ -64,12 +79,18 @@ internal sealed class RestartRuleTests
     /// <summary>Without Cluster.NodeName containers often have other addresses, and so other names, after a restart.</summary>
     [Test]
     public void NodesWithNewNames_AreKnownByThoseInTheirFiles() =>
-        Assert.That(RestartRule.Decide(Name("x"), File("a", 0, "a", "b"), [(Name("y"), File("b", 0, "a", "b"))], isTimeUp: false).Counts, Is.True);
+        Assert.That(
+            RestartRule.Decide(Name("x"), File("a", 0, "a", "b"), [(Name("y"), File("b", 0, "a", "b"))], isTimeUp: false).Counts,
+            Is.True
+        );
 
     [Test]
     public void MemberThatHasNotAnswered_OrStillChecksItsFiles_IsWaitedFor([Values] bool hasAnswered)
     {
-        (NodeName, StartStateReply?)[] others = [(Name("b"), hasAnswered ? new StartStateReply(StartPhase.Deciding, Name("b"), 0, []) : null)];
+        (NodeName, StartStateReply?)[] others =
+        [
+            (Name("b"), hasAnswered ? new StartStateReply(StartPhase.Deciding, Name("b"), 0, []) : null),
+        ];
         Assert.That(RestartRule.Decide(Name("a"), File("a", 0, "a"), others, isTimeUp: false).Counts, Is.Null);
         Assert.That(RestartRule.Decide(Name("a"), File("a", 0, "a"), others, isTimeUp: true).Counts, Is.True);
     }

@@ -15,11 +15,30 @@ internal static class SampleLog
     /// <summary>What a running node says of itself and the others.</summary>
     public static (string Self, IReadOnlyCollection<string> Members) Alive() => ("a", ["a", "b-ä"]);
 
-    public static DiskLog Create(IDisk disk, ManualTime? time = null, Func<IEnumerable<ReadOnlyMemory<byte>>>? snapshot = null, ILogger? logger = null, string cluster = Cluster) =>
-        new(disk, time ?? new ManualTime(), new Random(1), cluster, "Shop.Web", snapshot ?? (static () => []), logger ?? NullLogger.Instance);
+    public static DiskLog Create(
+        IDisk disk,
+        ManualTime? time = null,
+        Func<IEnumerable<ReadOnlyMemory<byte>>>? snapshot = null,
+        ILogger? logger = null,
+        string cluster = Cluster
+    ) =>
+        new(
+            disk,
+            time ?? new ManualTime(),
+            new Random(1),
+            cluster,
+            "Shop.Web",
+            snapshot ?? (static () => []),
+            logger ?? NullLogger.Instance
+        );
 
     /// <summary>Opens a log that has finished its start.</summary>
-    public static async Task<DiskLog> BeginAsync(IDisk disk, ManualTime? time = null, Func<IEnumerable<ReadOnlyMemory<byte>>>? snapshot = null, ILogger? logger = null)
+    public static async Task<DiskLog> BeginAsync(
+        IDisk disk,
+        ManualTime? time = null,
+        Func<IEnumerable<ReadOnlyMemory<byte>>>? snapshot = null,
+        ILogger? logger = null
+    )
     {
         var log = Create(disk, time, snapshot, logger);
         await log.OpenAsync();
@@ -27,10 +46,24 @@ internal static class SampleLog
         return log;
     }
 
-    public static void Set(IEntryJournal journal, string key, string value, ulong clock, Expiration? expiration = null, bool isTombstone = false) => journal.Stored(
-        Encoding.UTF8.GetBytes(key),
-        new EntryInfo(new EntryVersion(clock, 7), expiration ?? Expiration.None, 5_000, isTombstone ? EntryFlags.Tombstone : EntryFlags.None),
-        new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(value)));
+    public static void Set(
+        IEntryJournal journal,
+        string key,
+        string value,
+        ulong clock,
+        Expiration? expiration = null,
+        bool isTombstone = false
+    ) =>
+        journal.Stored(
+            Encoding.UTF8.GetBytes(key),
+            new EntryInfo(
+                new EntryVersion(clock, 7),
+                expiration ?? Expiration.None,
+                5_000,
+                isTombstone ? EntryFlags.Tombstone : EntryFlags.None
+            ),
+            new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(value))
+        );
 
     /// <summary>One line for each record that a new process finds; null if the files do not count.</summary>
     public static async Task<string[]?> ReadAsync(IDisk disk, ILogger? logger = null, string cluster = Cluster)

@@ -21,15 +21,17 @@ internal sealed class NodeNameTests
     [TestCase("a\u001F")]
     [TestCase("a\u007F")]
     [TestCase("a\u0085b")]
-    public void TryParse_EmptyOrWithControlCharacters_IsRefused(string? value) =>
-        Assert.That(NodeName.TryParse(value, out _), Is.False);
+    public void TryParse_EmptyOrWithControlCharacters_IsRefused(string? value) => Assert.That(NodeName.TryParse(value, out _), Is.False);
 
     [TestCase(NodeName.MaximumBytes, true)]
     [TestCase(NodeName.MaximumBytes + 1, false)]
     public void TryParse_Length_IsCountedInBytes(int bytes, bool isValid)
     {
         Assert.That(NodeName.TryParse(new string('n', bytes), out _), Is.EqualTo(isValid));
-        Assert.That(NodeName.TryParse("n" + new string('é', bytes / 2) + new string('n', bytes % 2 == 0 ? 1 : 0), out _), Is.EqualTo(isValid));
+        Assert.That(
+            NodeName.TryParse("n" + new string('é', bytes / 2) + new string('n', bytes % 2 == 0 ? 1 : 0), out _),
+            Is.EqualTo(isValid)
+        );
     }
 
     // It would reach a peer as another name than its own.

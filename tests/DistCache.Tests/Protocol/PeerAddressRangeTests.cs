@@ -33,5 +33,6 @@ internal sealed class PeerAddressRangeTests
     public void TryParse_Malformed_IsRefused(string? text) => Assert.That(PeerAddressRange.TryParse(text, out _), Is.False);
 
     [Test]
-    public void ToString_OfOnePortWrittenAsARange_IsAnAddress() => Assert.That(PeerAddressRange.Parse("host:7600-7600").ToString(), Is.EqualTo("host:7600"));
+    public void ToString_OfOnePortWrittenAsARange_IsAnAddress() =>
+        Assert.That(PeerAddressRange.Parse("host:7600-7600").ToString(), Is.EqualTo("host:7600"));
 }

@@ -61,7 +61,8 @@ internal sealed class PeerAddressTests
     public void Parse_Malformed_SaysWhatWasGotAndWhatIsExpected() =>
         Assert.That(
             () => PeerAddress.Parse("::1:7600"),
-            Throws.TypeOf<FormatException>().With.Message.Contains("\"::1:7600\"").And.Message.Contains("host:port"));
+            Throws.TypeOf<FormatException>().With.Message.Contains("\"::1:7600\"").And.Message.Contains("host:port")
+        );
 
     [Test]
     public void ToString_OfDefault_DoesNotThrow() => Assert.That(default(PeerAddress).ToString(), Is.EqualTo(":0"));

@@ -19,7 +19,10 @@ internal static class ControlCodec
     public static PeerFault ReadFault(MessageHead head, ref MessagePackReader reader)
     {
         var extra = head.FieldsAfter(2);
-        var fault = new PeerFault((FaultKind)reader.ReadUpTo((ulong)FaultKind.NotListening), DistCache.Transport.LogSanitizer.Clean(reader.ReadString(WireLimits.ReasonBytes)));
+        var fault = new PeerFault(
+            (FaultKind)reader.ReadUpTo((ulong)FaultKind.NotListening),
+            DistCache.Transport.LogSanitizer.Clean(reader.ReadString(WireLimits.ReasonBytes))
+        );
         reader.Finish(extra);
         return fault;
     }
@@ -46,7 +49,11 @@ internal static class ControlCodec
     public static Chunk ReadChunk(MessageHead head, ref MessagePackReader reader)
     {
         var extra = head.FieldsAfter(3);
-        var chunk = new Chunk((int)reader.ReadUpTo(WireLimits.MaximumMessageBytes), reader.ReadInt32(), reader.ReadBinary(PeerLimits.ChunkBytes));
+        var chunk = new Chunk(
+            (int)reader.ReadUpTo(WireLimits.MaximumMessageBytes),
+            reader.ReadInt32(),
+            reader.ReadBinary(PeerLimits.ChunkBytes)
+        );
         reader.Finish(extra);
         return chunk;
     }
@@ -81,7 +88,8 @@ internal static class ControlCodec
             throw new RefusalException(
                 GrpcStatus.FailedPrecondition,
                 "protocol",
-                $"The protocol version {protocol}, where {WireLimits.ProtocolVersion} is spoken.");
+                $"The protocol version {protocol}, where {WireLimits.ProtocolVersion} is spoken."
+            );
         }
 
         var extra = head.FieldsAfter(7);
@@ -92,7 +100,8 @@ internal static class ControlCodec
             reader.ReadBinary(Hello.NonceBytes).ToArray(),
             head.Clock,
             (PeerChannel)reader.ReadUpTo((ulong)PeerChannel.Bulk),
-            reader.ReadBoolean());
+            reader.ReadBoolean()
+        );
         reader.Finish(extra);
         return hello.Nonce.Length == Hello.NonceBytes
             ? hello
@@ -115,7 +124,8 @@ internal static class ControlCodec
             throw new RefusalException(
                 GrpcStatus.Unauthenticated,
                 "secret",
-                $"A message of kind {(uint)head.Kind}, where the proof of the shared secret (3) is expected.");
+                $"A message of kind {(uint)head.Kind}, where the proof of the shared secret (3) is expected."
+            );
         }
 
         var extra = head.FieldsAfter(1);

@@ -22,7 +22,12 @@ internal static class DataCodec
     {
         var extra = head.FieldsAfter(5);
         var request = new ReadRequest(
-            ElementCodec.ReadKey(ref reader), reader.ReadUInt64(), reader.ReadBoolean(), reader.ReadBoolean(), reader.ReadBoolean());
+            ElementCodec.ReadKey(ref reader),
+            reader.ReadUInt64(),
+            reader.ReadBoolean(),
+            reader.ReadBoolean(),
+            reader.ReadBoolean()
+        );
         reader.Finish(extra);
         return request;
     }
@@ -56,7 +61,11 @@ internal static class DataCodec
         var value = ElementCodec.ReadValue(ref reader);
         var holders = ReadHolders(ref reader);
         reader.Finish(extra);
-        return new ReadReply(outcome, standing, table, version, remaining, value) { Loan = value.IsEmpty ? null : lender.Lend(), Holders = holders };
+        return new ReadReply(outcome, standing, table, version, remaining, value)
+        {
+            Loan = value.IsEmpty ? null : lender.Lend(),
+            Holders = holders,
+        };
     }
 
     private static IReadOnlyList<PeerAddress> ReadHolders(ref MessagePackReader reader)
@@ -101,7 +110,8 @@ internal static class DataCodec
             ElementCodec.ReadValue(ref reader),
             (WriteAck)reader.ReadUpTo((ulong)WriteAck.All),
             reader.ReadUInt64(),
-            reader.ReadBoolean());
+            reader.ReadBoolean()
+        );
         reader.Finish(extra);
         return request;
     }
@@ -120,7 +130,11 @@ internal static class DataCodec
     {
         var extra = head.FieldsAfter(4);
         var reply = new WriteReply(
-            (WriteOutcome)reader.ReadUpTo((ulong)WriteOutcome.TooFewMembers), reader.ReadUInt64(), reader.ReadInt32(), reader.ReadInt32());
+            (WriteOutcome)reader.ReadUpTo((ulong)WriteOutcome.TooFewMembers),
+            reader.ReadUInt64(),
+            reader.ReadInt32(),
+            reader.ReadInt32()
+        );
         reader.Finish(extra);
         return reply;
     }
@@ -155,7 +169,10 @@ internal static class DataCodec
     {
         var extra = head.FieldsAfter(3);
         var reply = new ReplicateReply(
-            (ReplicateOutcome)reader.ReadUpTo((ulong)ReplicateOutcome.Refused), ElementCodec.ReadVersion(ref reader), reader.ReadUInt64());
+            (ReplicateOutcome)reader.ReadUpTo((ulong)ReplicateOutcome.Refused),
+            ElementCodec.ReadVersion(ref reader),
+            reader.ReadUInt64()
+        );
         reader.Finish(extra);
         return reply;
     }

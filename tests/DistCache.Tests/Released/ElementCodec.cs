@@ -70,7 +70,8 @@ internal static class ElementCodec
             ReadVersion(ref reader),
             ReadRemaining(ref reader),
             (EntryFlags)reader.ReadUpTo(byte.MaxValue),
-            ReadValue(ref reader));
+            ReadValue(ref reader)
+        );
         reader.Skip(extra);
         return entry;
     }

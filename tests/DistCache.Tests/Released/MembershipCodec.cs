@@ -53,7 +53,10 @@ internal static class MembershipCodec
     {
         var extra = head.FieldsAfter(3);
         var request = new IndirectProbeRequest(
-            ElementCodec.ReadIdentity(ref reader), ElementCodec.ReadAddress(ref reader), ReadMembers(ref reader));
+            ElementCodec.ReadIdentity(ref reader),
+            ElementCodec.ReadAddress(ref reader),
+            ReadMembers(ref reader)
+        );
         reader.Finish(extra);
         return request;
     }
@@ -122,7 +125,8 @@ internal static class MembershipCodec
             reader.ReadString(MaximumZoneBytes),
             (int)reader.ReadUpTo(byte.MaxValue),
             ReadAccuser(ref reader),
-            (int)reader.ReadUpTo(int.MaxValue));
+            (int)reader.ReadUpTo(int.MaxValue)
+        );
         if (extra > 0)
         {
             // Nodes from before it was told end here.

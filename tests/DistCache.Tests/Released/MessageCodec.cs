@@ -103,22 +103,23 @@ internal static class MessageCodec
     }
 
     /// <summary>Null for a kind that this version does not know.</summary>
-    public static PeerRequest? DecodeRequest(MessageHead head, ref MessagePackReader reader) => head.Kind switch
-    {
-        MessageKind.Read => DataCodec.ReadRead(head, ref reader),
-        MessageKind.Write => DataCodec.ReadWrite(head, ref reader),
-        MessageKind.Replicate => DataCodec.ReadReplicate(head, ref reader),
-        MessageKind.Touch => DataCodec.ReadTouch(head, ref reader),
-        MessageKind.Probe => MembershipCodec.ReadProbe(head, ref reader),
-        MessageKind.IndirectProbe => MembershipCodec.ReadIndirectProbe(head, ref reader),
-        MessageKind.Gossip => new GossipRequest(MembershipCodec.ReadMembersOnly(head, ref reader)),
-        MessageKind.Exchange => new ExchangeRequest(MembershipCodec.ReadMembersOnly(head, ref reader)),
-        MessageKind.Holdings => TakeoverCodec.ReadHoldings(head, ref reader),
-        MessageKind.Transfer => TakeoverCodec.ReadTransfer(head, ref reader),
-        MessageKind.Compare => TakeoverCodec.ReadCompare(head, ref reader),
-        MessageKind.Digest => TakeoverCodec.ReadDigest(head, ref reader),
-        _ => null,
-    };
+    public static PeerRequest? DecodeRequest(MessageHead head, ref MessagePackReader reader) =>
+        head.Kind switch
+        {
+            MessageKind.Read => DataCodec.ReadRead(head, ref reader),
+            MessageKind.Write => DataCodec.ReadWrite(head, ref reader),
+            MessageKind.Replicate => DataCodec.ReadReplicate(head, ref reader),
+            MessageKind.Touch => DataCodec.ReadTouch(head, ref reader),
+            MessageKind.Probe => MembershipCodec.ReadProbe(head, ref reader),
+            MessageKind.IndirectProbe => MembershipCodec.ReadIndirectProbe(head, ref reader),
+            MessageKind.Gossip => new GossipRequest(MembershipCodec.ReadMembersOnly(head, ref reader)),
+            MessageKind.Exchange => new ExchangeRequest(MembershipCodec.ReadMembersOnly(head, ref reader)),
+            MessageKind.Holdings => TakeoverCodec.ReadHoldings(head, ref reader),
+            MessageKind.Transfer => TakeoverCodec.ReadTransfer(head, ref reader),
+            MessageKind.Compare => TakeoverCodec.ReadCompare(head, ref reader),
+            MessageKind.Digest => TakeoverCodec.ReadDigest(head, ref reader),
+            _ => null,
+        };
 
     /// <summary>Null for a kind that this version does not know, or that is no reply.</summary>
     /// <param name="head">What <paramref name="reader"/> has read so far.</param>
@@ -126,58 +127,66 @@ internal static class MessageCodec
     /// <param name="message">The whole message.</param>
     /// <param name="lender">What holds the message: values may be left in it until the reply is released.</param>
     public static PeerReply? DecodeReply(
-        MessageHead head, ref MessagePackReader reader, ReadOnlyMemory<byte> message, ReceiveBuffer lender) => head.Kind switch
-    {
-        MessageKind.ReadReply => DataCodec.ReadReadReply(head, ref reader, lender),
-        MessageKind.WriteReply => DataCodec.ReadWriteReply(head, ref reader),
-        MessageKind.ReplicateReply => DataCodec.ReadReplicateReply(head, ref reader),
-        MessageKind.Done => ControlCodec.ReadDone(head, ref reader),
-        MessageKind.Fault => ControlCodec.ReadFault(head, ref reader),
-        MessageKind.ProbeReply => new ProbeReply(MembershipCodec.ReadMembersOnly(head, ref reader)),
-        MessageKind.IndirectProbeReply => MembershipCodec.ReadIndirectProbeReply(head, ref reader),
-        MessageKind.ExchangeReply => new ExchangeReply(MembershipCodec.ReadMembersOnly(head, ref reader)),
-        MessageKind.HoldingsReply => TakeoverCodec.ReadHoldingsReply(head, ref reader),
-        MessageKind.TransferReply => TakeoverCodec.ReadTransferReply(head, ref reader, lender),
-        MessageKind.CompareReply => TakeoverCodec.ReadCompareReply(head, ref reader),
-        MessageKind.DigestReply => TakeoverCodec.ReadDigestReply(head, ref reader),
-        _ => null,
-    };
+        MessageHead head,
+        ref MessagePackReader reader,
+        ReadOnlyMemory<byte> message,
+        ReceiveBuffer lender
+    ) =>
+        head.Kind switch
+        {
+            MessageKind.ReadReply => DataCodec.ReadReadReply(head, ref reader, lender),
+            MessageKind.WriteReply => DataCodec.ReadWriteReply(head, ref reader),
+            MessageKind.ReplicateReply => DataCodec.ReadReplicateReply(head, ref reader),
+            MessageKind.Done => ControlCodec.ReadDone(head, ref reader),
+            MessageKind.Fault => ControlCodec.ReadFault(head, ref reader),
+            MessageKind.ProbeReply => new ProbeReply(MembershipCodec.ReadMembersOnly(head, ref reader)),
+            MessageKind.IndirectProbeReply => MembershipCodec.ReadIndirectProbeReply(head, ref reader),
+            MessageKind.ExchangeReply => new ExchangeReply(MembershipCodec.ReadMembersOnly(head, ref reader)),
+            MessageKind.HoldingsReply => TakeoverCodec.ReadHoldingsReply(head, ref reader),
+            MessageKind.TransferReply => TakeoverCodec.ReadTransferReply(head, ref reader, lender),
+            MessageKind.CompareReply => TakeoverCodec.ReadCompareReply(head, ref reader),
+            MessageKind.DigestReply => TakeoverCodec.ReadDigestReply(head, ref reader),
+            _ => null,
+        };
 
     /// <summary>A kind that this version knows and that answers a request.</summary>
     public static bool IsReply(MessageKind kind) => (uint)kind < (uint)Replies.Length && Replies[(uint)kind];
 
     /// <summary>The kind of reply that answers <paramref name="request"/>, if it is not a fault.</summary>
-    public static MessageKind ReplyKindOf(PeerRequest request) => request switch
-    {
-        ReadRequest => MessageKind.ReadReply,
-        WriteRequest => MessageKind.WriteReply,
-        ReplicateRequest => MessageKind.ReplicateReply,
-        TouchRequest => MessageKind.Done,
-        ProbeRequest or GossipRequest => MessageKind.ProbeReply,
-        IndirectProbeRequest => MessageKind.IndirectProbeReply,
-        ExchangeRequest => MessageKind.ExchangeReply,
-        SlotInventoryRequest => MessageKind.HoldingsReply,
-        TransferRequest => MessageKind.TransferReply,
-        CompareRequest => MessageKind.CompareReply,
-        DigestRequest => MessageKind.DigestReply,
-        _ => throw new ArgumentException($"{request.GetType().Name} has no form on the wire.", nameof(request)),
-    };
+    public static MessageKind ReplyKindOf(PeerRequest request) =>
+        request switch
+        {
+            ReadRequest => MessageKind.ReadReply,
+            WriteRequest => MessageKind.WriteReply,
+            ReplicateRequest => MessageKind.ReplicateReply,
+            TouchRequest => MessageKind.Done,
+            ProbeRequest or GossipRequest => MessageKind.ProbeReply,
+            IndirectProbeRequest => MessageKind.IndirectProbeReply,
+            ExchangeRequest => MessageKind.ExchangeReply,
+            SlotInventoryRequest => MessageKind.HoldingsReply,
+            TransferRequest => MessageKind.TransferReply,
+            CompareRequest => MessageKind.CompareReply,
+            DigestRequest => MessageKind.DigestReply,
+            _ => throw new ArgumentException($"{request.GetType().Name} has no form on the wire.", nameof(request)),
+        };
 
     /// <summary>The value that a request carries, if it does.</summary>
-    public static ReadOnlyMemory<byte> ValueOf(PeerRequest request) => request switch
-    {
-        WriteRequest write => write.Value,
-        ReplicateRequest replicate => replicate.Entry.Value,
-        _ => default,
-    };
+    public static ReadOnlyMemory<byte> ValueOf(PeerRequest request) =>
+        request switch
+        {
+            WriteRequest write => write.Value,
+            ReplicateRequest replicate => replicate.Entry.Value,
+            _ => default,
+        };
 
     /// <summary>About what the request weighs among those in flight: its key and value.</summary>
-    public static int WeightOf(PeerRequest request) => request switch
-    {
-        WriteRequest write => write.Key.Length + write.Value.Length,
-        ReplicateRequest replicate => replicate.Entry.Key.Length + replicate.Entry.Value.Length,
-        _ => 0,
-    };
+    public static int WeightOf(PeerRequest request) =>
+        request switch
+        {
+            WriteRequest write => write.Key.Length + write.Value.Length,
+            ReplicateRequest replicate => replicate.Entry.Key.Length + replicate.Entry.Value.Length,
+            _ => 0,
+        };
 
     /// <summary>All odd kinds but the notes about the lane itself.</summary>
     private static bool[] FindReplies()

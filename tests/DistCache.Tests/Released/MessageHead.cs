@@ -26,7 +26,10 @@ internal readonly record struct MessageHead(MessageKind Kind, uint Id, ulong Clo
     }
 
     /// <summary>How many fields follow the <paramref name="known"/> ones.</summary>
-    public int FieldsAfter(int known) => Fields >= known
-        ? Fields - known
-        : throw RefusalException.Malformed($"A message of kind {(uint)Kind} with {Fields} fields, where at least {known} are expected.");
+    public int FieldsAfter(int known) =>
+        Fields >= known
+            ? Fields - known
+            : throw RefusalException.Malformed(
+                $"A message of kind {(uint)Kind} with {Fields} fields, where at least {known} are expected."
+            );
 }

@@ -85,9 +85,7 @@ internal ref struct MessagePackReader(ReadOnlyMemory<byte> message)
     public ulong ReadUpTo(ulong maximum)
     {
         var value = ReadUInt64();
-        return value <= maximum
-            ? value
-            : throw RefusalException.Malformed($"The integer {value}, where at most {maximum} is allowed.");
+        return value <= maximum ? value : throw RefusalException.Malformed($"The integer {value}, where at most {maximum} is allowed.");
     }
 
     public uint ReadUInt32() => (uint)ReadUpTo(uint.MaxValue);

@@ -176,7 +176,9 @@ internal static class TakeoverCodec
         var digests = new long[slots.Count];
         if (bytes.Length != digests.Length * sizeof(long))
         {
-            throw RefusalException.Malformed($"{bytes.Length} bytes of digests for {digests.Length} slots, where {sizeof(long)} each are expected.");
+            throw RefusalException.Malformed(
+                $"{bytes.Length} bytes of digests for {digests.Length} slots, where {sizeof(long)} each are expected."
+            );
         }
 
         for (var i = 0; i < digests.Length; i++)

@@ -19,9 +19,7 @@ internal sealed class InMemoryCluster : IDisposable
     private readonly Dictionary<PeerAddress, InMemoryNode> _byAddress = [];
 
     public InMemoryCluster(params string[] names)
-        : this(new ReplicationOptions(), names)
-    {
-    }
+        : this(new ReplicationOptions(), names) { }
 
     public InMemoryCluster(ReplicationOptions options, params string[] names)
     {
@@ -112,7 +110,12 @@ internal sealed class InMemoryCluster : IDisposable
         return slotMap.Owners(Slot.Of(key)).ToArray().Select(index => this[slotMap.Nodes[index].Name]);
     }
 
-    public async ValueTask<PeerReply> DeliverAsync(InMemoryNode from, PeerAddress to, PeerRequest request, CancellationToken cancellationToken)
+    public async ValueTask<PeerReply> DeliverAsync(
+        InMemoryNode from,
+        PeerAddress to,
+        PeerRequest request,
+        CancellationToken cancellationToken
+    )
     {
         var target = _byAddress[to];
         if (Hold(from, target, request) is { } hold)
@@ -133,7 +136,13 @@ internal sealed class InMemoryCluster : IDisposable
         if (KeepsDelivered)
         {
             // A copy: whoever asks uses the object, or the bytes that it refers to, again.
-            Delivered.Add((from.Identity.Name, target.Identity.Name, request is ReplicateRequest copy ? copy with { Entry = CopyOf(copy.Entry) } : request with { }));
+            Delivered.Add(
+                (
+                    from.Identity.Name,
+                    target.Identity.Name,
+                    request is ReplicateRequest copy ? copy with { Entry = CopyOf(copy.Entry) } : request with { }
+                )
+            );
         }
 
         target.Clock.TryMerge(from.Clock.Current);
@@ -168,8 +177,21 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
         Identity = identity;
         Store = new EntryStore(64 << 20, Eviction.Lru, cluster.Time, tombstoneLifetime: cluster.Options.TombstoneLifetime);
         Clock = new HybridClock(cluster.Time);
-        Engine = new CacheEngine(ViewOf([this], _ => MemberState.Alive), Store, this, Clock, cluster.Time, cluster.Time, new Random((int)identity.Incarnation), cluster.Options, NullLogger.Instance, static () => { }, static () => false,
-            (peer, token) => Exchange(peer, token), reason => Unanswered(reason));
+        Engine = new CacheEngine(
+            ViewOf([this], _ => MemberState.Alive),
+            Store,
+            this,
+            Clock,
+            cluster.Time,
+            cluster.Time,
+            new Random((int)identity.Incarnation),
+            cluster.Options,
+            NullLogger.Instance,
+            static () => { },
+            static () => false,
+            (peer, token) => Exchange(peer, token),
+            reason => Unanswered(reason)
+        );
         Engine.Start();
         if (isOpen)
         {
@@ -203,23 +225,35 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     public CacheEngine Engine { get; }
 
     public DistCacheCluster AsSeenByUsers() =>
-        new(Engine, new MessageBus(Engine, _cluster.Time, _cluster.Options.Timeout, NullLogger.Instance), static _ => default, NullLogger.Instance);
+        new(
+            Engine,
+            new MessageBus(Engine, _cluster.Time, _cluster.Options.Timeout, NullLogger.Instance),
+            static _ => default,
+            NullLogger.Instance
+        );
 
     /// <summary>Takes a view in which these members are settled, in these states.</summary>
     public void See(IReadOnlyCollection<InMemoryNode> settled, Func<InMemoryNode, MemberState> stateOf) =>
         Engine.Routing.Update(ViewOf(settled, stateOf));
 
     /// <summary>Takes a view in which one member is leaving, or is in another state, and the others own everything.</summary>
-    public void SeeLeaving(IReadOnlyCollection<InMemoryNode> settled, InMemoryNode leaver, MemberState state = MemberState.Leaving) => See(settled, [leaver], state);
+    public void SeeLeaving(IReadOnlyCollection<InMemoryNode> settled, InMemoryNode leaver, MemberState state = MemberState.Leaving) =>
+        See(settled, [leaver], state);
 
     /// <summary>Takes a view in which some count for the table and others, in this state, do not.</summary>
-    public void See(IReadOnlyCollection<InMemoryNode> settled, IReadOnlyCollection<InMemoryNode> aside, MemberState state) => See(settled, aside, _ => state);
+    public void See(IReadOnlyCollection<InMemoryNode> settled, IReadOnlyCollection<InMemoryNode> aside, MemberState state) =>
+        See(settled, aside, _ => state);
 
-    public void See(IReadOnlyCollection<InMemoryNode> settled, IReadOnlyCollection<InMemoryNode> aside, Func<InMemoryNode, MemberState> stateOf)
+    public void See(
+        IReadOnlyCollection<InMemoryNode> settled,
+        IReadOnlyCollection<InMemoryNode> aside,
+        Func<InMemoryNode, MemberState> stateOf
+    )
     {
         var names = aside.Select(static node => node.Identity.Name).ToHashSet();
-        var members = ViewOf([.. settled, .. aside], node => names.Contains(node.Identity.Name) ? stateOf(node) : MemberState.Alive).Members
-            .Select(member => member with { IsSettled = !names.Contains(member.Name) }).ToList();
+        var members = ViewOf([.. settled, .. aside], node => names.Contains(node.Identity.Name) ? stateOf(node) : MemberState.Alive)
+            .Members.Select(member => member with { IsSettled = !names.Contains(member.Name) })
+            .ToList();
         Engine.Routing.Update(new MembershipView(members.First(member => member.Name == Identity.Name), [.. members]));
     }
 
@@ -300,7 +334,9 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
         var members = settled
             .OrderBy(node => node.Identity.Name)
             .Select(node => new Member(
-                new MemberRecord(node.Identity, node.Refutation, stateOf(node), node.Address, "", _cluster.Options.ReplicaCount), IsSettled: true))
+                new MemberRecord(node.Identity, node.Refutation, stateOf(node), node.Address, "", _cluster.Options.ReplicaCount),
+                IsSettled: true
+            ))
             .ToList();
         return new MembershipView(members.First(member => member.Name == Identity.Name), [.. members]);
     }

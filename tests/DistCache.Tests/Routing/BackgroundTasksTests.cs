@@ -14,7 +14,9 @@ public sealed class BackgroundTasksTests
     public async Task Round_ThatFails_IsFollowedByTheNext()
     {
         var time = new ManualTime();
-        var running = new BackgroundTasks(time, NullLogger.Instance).RepeatAsync("a part", TimeSpan.FromSeconds(1), Fail, () => _rounds == 3);
+        var running = new BackgroundTasks(time, NullLogger.Instance).RepeatAsync("a part", TimeSpan.FromSeconds(1), Fail, () =>
+            _rounds == 3
+        );
         time.Advance(TimeSpan.FromSeconds(2));
         Assert.That(running.IsCompleted, Is.False);
         time.Advance(TimeSpan.FromSeconds(1));
@@ -67,7 +69,8 @@ public sealed class BackgroundTasksTests
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private void StartAndForget() => _ = new BackgroundTasks(new ManualTime(), NullLogger.Instance).RepeatAsync("a part", TimeSpan.FromSeconds(1), Run);
+    private void StartAndForget() =>
+        _ = new BackgroundTasks(new ManualTime(), NullLogger.Instance).RepeatAsync("a part", TimeSpan.FromSeconds(1), Run);
 
     private Task Run()
     {

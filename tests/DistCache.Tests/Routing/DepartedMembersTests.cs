@@ -48,7 +48,13 @@ public sealed class DepartedMembersTests
     public void Absence_ToldWithoutALifetime_IsTakenForOneOfTheSame()
     {
         var hearer = Of(1);
-        hearer.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Away, 60_000)], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Dead));
+        hearer.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Away, 60_000)], IsWhole: true),
+            _time.GetTimestamp(),
+            RoutingOf(),
+            ViewOf(MemberState.Dead)
+        );
         Live(TimeSpan.FromSeconds(50), hearer);
         Assert.That(hearer.Report(Self).Missing.Single().IsTooLate, Is.False);
         Live(TimeSpan.FromSeconds(11), hearer);
@@ -60,7 +66,13 @@ public sealed class DepartedMembersTests
     public void Lifetime_ThatIsShorterThanAllowed_IsNotBelieved()
     {
         var hearer = Of(1);
-        hearer.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true, TimeSpan.FromSeconds(1)), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive));
+        hearer.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true, TimeSpan.FromSeconds(1)),
+            _time.GetTimestamp(),
+            RoutingOf(),
+            ViewOf(MemberState.Alive)
+        );
         Assert.That(hearer.Report(Self).TombstoneLifetime, Is.EqualTo(TimeSpan.FromHours(1)));
     }
 
@@ -88,15 +100,32 @@ public sealed class DepartedMembersTests
         Assert.That(absences.IsDataPossiblyStale, Is.True);
         Assert.That(absences.Report(Self).Missing, Is.EqualTo(new[] { new DepartedMember(Self, 0) }), "it names itself");
 
-        Assert.That(absences.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive)), Is.True);
+        Assert.That(
+            absences.Merge(
+                Other,
+                new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+                _time.GetTimestamp(),
+                RoutingOf(),
+                ViewOf(MemberState.Alive)
+            ),
+            Is.True
+        );
         absences.Admit(ViewOf(MemberState.Alive));
         Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences)), Is.EqualTo((true, true)), "one has not spoken");
 
         absences.Admit(ViewOf(MemberState.Dead));
-        Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences)), Is.EqualTo((false, true)), "one has not spoken, but is not here");
+        Assert.That(
+            (absences.IsDataPossiblyStale, SaysItWasAway(absences)),
+            Is.EqualTo((false, true)),
+            "one has not spoken, but is not here"
+        );
 
         Live(TimeSpan.FromMinutes(52.5), absences);
-        Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences)), Is.EqualTo((false, false)), "it has gone on for as long as anybody");
+        Assert.That(
+            (absences.IsDataPossiblyStale, SaysItWasAway(absences)),
+            Is.EqualTo((false, false)),
+            "it has gone on for as long as anybody"
+        );
     }
 
     [Test]
@@ -106,7 +135,16 @@ public sealed class DepartedMembersTests
         absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
         var report = new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Self, 0)], IsWhole: true);
         Assert.That(absences.Merge(Other, report, _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive)), Is.True);
-        Assert.That(absences.Merge(Away, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive)), Is.True);
+        Assert.That(
+            absences.Merge(
+                Away,
+                new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+                _time.GetTimestamp(),
+                RoutingOf(),
+                ViewOf(MemberState.Alive)
+            ),
+            Is.True
+        );
         absences.Admit(ViewOf(MemberState.Alive));
         Assert.That((absences.IsDataPossiblyStale, absences.IsStale(Other)), Is.EqualTo((true, true)));
 
@@ -156,7 +194,13 @@ public sealed class DepartedMembersTests
         absences.Admit(ViewOf(MemberState.Dead));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
 
-        absences.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Dead));
+        absences.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+            _time.GetTimestamp(),
+            RoutingOf(),
+            ViewOf(MemberState.Dead)
+        );
         absences.Admit(ViewOf(MemberState.Dead));
         Assert.That(absences.IsDataPossiblyStale, Is.False);
     }
@@ -172,7 +216,13 @@ public sealed class DepartedMembersTests
         absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
 
-        absences.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive));
+        absences.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+            _time.GetTimestamp(),
+            RoutingOf(),
+            ViewOf(MemberState.Alive)
+        );
         absences.Admit(ViewOf(MemberState.Alive));
         Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences), absences.IsStale(Away)), Is.EqualTo((false, false, true)));
     }
@@ -182,7 +232,13 @@ public sealed class DepartedMembersTests
     public void MemberThatNamesItself_IsNoStranger()
     {
         var absences = Of(1);
-        absences.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Other, 0)], IsWhole: true), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive));
+        absences.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Other, 0)], IsWhole: true),
+            _time.GetTimestamp(),
+            RoutingOf(),
+            ViewOf(MemberState.Alive)
+        );
         var view = ViewOf(MemberState.Alive);
         Assert.That(absences.Admit(view), Is.SameAs(view));
     }
@@ -208,7 +264,11 @@ public sealed class DepartedMembersTests
         for (var round = 1; round < 20; round++)
         {
             // In the tenth round no member answers.
-            Assert.That(departed.FindWinner(round == 10 ? new Dictionary<NodeIdentity, SlotInventoryReply>() : told, view), Is.Null, $"round {round}");
+            Assert.That(
+                departed.FindWinner(round == 10 ? new Dictionary<NodeIdentity, SlotInventoryReply>() : told, view),
+                Is.Null,
+                $"round {round}"
+            );
         }
 
         Assert.That(departed.FindWinner(told, view), Is.EquivalentTo(new[] { Other, Away }));
@@ -239,7 +299,10 @@ public sealed class DepartedMembersTests
         departed.RecordPause(TimeSpan.FromHours(8), view);
         var answer = Answer(slotMapHash: 1, new DepartedMember(Self, 0));
         departed.Merge(Other, answer, _time.GetTimestamp(), RoutingOf(), view);
-        Assert.That(departed.FindWinner(new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = answer }, view), Is.EqualTo(new[] { Other }));
+        Assert.That(
+            departed.FindWinner(new Dictionary<NodeIdentity, SlotInventoryReply> { [Other] = answer }, view),
+            Is.EqualTo(new[] { Other })
+        );
     }
 
     /// <summary>Both other members return after they were away for too long.</summary>
@@ -253,7 +316,8 @@ public sealed class DepartedMembersTests
         return (departed, view);
     }
 
-    private static SlotInventoryReply Answer(ulong slotMapHash, params DepartedMember[] missing) => new(slotMapHash, new SlotSet(), missing, IsWhole: true);
+    private static SlotInventoryReply Answer(ulong slotMapHash, params DepartedMember[] missing) =>
+        new(slotMapHash, new SlotSet(), missing, IsWhole: true);
 
     /// <summary>After a long pause a node tells the others that it was away for too long, until all of them have answered.</summary>
     private static bool SaysItWasAway(DepartedMembers absences) => absences.Report(Self).Missing.Contains(new DepartedMember(Self, 0));
@@ -273,7 +337,13 @@ public sealed class DepartedMembersTests
     private void Tell(DepartedMembers teller, DepartedMembers hearer)
     {
         var (missing, lifetime) = teller.Report(Other);
-        hearer.Merge(Other, new SlotInventoryReply(0, new SlotSet(), missing, IsWhole: true, lifetime), _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Dead));
+        hearer.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), missing, IsWhole: true, lifetime),
+            _time.GetTimestamp(),
+            RoutingOf(),
+            ViewOf(MemberState.Dead)
+        );
     }
 
     private static NodeIdentity Identity(string name) => new(NodeName.Parse(name), 1);
@@ -281,13 +351,19 @@ public sealed class DepartedMembersTests
     private static RoutingSnapshot RoutingOf() => RoutingOf(Self, Other, Away);
 
     private static RoutingSnapshot RoutingOf(params NodeIdentity[] table) =>
-        new(ViewOf(MemberState.Alive), SlotMap.Build([.. table.Select(static node => new RingNode(node.Name, ""))], 1), SlotImportState.Nothing());
+        new(
+            ViewOf(MemberState.Alive),
+            SlotMap.Build([.. table.Select(static node => new RingNode(node.Name, ""))], 1),
+            SlotImportState.Nothing()
+        );
 
     private static MembershipView ViewOf(MemberState away, MemberState other = MemberState.Alive)
     {
         var members = new[] { (Self, MemberState.Alive), (Other, other), (Away, away) }
             .Select(member => new Member(
-                new MemberRecord(member.Item1, 0, member.Item2, new PeerAddress(member.Item1.Name.ToString(), 1), "", 1), IsSettled: true))
+                new MemberRecord(member.Item1, 0, member.Item2, new PeerAddress(member.Item1.Name.ToString(), 1), "", 1),
+                IsSettled: true
+            ))
             .OrderBy(member => member.Name)
             .ToArray();
         return new MembershipView(members.First(member => member.Name == Self.Name), [.. members]);

@@ -68,11 +68,14 @@ public sealed class PauseDetectorTests : IDisposable
         {
             _cluster.Time.Advance(Timeout);
             using var together = new Barrier(4);
-            var threads = Enumerable.Range(0, 4).Select(_ => new Thread(() =>
-            {
-                together.SignalAndWait();
-                pulse.CheckForPause();
-            })).ToList();
+            var threads = Enumerable
+                .Range(0, 4)
+                .Select(_ => new Thread(() =>
+                {
+                    together.SignalAndWait();
+                    pulse.CheckForPause();
+                }))
+                .ToList();
             threads.ForEach(static thread => thread.Start());
             threads.ForEach(static thread => thread.Join());
             Assert.That(_doubts, Is.EqualTo(round));
@@ -120,7 +123,13 @@ public sealed class PauseDetectorTests : IDisposable
     public void Doubt_WhoseLogFails_IsSeenToAllTheSame()
     {
         var view = _cluster.Nodes[0].Engine.Routing.Current.View;
-        var routingManager = new RoutingManager(view, new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)), new SilentOwners(new(_cluster.Time), _cluster.Time), 1, new FaultyLogger());
+        var routingManager = new RoutingManager(
+            view,
+            new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
+            new SilentOwners(new(_cluster.Time), _cluster.Time),
+            1,
+            new FaultyLogger()
+        );
         routingManager.ImportBegins += _ => _doubts++;
         Assert.That(() => routingManager.RequireRevalidation(static () => Timeout, static () => { }), Throws.InvalidOperationException);
         Assert.That(_doubts, Is.EqualTo(1));
@@ -129,7 +138,14 @@ public sealed class PauseDetectorTests : IDisposable
     private PauseDetector Start(TimeProvider time, TimeProvider heartbeatTime)
     {
         var routingManager = _cluster.Nodes[0].Engine.Routing;
-        var pulse = new PauseDetector(routingManager, new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)), time, heartbeatTime, Timeout, new BackgroundTasks(time, _logger));
+        var pulse = new PauseDetector(
+            routingManager,
+            new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
+            time,
+            heartbeatTime,
+            Timeout,
+            new BackgroundTasks(time, _logger)
+        );
         pulse.Start();
         routingManager.ImportBegins += _ => Interlocked.Increment(ref _doubts);
         return pulse;
@@ -137,7 +153,7 @@ public sealed class PauseDetectorTests : IDisposable
 
     private void Pass(PauseDetector pulse, TimeSpan length)
     {
-        for (var end = _cluster.Time.GetTimestamp() + length.Ticks; _cluster.Time.GetTimestamp() < end;)
+        for (var end = _cluster.Time.GetTimestamp() + length.Ticks; _cluster.Time.GetTimestamp() < end; )
         {
             _cluster.Time.Advance(Step);
             pulse.CheckForPause();

@@ -13,7 +13,8 @@ internal sealed class MessageSampleTests
     [Test]
     public void ProductCatalog_OnThePage_IsTheOneThatCompiles()
     {
-        var code = File.ReadAllText(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Samples", "ProductCatalog.cs")).ReplaceLineEndings("\n");
+        var code = File.ReadAllText(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Samples", "ProductCatalog.cs"))
+            .ReplaceLineEndings("\n");
         var page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "messages.md")).ReplaceLineEndings("\n");
 
         Assert.That(page, Does.Contain($"```csharp\n{code[code.IndexOf("public sealed class", StringComparison.Ordinal)..]}```"));

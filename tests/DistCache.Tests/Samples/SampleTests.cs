@@ -12,7 +12,10 @@ internal sealed class SampleTests
     public void Samples_OnThePage_AreThoseThatCompile(string file, string page, int count)
     {
         var code = LinesOf(File.ReadAllText(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Samples", file)));
-        var blocks = File.ReadAllText(Path.Combine(Repository.Root, "docs", page)).Split("```").Where(static block => block.StartsWith("csharp", StringComparison.Ordinal)).ToArray();
+        var blocks = File.ReadAllText(Path.Combine(Repository.Root, "docs", page))
+            .Split("```")
+            .Where(static block => block.StartsWith("csharp", StringComparison.Ordinal))
+            .ToArray();
         Assert.That(blocks, Has.Length.EqualTo(count));
         foreach (var block in blocks)
         {
@@ -34,5 +37,6 @@ internal sealed class SampleTests
         Assert.That(recent, Is.EqualTo(Enumerable.Range(2, 10).Reverse().Select(static i => $"{i}")));
     }
 
-    private static string LinesOf(string text) => string.Join('\n', text.Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries));
+    private static string LinesOf(string text) =>
+        string.Join('\n', text.Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries));
 }

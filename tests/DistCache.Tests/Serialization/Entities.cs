@@ -38,7 +38,13 @@ internal static class Entities
 
         public static Account Usual()
         {
-            var account = new Account { Balance = 70, Roles = { "admin" }, Flags = { "new" }, Limits = { ["Day"] = 5 } };
+            var account = new Account
+            {
+                Balance = 70,
+                Roles = { "admin" },
+                Flags = { "new" },
+                Limits = { ["Day"] = 5 },
+            };
             account.Identify(7);
             return account;
         }
@@ -66,9 +72,7 @@ internal static class Entities
             }
         }
 
-        private Order()
-        {
-        }
+        private Order() { }
 
         public event PropertyChangedEventHandler? PropertyChanged;
 
@@ -136,22 +140,26 @@ internal static class Entities
         JsonElement Element,
         JsonNode? Node,
         (int Count, string Name)? Pair,
-        DayOfWeek Day)
+        DayOfWeek Day
+    )
     {
-        public static Mixed Usual() => new(
-            new DateTime(2020, 1, 2, 3, 4, 5, DateTimeKind.Utc),
-            new DateTimeOffset(2020, 1, 2, 3, 4, 5, TimeSpan.FromHours(2)),
-            new Uri("https://shop.example/a?b"),
-            new byte[] { 1, 2 },
-            Enumerable.Range(1, 3).Select(static number => number * 2),
-            [.. Enumerable.Range(0, 20).Select(static count => Line.Of("pen", count))],
-            Enumerable.Range(0, 20).ToImmutableDictionary(static number => $"{number}"),
-            JsonElement.Parse("""{ "a": [1, 2.50] }"""),
-            new JsonObject { ["a"] = 1 },
-            (1, "a"),
-            DayOfWeek.Friday);
+        public static Mixed Usual() =>
+            new(
+                new DateTime(2020, 1, 2, 3, 4, 5, DateTimeKind.Utc),
+                new DateTimeOffset(2020, 1, 2, 3, 4, 5, TimeSpan.FromHours(2)),
+                new Uri("https://shop.example/a?b"),
+                new byte[] { 1, 2 },
+                Enumerable.Range(1, 3).Select(static number => number * 2),
+                [.. Enumerable.Range(0, 20).Select(static count => Line.Of("pen", count))],
+                Enumerable.Range(0, 20).ToImmutableDictionary(static number => $"{number}"),
+                JsonElement.Parse("""{ "a": [1, 2.50] }"""),
+                new JsonObject { ["a"] = 1 },
+                (1, "a"),
+                DayOfWeek.Friday
+            );
 
-        public override string ToString() => $"{At:O} {Local:O} {Address} {Stamp.Length} {Numbers.Sum()} {Set.Sum(static line => line.Count)} {Map["7"]} {Pair}";
+        public override string ToString() =>
+            $"{At:O} {Local:O} {Address} {Stamp.Length} {Numbers.Sum()} {Set.Sum(static line => line.Count)} {Map["7"]} {Pair}";
     }
 
     public class Animal
@@ -169,9 +177,7 @@ internal static class Entities
     public sealed class Hidden(int secret)
     {
         public Hidden()
-            : this(0)
-        {
-        }
+            : this(0) { }
 
         public int Reveal() => secret;
     }
@@ -185,9 +191,7 @@ internal static class Entities
     public sealed class Drawing(IComparable? shape)
     {
         public Drawing()
-            : this(null)
-        {
-        }
+            : this(null) { }
 
         public IComparable? Shape { get; } = shape;
 
@@ -211,7 +215,11 @@ internal static class Entities
         private List<int>? _tags;
         private List<int> _large = [];
 
-        public decimal NetPrice { get => _price; set => _price = value; }
+        public decimal NetPrice
+        {
+            get => _price;
+            set => _price = value;
+        }
 
         public decimal Price => _price * 1.5m;
 
@@ -219,7 +227,11 @@ internal static class Entities
 
         public IReadOnlyList<int> Tags => _tags ?? [];
 
-        public List<int> All { get => _large; set => _large = value; }
+        public List<int> All
+        {
+            get => _large;
+            set => _large = value;
+        }
 
         public IEnumerable<int> Large => _large.Where(static number => number > 5);
 
@@ -263,9 +275,7 @@ internal static class Entities
             _events.Add("created");
         }
 
-        private Invoice()
-        {
-        }
+        private Invoice() { }
 
         private Invoice(List<string> errors) => Errors = errors;
 
@@ -316,9 +326,7 @@ internal static class Entities
 
         public Offer(int net) => (Net, _gross, _byName["net"]) = (net, new(() => 2 * Net), net);
 
-        private Offer()
-        {
-        }
+        private Offer() { }
 
         public int Net { get; private set; }
 
@@ -329,7 +337,11 @@ internal static class Entities
     {
         private int _bonus;
 
-        public int Bonus { get => _bonus; set => _bonus = value; }
+        public int Bonus
+        {
+            get => _bonus;
+            set => _bonus = value;
+        }
     }
 
     public sealed class Deferred

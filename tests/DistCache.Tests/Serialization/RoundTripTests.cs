@@ -54,9 +54,11 @@ internal sealed class RoundTripTests
     public void Json_ObservableCollection_KeepsItsSubscribers() => AssertSurvives(new Cart { Items = { 2, 3 } }, "5");
 
     [Test]
-    public void Json_OfAnEarlierFormOfAPrivateMember_ThrowsInsteadOfGivingAnEmptyEntity() => Assert.That(
-        () => SerializerTable.Default.Get<Account>().Deserialize(new ReadOnlySequence<byte>("""{"Balance":"many"}"""u8.ToArray())),
-        Throws.TypeOf<JsonException>());
+    public void Json_OfAnEarlierFormOfAPrivateMember_ThrowsInsteadOfGivingAnEmptyEntity() =>
+        Assert.That(
+            () => SerializerTable.Default.Get<Account>().Deserialize(new ReadOnlySequence<byte>("""{"Balance":"many"}"""u8.ToArray())),
+            Throws.TypeOf<JsonException>()
+        );
 
     [Test]
     public void Json_WithGeneratedMetadata_ReadsInitOnlyAndPrivateSetters()
@@ -94,7 +96,11 @@ internal sealed class RoundTripTests
     public void Json_WithPlainOptionsOfTheApplication_UsesThemAndLeavesThemAlone()
     {
         var options = new JsonSerializerOptions { ReferenceHandler = ReferenceHandler.Preserve };
-        var serializer = new SerializerTable(static _ => null, type => type == typeof(IHybridCacheSerializer<>) ? options : null, []).Get<Team>();
+        var serializer = new SerializerTable(
+            static _ => null,
+            type => type == typeof(IHybridCacheSerializer<>) ? options : null,
+            []
+        ).Get<Team>();
         var team = Team.WithOneMember();
         var copy = Copy(team, serializer);
 
@@ -118,10 +124,22 @@ internal sealed class RoundTripTests
         using (Assert.EnterMultipleScope())
         {
             Assert.That(LossOf(new Account { PasswordHash = "secret" })?.Member, Is.EqualTo("Account.PasswordHash"));
-            Assert.That(LossOf(new List<Account> { new(), new() { PasswordHash = "" } })?.Member, Is.EqualTo("Account.PasswordHash"));
+            Assert.That(
+                LossOf(
+                    new List<Account>
+                    {
+                        new(),
+                        new() { PasswordHash = "" },
+                    }
+                )?.Member,
+                Is.EqualTo("Account.PasswordHash")
+            );
             Assert.That(LossOf((1, new Account { PasswordHash = "" }))?.Member, Is.EqualTo("Account.PasswordHash"));
             Assert.That(LossOf(new Dictionary<int, Hidden> { [1] = new(5) })?.Member, Is.EqualTo("Hidden.secret"));
-            Assert.That(LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(), Does.StartWith("Holder.Content holds a value of the type Dog, which would be read as Animal"));
+            Assert.That(
+                LossOf(new Holder<Animal> { Content = new Dog() })?.ToString(),
+                Does.StartWith("Holder.Content holds a value of the type Dog, which would be read as Animal")
+            );
             Assert.That(LossOf<Animal>(new Dog())?.Member, Is.EqualTo("Animal"));
             Assert.That(LossOf(new Holder<object> { Content = 5 })?.Member, Is.EqualTo("Holder.Content"));
             Assert.That(LossOf(new Holder<Stack<int>> { Content = new([1, 2]) })?.Member, Is.EqualTo("Holder.Content"));
@@ -163,7 +181,8 @@ internal sealed class RoundTripTests
     [Test]
     public void FindLoss_AtTheEndOfALongChain_NeedsNoDeepStack()
     {
-        static Holder<object> Chain(int last) => Enumerable.Range(0, 200_000).Aggregate(new Holder<object> { Content = last }, static (next, _) => new() { Content = next });
+        static Holder<object> Chain(int last) =>
+            Enumerable.Range(0, 200_000).Aggregate(new Holder<object> { Content = last }, static (next, _) => new() { Content = next });
 
         Assert.That(new CopyComparison(new HashSet<string>()).FindLoss(Chain(1), Chain(2), "Holder")?.Member, Is.EqualTo("Holder.Content"));
     }
@@ -180,7 +199,8 @@ internal sealed class RoundTripTests
         return RoundTrip.FindLoss(value, Write(value, serializer), serializer, mayBeLost.ToHashSet());
     }
 
-    private static T Copy<T>(T value, IHybridCacheSerializer<T> serializer) => serializer.Deserialize(new ReadOnlySequence<byte>(Write(value, serializer)));
+    private static T Copy<T>(T value, IHybridCacheSerializer<T> serializer) =>
+        serializer.Deserialize(new ReadOnlySequence<byte>(Write(value, serializer)));
 
     private static ReadOnlyMemory<byte> Write<T>(T value, IHybridCacheSerializer<T> serializer)
     {

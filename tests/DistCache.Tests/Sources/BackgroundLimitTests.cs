@@ -18,7 +18,9 @@ internal sealed class BackgroundLimitTests
         NewWritesInDoubt().Add("k");
         _time.Advance(TimeSpan.FromHours(1));
         Assert.That(
-            _forgotten.Select(static one => one.Milliseconds), Is.EqualTo([100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 30_000]));
+            _forgotten.Select(static one => one.Milliseconds),
+            Is.EqualTo([100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 30_000])
+        );
         Assert.That(_time.ActiveTimers, Is.Zero);
     }
 
@@ -62,7 +64,8 @@ internal sealed class BackgroundLimitTests
                 return answers.Task;
             },
             Patience.Time,
-            _time);
+            _time
+        );
         Array.ForEach(["a", "b", "c", "d"], key => missed.Load(key, 0));
         await NodeRegistration.WaitAsync(() => loads.Count == 4, token);
         for (var i = 0; i < 2 * (MissedKeys.Maximum + 100); i++)
@@ -75,12 +78,14 @@ internal sealed class BackgroundLimitTests
         Assert.That(loads.Skip(4).Select(int.Parse).Order(), Is.EqualTo(Enumerable.Range(0, MissedKeys.Maximum)));
     }
 
-    private WritesInDoubt NewWritesInDoubt() => new(
-        (key, _) =>
-        {
-            _forgotten.Add((key, (int)_time.GetElapsedTime(0).TotalMilliseconds));
-            return default;
-        },
-        saveTimeout: TimeSpan.FromSeconds(1),
-        _time);
+    private WritesInDoubt NewWritesInDoubt() =>
+        new(
+            (key, _) =>
+            {
+                _forgotten.Add((key, (int)_time.GetElapsedTime(0).TotalMilliseconds));
+                return default;
+            },
+            saveTimeout: TimeSpan.FromSeconds(1),
+            _time
+        );
 }

@@ -27,7 +27,11 @@ internal sealed class CompletedScopeTests : TableTest
     }
 
     [Test]
-    public async Task Write_AfterComplete_IsKeptOnlyIfTheCommitSucceeds([Values] SourceWrite write, [Values] bool commits, [Values] bool flows)
+    public async Task Write_AfterComplete_IsKeptOnlyIfTheCommitSucceeds(
+        [Values] SourceWrite write,
+        [Values] bool commits,
+        [Values] bool flows
+    )
     {
         var cache = await StartNodeAsync(write);
         Assert.That(Request, commits ? Throws.Nothing : Throws.TypeOf<TransactionAbortedException>());

@@ -18,7 +18,8 @@ internal sealed class ForgetAndGetManyTests : TableTest
 
         Assert.That(
             (await other.GetAsync(1, Token), await other.GetAsync(2, Token), await otherSource.GetAsync(1, Token)),
-            Is.EqualTo(("new", all ? "inserted" : null, "old")));
+            Is.EqualTo(("new", all ? "inserted" : null, "old"))
+        );
     }
 
     [Test]
@@ -64,7 +65,10 @@ internal sealed class ForgetAndGetManyTests : TableTest
         var cache = await StartNodeAsync(SourceWrite.Through);
         Table[3] = "third";
         await cache.GetAsync(1, Token);
-        Assert.That(await cache.GetManyAsync([1, 2, 3, 3], Token), Is.EquivalentTo(new Dictionary<int, string> { [1] = "old", [3] = "third" }));
+        Assert.That(
+            await cache.GetManyAsync([1, 2, 3, 3], Token),
+            Is.EquivalentTo(new Dictionary<int, string> { [1] = "old", [3] = "third" })
+        );
         Assert.That(await cache.GetManyAsync([], Token), Is.Empty);
         Assert.That(Table.Loads, Is.EqualTo(3));
     }

@@ -42,7 +42,10 @@ internal sealed class FullOwnerTests
         using var cluster = new InMemoryCluster("a", "b");
         var (a, b) = (cluster.Nodes[0], cluster.Nodes[1]);
         var version = new EntryVersion(a.Clock.Next(), 1);
-        Assert.That(Enumerable.Range(100, 400).Select(i => Take(b, Key(i), version, length: 30_000)).ToList(), Does.Contain(ApplyOutcome.TooLarge));
+        Assert.That(
+            Enumerable.Range(100, 400).Select(i => Take(b, Key(i), version, length: 30_000)).ToList(),
+            Does.Contain(ApplyOutcome.TooLarge)
+        );
         Enumerable.Range(0, 10).ToList().ForEach(i => Take(a, Key(i), version, length: 31_000));
         var ordinary = Enumerable.Range(0, 3_000).Select(static i => TierFace.Key($"{i}")).ToList();
         ordinary.ForEach(key => Take(a, key, version, length: 1));

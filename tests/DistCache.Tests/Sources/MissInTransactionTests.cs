@@ -57,7 +57,8 @@ internal sealed class MissInTransactionTests : TableTest
     public async Task Load_ThatNeedsItsCallersContext_NeitherFillsTheCacheNorFailsACallerWhoJoins([Values] bool throws)
     {
         var tenant = new AsyncLocal<string?> { Value = "shop" };
-        TaskCompletionSource runsWithoutTenant = new(), mayEnd = new();
+        TaskCompletionSource runsWithoutTenant = new(),
+            mayEnd = new();
         var services = new ServiceCollection().AddSourcedCache<int, string>("rows", async (_, _, _) =>
         {
             if (tenant.Value is null)

@@ -22,24 +22,38 @@ internal sealed class PendingValueTests
     private readonly TestDatabase _database = new();
     private volatile bool _isAway;
 
-    public PendingValueTests() => _database.BeforeSave = (_, _) => _isAway ? throw new InvalidOperationException("away") : Task.CompletedTask;
+    public PendingValueTests() =>
+        _database.BeforeSave = (_, _) => _isAway ? throw new InvalidOperationException("away") : Task.CompletedTask;
 
     [Test]
     public async Task Read_ThatNoOwnerAnswers_AsksTheDatabase_UnlessValuesMayBePending([Values] SourceWrite write, CancellationToken token)
     {
         using var other = NodeRegistration.BuildHost(seed: null);
         await other.StartAsync(token);
-        using var host = NodeRegistration.BuildHost(other.Services.Address(), add: services => services.AddSourcedCache<int, Product>(
-            "products", static (_, _, _) => new(New), static (_, _, _, _, _) => default, static (_, _, _, _) => default, options => options.Write = write));
+        using var host = NodeRegistration.BuildHost(other.Services.Address(), add: services =>
+            services.AddSourcedCache<int, Product>(
+                "products",
+                static (_, _, _) => new(New),
+                static (_, _, _, _, _) => default,
+                static (_, _, _, _) => default,
+                options => options.Write = write
+            )
+        );
         await host.StartAsync(token);
         await host.StopAsync(token);
         var products = host.Services.GetRequiredService<SourcedCache<int, Product>>();
-        await Assert.ThatAsync(async () => await products.GetAsync(1, token), write == SourceWrite.Behind ? Throws.TypeOf<DistCacheUnavailableException>() : Is.EqualTo(New));
+        await Assert.ThatAsync(
+            async () => await products.GetAsync(1, token),
+            write == SourceWrite.Behind ? Throws.TypeOf<DistCacheUnavailableException>() : Is.EqualTo(New)
+        );
         await other.StopAsync(token);
     }
 
     [Test]
-    public async Task Values_OnANodeThatRejectsFurtherWrites_AreSaved([Values(Eviction.Lru, Eviction.None)] Eviction eviction, CancellationToken token)
+    public async Task Values_OnANodeThatRejectsFurtherWrites_AreSaved(
+        [Values(Eviction.Lru, Eviction.None)] Eviction eviction,
+        CancellationToken token
+    )
     {
         using var host = Build(SourceWrite.Behind, options => (options.Memory.SizeLimit, options.Memory.Eviction) = (4 << 20, eviction));
         var (cache, product, accepted) = (CacheOf(host.Services), new Product(new string('x', 2_000), 1), 1);
@@ -55,7 +69,11 @@ internal sealed class PendingValueTests
         {
             for (var i = 1; i < 10_000; i++)
             {
-                await (eviction == Eviction.None ? host.Services.Cache().SetAsync($"{i}", new byte[2_000], token) : cache.SetAsync(i, product, token).AsTask());
+                await (
+                    eviction == Eviction.None
+                        ? host.Services.Cache().SetAsync($"{i}", new byte[2_000], token)
+                        : cache.SetAsync(i, product, token).AsTask()
+                );
                 accepted += eviction == Eviction.None ? 0 : 1;
             }
         }
@@ -111,8 +129,9 @@ internal sealed class PendingValueTests
     [Test]
     public async Task Stop_WhileADeadNodeHasTheLock_SavesTheValue([Values] bool isConcurrent, CancellationToken token)
     {
-        using var host = NodeRegistration.BuildHost(
-            null, add: services => _database.AddTo(services.Configure<HostOptions>(options => options.ServicesStopConcurrently = isConcurrent), SourceWrite.Behind));
+        using var host = NodeRegistration.BuildHost(null, add: services =>
+            _database.AddTo(services.Configure<HostOptions>(options => options.ServicesStopConcurrently = isConcurrent), SourceWrite.Behind)
+        );
         await host.StartAsync(token);
         await using var held = await RecordsOf(host.Services).TryLockAsync("1", TimeSpan.FromHours(1), cancellationToken: token);
         await LeavePendingAsync(host.Services, 1, token);
@@ -124,15 +143,20 @@ internal sealed class PendingValueTests
     public async Task WebHost_RecoversValuesAndSavesBeforeItsNodeLeaves(CancellationToken token)
     {
 #pragma warning disable ASPDEPR004, ASPDEPR008 // It is what is tested: applications have it still.
-        using var host = new WebHostBuilder().UseKestrel().UseUrls("http://127.0.0.1:0").Configure(static _ => { })
-            .ConfigureServices(services => _database.AddTo(services.AddNode(null), SourceWrite.Behind)).Build();
+        using var host = new WebHostBuilder()
+            .UseKestrel()
+            .UseUrls("http://127.0.0.1:0")
+            .Configure(static _ => { })
+            .ConfigureServices(services => _database.AddTo(services.AddNode(null), SourceWrite.Behind))
+            .Build();
 #pragma warning restore ASPDEPR004, ASPDEPR008
         await LeavePendingAsync(host.Services, 1, token);
         await host.StartAsync(token);
         await NodeRegistration.WaitAsync(() => _database[1] is not null, token);
 
         var life = host.Services.GetRequiredService<NodeLife>();
-        _database.BeforeSave = (_, _) => life.Phase == NodePhase.Joined ? Task.CompletedTask : throw new InvalidOperationException("too late");
+        _database.BeforeSave = (_, _) =>
+            life.Phase == NodePhase.Joined ? Task.CompletedTask : throw new InvalidOperationException("too late");
         await LeavePendingAsync(host.Services, 2, token);
         await host.StopAsync(token);
         Assert.That(_database[2], Is.EqualTo(Pending));
@@ -159,10 +183,18 @@ internal sealed class PendingValueTests
                 listening.EnableMeasurementEvents(instrument);
             }
         };
-        listener.SetMeasurementEventCallback<long>((_, change, tags, _) => Interlocked.Add(ref pending, tags is [{ Key: "source", Value: "counted" }] ? change : 0));
+        listener.SetMeasurementEventCallback<long>(
+            (_, change, tags, _) => Interlocked.Add(ref pending, tags is [{ Key: "source", Value: "counted" }] ? change : 0)
+        );
         listener.Start();
-        using var host = NodeRegistration.BuildHost(null, add: services => services.AddSourcedCache<int, Product>(
-            "counted", static (_, _, _) => default, (_, id, _, _, end) => new(_database.BeforeSave(id, end)), configure: static options => options.Write = SourceWrite.Behind));
+        using var host = NodeRegistration.BuildHost(null, add: services =>
+            services.AddSourcedCache<int, Product>(
+                "counted",
+                static (_, _, _) => default,
+                (_, id, _, _, end) => new(_database.BeforeSave(id, end)),
+                configure: static options => options.Write = SourceWrite.Behind
+            )
+        );
         var cache = CacheOf(host.Services);
         _isAway = true;
         for (var i = 0; i < 6; i++)
@@ -180,14 +212,28 @@ internal sealed class PendingValueTests
     private IHost Build(SourceWrite write, Action<DistCacheOptions>? configure = null) =>
         NodeRegistration.BuildHost(null, configure: configure, add: services => _database.AddTo(services, write));
 
-    private static SourcedCache<int, Product> CacheOf(IServiceProvider services) => services.GetRequiredService<SourcedCache<int, Product>>();
+    private static SourcedCache<int, Product> CacheOf(IServiceProvider services) =>
+        services.GetRequiredService<SourcedCache<int, Product>>();
 
-    private static VersionedCache RecordsOf(IServiceProvider services) => services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("products:");
+    private static VersionedCache RecordsOf(IServiceProvider services) =>
+        services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("products:");
 
     /// <summary>Stores the record of a writer that has died.</summary>
     private static async Task LeavePendingAsync(IServiceProvider services, int id, CancellationToken token) =>
-        await RecordsOf(services).SetAsync($"{id}", new SourceRecord(SourceTask.Save, Writer: 0, """{"Name":"lamp","Price":10}"""u8.ToArray()).ToBytes(), cancellationToken: token);
+        await RecordsOf(services)
+            .SetAsync(
+                $"{id}",
+                new SourceRecord(SourceTask.Save, Writer: 0, """{"Name":"lamp","Price":10}"""u8.ToArray()).ToBytes(),
+                cancellationToken: token
+            );
 
-    private static Task WaitForEventAsync(IHost host, string text, CancellationToken token) => NodeRegistration.WaitAsync(
-        () => host.Services.GetRequiredService<Node>().Events.ReadAfter(0).Last.Any(logged => $"{logged}".Contains(text, StringComparison.Ordinal)), token);
+    private static Task WaitForEventAsync(IHost host, string text, CancellationToken token) =>
+        NodeRegistration.WaitAsync(
+            () =>
+                host
+                    .Services.GetRequiredService<Node>()
+                    .Events.ReadAfter(0)
+                    .Last.Any(logged => $"{logged}".Contains(text, StringComparison.Ordinal)),
+            token
+        );
 }

@@ -31,8 +31,14 @@ internal sealed class SourceClassTests
         await using var provider = services.BuildServiceProvider(Strict);
         var cache = provider.GetRequiredService<SourcedCache<int, string>>();
         Assert.That(await cache.GetAsync(1, token), Is.EqualTo("note 1"));
-        Assert.That(async () => await cache.SetAsync(1, "new", token), Throws.InvalidOperationException.With.Message.Contains("IWritableCacheSource"));
-        Assert.That(async () => await cache.RemoveAsync(1, token), Throws.InvalidOperationException.With.Message.Contains("IWritableCacheSource"));
+        Assert.That(
+            async () => await cache.SetAsync(1, "new", token),
+            Throws.InvalidOperationException.With.Message.Contains("IWritableCacheSource")
+        );
+        Assert.That(
+            async () => await cache.RemoveAsync(1, token),
+            Throws.InvalidOperationException.With.Message.Contains("IWritableCacheSource")
+        );
     }
 
     [Test]
@@ -44,7 +50,8 @@ internal sealed class SourceClassTests
         Assert.That(provider.GetRequiredService<ConcurrentQueue<string>>(), Is.EqualTo((string[])["save 1 new"]));
     }
 
-    private static IServiceCollection NewServices() => new ServiceCollection().AddSingleton(new ConcurrentQueue<string>()).AddScoped<Connection>();
+    private static IServiceCollection NewServices() =>
+        new ServiceCollection().AddSingleton(new ConcurrentQueue<string>()).AddScoped<Connection>();
 
     /// <summary>Reports its calls when its scope ends.</summary>
     private sealed class Connection(ConcurrentQueue<string> ended) : IDisposable

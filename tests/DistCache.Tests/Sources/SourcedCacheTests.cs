@@ -99,18 +99,20 @@ internal sealed class SourcedCacheTests
         _database[1] = Old;
         _database.BeforeSave = static (id, _) => id == 1 ? throw new FormatException("not this one") : Task.CompletedTask;
         var cache = Build(SourceWrite.Behind, options => options.GiveUp = failure =>
-        {
-            failures.Enqueue(failure);
-            return failure.Attempts == 3;
-        });
+            {
+                failures.Enqueue(failure);
+                return failure.Attempts == 3;
+            });
         await cache.SetAsync(1, New, token);
         await cache.SetAsync(2, New, token);
         await cache.FlushAsync(token);
         Assert.That(_database[2], Is.EqualTo(New));
-        Assert.That(failures.Select(static failure => (failure.Source, failure.Key, failure.Attempts, failure.Exception.Message)), Is.EqualTo(new[]
-        {
-            ("products", "1", 1, "not this one"), ("products", "1", 2, "not this one"), ("products", "1", 3, "not this one"),
-        }));
+        Assert.That(
+            failures.Select(static failure => (failure.Source, failure.Key, failure.Attempts, failure.Exception.Message)),
+            Is.EqualTo(
+                new[] { ("products", "1", 1, "not this one"), ("products", "1", 2, "not this one"), ("products", "1", 3, "not this one") }
+            )
+        );
         Assert.That(await cache.GetAsync(1, token), Is.EqualTo(Old), "The value was given up.");
     }
 
@@ -144,7 +146,10 @@ internal sealed class SourcedCacheTests
 
             return new TaskCompletionSource().Task;
         };
-        Assert.That(async () => await cache.SetAsync(1, New, token), Throws.InstanceOf<TimeoutException>().With.Message.Contains("products").And.Message.Contains("SaveTimeout"));
+        Assert.That(
+            async () => await cache.SetAsync(1, New, token),
+            Throws.InstanceOf<TimeoutException>().With.Message.Contains("products").And.Message.Contains("SaveTimeout")
+        );
         end.Set();
     }
 
@@ -173,7 +178,11 @@ internal sealed class SourcedCacheTests
     public void Keys_InACultureWithOtherSigns_HaveTheTextOfAnyOther()
     {
         var culture = CultureInfo.CurrentCulture;
-        CultureInfo.CurrentCulture = new CultureInfo("") { NumberFormat = { NumberDecimalSeparator = "," }, DateTimeFormat = { ShortDatePattern = "d.M.yyyy" } };
+        CultureInfo.CurrentCulture = new CultureInfo("")
+        {
+            NumberFormat = { NumberDecimalSeparator = "," },
+            DateTimeFormat = { ShortDatePattern = "d.M.yyyy" },
+        };
         try
         {
             Assert.Multiple(() =>
@@ -201,7 +210,8 @@ internal sealed class SourcedCacheTests
         Assert.That(await days.GetAsync(day, token), Is.Not.EqualTo(await days.GetAsync(day.AddTicks(1), token)));
         Assert.That(
             async () => await provider.GetRequiredService<SourcedCache<Rounded, string>>().GetAsync(new Rounded(1.5), token),
-            Throws.ArgumentException.With.Message.Contains("\"2\""));
+            Throws.ArgumentException.With.Message.Contains("\"2\"")
+        );
     }
 
     [Test]
@@ -222,14 +232,55 @@ internal sealed class SourcedCacheTests
         services.AddSourcedCache<int, Product>("products", static (_, _, _) => default);
         Assert.Multiple(() =>
         {
-            Assert.That(() => services.AddSourcedCache<int, string>("products", static (_, _, _) => default), Throws.ArgumentException.With.Message.Contains("\"products\""));
-            Assert.That(() => services.AddSourcedCache<int, Product>("more", static (_, _, _) => default), Throws.ArgumentException.With.Message.Contains("Product"));
-            Assert.That(() => services.AddSourcedCache<int, string>("a:b", static (_, _, _) => default), Throws.ArgumentException.With.Message.Contains("colon"));
+            Assert.That(
+                () => services.AddSourcedCache<int, string>("products", static (_, _, _) => default),
+                Throws.ArgumentException.With.Message.Contains("\"products\"")
+            );
+            Assert.That(
+                () => services.AddSourcedCache<int, Product>("more", static (_, _, _) => default),
+                Throws.ArgumentException.With.Message.Contains("Product")
+            );
+            Assert.That(
+                () => services.AddSourcedCache<int, string>("a:b", static (_, _, _) => default),
+                Throws.ArgumentException.With.Message.Contains("colon")
+            );
             Assert.That(() => services.AddSourcedCache<int, string>("", static (_, _, _) => default), Throws.ArgumentException);
-            Assert.That(() => services.AddSourcedCache<int, string>("a", static (_, _, _) => default, configure: static options => options.Expiration = TimeSpan.Zero), Throws.InstanceOf<ArgumentOutOfRangeException>());
-            Assert.That(() => services.AddSourcedCache<int, string>("b", static (_, _, _) => default, configure: static options => options.SaveTimeout = TimeSpan.FromHours(1)), Throws.InstanceOf<ArgumentOutOfRangeException>());
-            Assert.That(() => services.AddSourcedCache<int, string>("c", static (_, _, _) => default, configure: static options => options.MaximumPending = -1), Throws.InstanceOf<ArgumentOutOfRangeException>());
-            Assert.That(() => services.AddSourcedCache<int, string>("d", static (_, _, _) => default, configure: static options => options.Write = (SourceWrite)9), Throws.InstanceOf<ArgumentOutOfRangeException>());
+            Assert.That(
+                () =>
+                    services.AddSourcedCache<int, string>(
+                        "a",
+                        static (_, _, _) => default,
+                        configure: static options => options.Expiration = TimeSpan.Zero
+                    ),
+                Throws.InstanceOf<ArgumentOutOfRangeException>()
+            );
+            Assert.That(
+                () =>
+                    services.AddSourcedCache<int, string>(
+                        "b",
+                        static (_, _, _) => default,
+                        configure: static options => options.SaveTimeout = TimeSpan.FromHours(1)
+                    ),
+                Throws.InstanceOf<ArgumentOutOfRangeException>()
+            );
+            Assert.That(
+                () =>
+                    services.AddSourcedCache<int, string>(
+                        "c",
+                        static (_, _, _) => default,
+                        configure: static options => options.MaximumPending = -1
+                    ),
+                Throws.InstanceOf<ArgumentOutOfRangeException>()
+            );
+            Assert.That(
+                () =>
+                    services.AddSourcedCache<int, string>(
+                        "d",
+                        static (_, _, _) => default,
+                        configure: static options => options.Write = (SourceWrite)9
+                    ),
+                Throws.InstanceOf<ArgumentOutOfRangeException>()
+            );
         });
     }
 

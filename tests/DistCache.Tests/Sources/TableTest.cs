@@ -45,7 +45,10 @@ internal abstract class TableTest
         Hosts.Exists(static host => host.Services.GetRequiredService<NodeLife>().Use().AbandonedWrites.Find(isLeaving: false).Count > 0);
 
     protected async Task<SourcedCache<int, string>> StartNodeAsync(
-        SourceWrite write, Action<SourceOptions>? configure = null, Action<DistCacheOptions>? configureNode = null)
+        SourceWrite write,
+        Action<SourceOptions>? configure = null,
+        Action<DistCacheOptions>? configureNode = null
+    )
     {
         var host = NodeRegistration.BuildHost(Hosts.FirstOrDefault()?.Services.Address(), Log, configureNode, services =>
         {

@@ -38,9 +38,11 @@ internal sealed class TestDatabase
         return new(this[id]);
     }
 
-    private ValueTask Save(IServiceProvider services, int id, Product product, CacheVersion version, CancellationToken token) => WriteAsync(id, product, version, token);
+    private ValueTask Save(IServiceProvider services, int id, Product product, CacheVersion version, CancellationToken token) =>
+        WriteAsync(id, product, version, token);
 
-    private ValueTask Delete(IServiceProvider services, int id, CacheVersion version, CancellationToken token) => WriteAsync(id, null, version, token);
+    private ValueTask Delete(IServiceProvider services, int id, CacheVersion version, CancellationToken token) =>
+        WriteAsync(id, null, version, token);
 
     private async ValueTask WriteAsync(int id, Product? product, CacheVersion version, CancellationToken token)
     {

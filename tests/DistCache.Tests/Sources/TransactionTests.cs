@@ -12,7 +12,10 @@ internal sealed class TransactionTests : TableTest
 {
     [Test]
     public async Task Write_InATransaction_IsReadByItAloneUntilItCommits(
-        [Values] SourceWrite write, [Values] bool commits, [Values("new", null)] string? row)
+        [Values] SourceWrite write,
+        [Values] bool commits,
+        [Values("new", null)] string? row
+    )
     {
         var (cache, other) = (await StartNodeAsync(write), await StartNodeAsync(write));
         using (var scope = NewScope())
@@ -206,7 +209,10 @@ internal sealed class TransactionTests : TableTest
     {
         var cache = await StartNodeAsync(SourceWrite.Behind);
         Table.IsInDoubt = true;
-        await Assert.ThatAsync(() => CommitAsync(cache, "new", () => Table.Write(2, "other")), Throws.InstanceOf<TransactionInDoubtException>());
+        await Assert.ThatAsync(
+            () => CommitAsync(cache, "new", () => Table.Write(2, "other")),
+            Throws.InstanceOf<TransactionInDoubtException>()
+        );
         await cache.FlushAsync(Token);
         Assert.That(new[] { Table[1], await cache.GetAsync(1, Token) }, Is.All.EqualTo("old"));
         Assert.That(Log.Lines, Has.One.Contains("in doubt"));
@@ -217,11 +223,16 @@ internal sealed class TransactionTests : TableTest
     {
         var cache = await StartNodeAsync(SourceWrite.Behind, configureNode: static options => options.Memory.SizeLimit = 4 << 20);
         using var scope = NewScope();
-        await Assert.ThatAsync(() => cache.SetAsync(1, new string('x', 400_000), Token).AsTask(), Throws.TypeOf<DistCacheUnavailableException>());
+        await Assert.ThatAsync(
+            () => cache.SetAsync(1, new string('x', 400_000), Token).AsTask(),
+            Throws.TypeOf<DistCacheUnavailableException>()
+        );
     }
 
     [Test]
-    public async Task Commit_AfterTheNodeHasStopped_DoesNotThrowAndIsReported([Values(SourceWrite.Through, SourceWrite.Behind)] SourceWrite write)
+    public async Task Commit_AfterTheNodeHasStopped_DoesNotThrowAndIsReported(
+        [Values(SourceWrite.Through, SourceWrite.Behind)] SourceWrite write
+    )
     {
         await StartNodeAsync(write);
         var cache = await StartNodeAsync(write, static options => options.SaveTimeout = TimeSpan.FromSeconds(2));
@@ -359,14 +370,16 @@ internal sealed class TransactionTests : TableTest
         var cache = await StartNodeAsync(SourceWrite.Through);
         using var aborted = new CancellationTokenSource();
         var isBack = NewSignal();
-        Table.BeforeWrite = (row, _) => row == "pending" && !forgets ? Task.WhenAll(aborted.CancelAsync(), isBack.Task) : Task.CompletedTask;
+        Table.BeforeWrite = (row, _) =>
+            row == "pending" && !forgets ? Task.WhenAll(aborted.CancelAsync(), isBack.Task) : Task.CompletedTask;
         Table.AfterWrite = (row, _) => row == "new" && Table[1] != "pending" ? throw new FormatException("Too early.") : Task.CompletedTask;
         await WriteBehindElsewhereAsync();
         using (var scope = NewScope())
         {
             await Assert.ThatAsync(
                 () => (forgets ? cache.ForgetAsync(1, Token) : cache.SetAsync(1, "first", aborted.Token)).AsTask(),
-                forgets ? Throws.Nothing : Throws.InstanceOf<OperationCanceledException>());
+                forgets ? Throws.Nothing : Throws.InstanceOf<OperationCanceledException>()
+            );
             isBack.SetResult();
             await cache.SetAsync(1, "new", Token);
             scope.Complete();
@@ -398,11 +411,12 @@ internal sealed class TransactionTests : TableTest
 
     private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private static Task<bool> SetOutsideAsync(SourcedCache<int, string> cache, string row) => OutsideAsync(async () =>
-    {
-        await cache.SetAsync(1, row);
-        return true;
-    });
+    private static Task<bool> SetOutsideAsync(SourcedCache<int, string> cache, string row) =>
+        OutsideAsync(async () =>
+        {
+            await cache.SetAsync(1, row);
+            return true;
+        });
 
     private static async Task CommitAsync(SourcedCache<int, string> cache, string row, Action? also = null)
     {
@@ -415,6 +429,10 @@ internal sealed class TransactionTests : TableTest
     private async Task WriteBehindElsewhereAsync()
     {
         var records = Hosts[0].Services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("notes:");
-        await records.SetAsync("1", new SourceRecord(SourceTask.Save, Writer: 0, "pending"u8.ToArray()).ToBytes(), cancellationToken: Token);
+        await records.SetAsync(
+            "1",
+            new SourceRecord(SourceTask.Save, Writer: 0, "pending"u8.ToArray()).ToBytes(),
+            cancellationToken: Token
+        );
     }
 }

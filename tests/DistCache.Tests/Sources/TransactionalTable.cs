@@ -45,7 +45,8 @@ internal sealed class TransactionalTable
             {
                 options.Write = write;
                 configure?.Invoke(options);
-            });
+            }
+        );
 
     /// <summary>Writes a row without the cache, in the ambient transaction if there is one.</summary>
     public void Write(int id, string? row) => (Enlist()?.Rows ?? _rows)[id] = row;
@@ -68,11 +69,11 @@ internal sealed class TransactionalTable
     }
 
     private Participant? Enlist() => Transaction.Current is not { } current ? null : _participants.GetOrAdd(current, transaction =>
-    {
-        var participant = new Participant(this);
-        transaction.EnlistVolatile(participant, EnlistmentOptions.None);
-        return participant;
-    });
+            {
+                var participant = new Participant(this);
+                transaction.EnlistVolatile(participant, EnlistmentOptions.None);
+                return participant;
+            });
 
     private sealed class Participant(TransactionalTable table) : ISinglePhaseNotification
     {
@@ -98,7 +99,8 @@ internal sealed class TransactionalTable
             enlistment.Committed();
         }
 
-        public void Prepare(PreparingEnlistment enlistment) => enlistment.ForceRollback(new NotSupportedException("Two-phase commits are off."));
+        public void Prepare(PreparingEnlistment enlistment) =>
+            enlistment.ForceRollback(new NotSupportedException("Two-phase commits are off."));
 
         public void Commit(Enlistment enlistment) => enlistment.Done();
 

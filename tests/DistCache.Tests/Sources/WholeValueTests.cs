@@ -21,7 +21,10 @@ internal sealed class WholeValueTests
 
     [Test]
     public async Task Set_ThroughOrAround_PassesTheCallersOwnObject(
-        [Values(SourceWrite.Through, SourceWrite.Around)] SourceWrite write, [Values] bool isCyclic, CancellationToken token)
+        [Values(SourceWrite.Through, SourceWrite.Around)] SourceWrite write,
+        [Values] bool isCyclic,
+        CancellationToken token
+    )
     {
         var (cache, account) = (Build(write), NewLossy(isCyclic));
         await cache.SetAsync(1, account, token);
@@ -52,19 +55,28 @@ internal sealed class WholeValueTests
 
     [TestCase(false, "Account.PasswordHash", "[JsonIgnore]")]
     [TestCase(true, "Account.Partner", "ReferenceHandler.Preserve")]
-    public async Task WriteBehind_OfAValueThatLosesData_IsRefusedWithMemberAndRemedy(bool isCyclic, string member, string remedy, CancellationToken token)
+    public async Task WriteBehind_OfAValueThatLosesData_IsRefusedWithMemberAndRemedy(
+        bool isCyclic,
+        string member,
+        string remedy,
+        CancellationToken token
+    )
     {
         var cache = Build(SourceWrite.Behind);
         await Assert.ThatAsync(
             () => cache.SetAsync(1, NewLossy(isCyclic), token).AsTask(),
-            Throws.InvalidOperationException.With.Message.Contains(member).And.Message.Contains(remedy).And.Message.Contains("MayBeLost"));
+            Throws.InvalidOperationException.With.Message.Contains(member).And.Message.Contains(remedy).And.Message.Contains("MayBeLost")
+        );
         await cache.FlushAsync(token);
         Assert.That(new[] { _row, await cache.GetAsync(1, token) }, Is.All.Null);
     }
 
     [Test]
     public async Task Value_ThatLosesOnlyWhatMayBeLost_IsWrittenAndCached(
-        [Values] SourceWrite write, [Values("PasswordHash", "Account.PasswordHash")] string member, CancellationToken token)
+        [Values] SourceWrite write,
+        [Values("PasswordHash", "Account.PasswordHash")] string member,
+        CancellationToken token
+    )
     {
         var cache = Build(write, member);
         await cache.SetAsync(1, NewLossy(isCyclic: false), token);
@@ -94,22 +106,23 @@ internal sealed class WholeValueTests
     private SourcedCache<int, Account> Build(SourceWrite write, params string[] mayBeLost)
     {
         _host = NodeRegistration.BuildHost(null, _log, add: services => services.AddSourcedCache<int, Account>(
-            "accounts",
-            (_, _, _) =>
-            {
-                Interlocked.Increment(ref _loads);
-                return new(_row);
-            },
-            (_, _, account, _, _) =>
-            {
-                _row = account;
-                return default;
-            },
-            configure: options =>
-            {
-                options.Write = write;
-                options.MayBeLost.UnionWith(mayBeLost);
-            }));
+                "accounts",
+                (_, _, _) =>
+                {
+                    Interlocked.Increment(ref _loads);
+                    return new(_row);
+                },
+                (_, _, account, _, _) =>
+                {
+                    _row = account;
+                    return default;
+                },
+                configure: options =>
+                {
+                    options.Write = write;
+                    options.MayBeLost.UnionWith(mayBeLost);
+                }
+            ));
         return _host.Services.GetRequiredService<SourcedCache<int, Account>>();
     }
 

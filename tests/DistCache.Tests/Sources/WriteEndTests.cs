@@ -36,7 +36,9 @@ internal sealed class WriteEndTests : TableTest
 
     [Test]
     public async Task Save_ThatCommitsAfterItsCallHasEnded_LeavesNoOldRowInTheCache(
-        [Values(SourceWrite.Through, SourceWrite.Around)] SourceWrite write, [Values] bool timesOut)
+        [Values(SourceWrite.Through, SourceWrite.Around)] SourceWrite write,
+        [Values] bool timesOut
+    )
     {
         var cache = await StartNodeAsync(write, options => options.SaveTimeout = TimeSpan.FromSeconds(timesOut ? 1 : 600));
         using var aborted = new CancellationTokenSource();
@@ -44,7 +46,8 @@ internal sealed class WriteEndTests : TableTest
         Table.BeforeWrite = (_, _) => timesOut ? commits.Task : Task.WhenAll(aborted.CancelAsync(), commits.Task);
         await Assert.ThatAsync(
             () => cache.SetAsync(1, "new", aborted.Token).AsTask(),
-            timesOut ? Throws.TypeOf<TimeoutException>() : Throws.InstanceOf<OperationCanceledException>());
+            timesOut ? Throws.TypeOf<TimeoutException>() : Throws.InstanceOf<OperationCanceledException>()
+        );
         await cache.FlushAsync(Token);
         Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("old"));
         Assert.That(Log.Lines, Has.One.Contains("still uses the caller's object"));
@@ -53,14 +56,20 @@ internal sealed class WriteEndTests : TableTest
     }
 
     [Test]
-    public async Task Commit_ThatLandsAfterItsSaveHasThrown_LeavesNoOldRowInTheCache([Values("cancelled", "timed out", "broken")] string end)
+    public async Task Commit_ThatLandsAfterItsSaveHasThrown_LeavesNoOldRowInTheCache(
+        [Values("cancelled", "timed out", "broken")] string end
+    )
     {
         var timeout = TimeSpan.FromSeconds(end == "timed out" ? 3 : 600);
         var cache = await StartNodeAsync(SourceWrite.Through, options => options.SaveTimeout = timeout);
         using var aborted = new CancellationTokenSource();
         Table.BeforeWrite = async (_, token) =>
         {
-            await (end == "broken" ? throw new IOException() : end == "cancelled" ? aborted.CancelAsync() : Task.CompletedTask);
+            await (
+                end == "broken" ? throw new IOException()
+                : end == "cancelled" ? aborted.CancelAsync()
+                : Task.CompletedTask
+            );
             await new TaskCompletionSource().Task.WaitAsync(token);
         };
         await Assert.ThatAsync(() => cache.SetAsync(1, "new", aborted.Token).AsTask(), Throws.Exception);
@@ -85,8 +94,7 @@ internal sealed class WriteEndTests : TableTest
     [Test]
     public async Task WriteThrough_OfAValueThatIsTooLargeForTheCache_SucceedsAndEndsTheOldValue()
     {
-        var cache = await StartNodeAsync(
-            SourceWrite.Through, configureNode: options => options.Memory.MaximumValueBytes = 1 << 20);
+        var cache = await StartNodeAsync(SourceWrite.Through, configureNode: options => options.Memory.MaximumValueBytes = 1 << 20);
         var large = new string('x', 2 << 20);
         await cache.GetAsync(1, Token);
         await cache.SetAsync(1, large, Token);

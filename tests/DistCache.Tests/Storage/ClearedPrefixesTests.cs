@@ -91,7 +91,10 @@ public sealed class ClearedPrefixesTests
         Assert.That(Clear("a:3", 14), Is.False);
         Assert.That(Clear("a:3", 16), Is.True);
 
-        Assert.That(_store.Cleared.Since(0).Select(static clear => Encoding.UTF8.GetString(clear.Clear.Prefix.Span)), Is.EqualTo(new[] { "a:1", "a:2", "a:", "a:3" }));
+        Assert.That(
+            _store.Cleared.Since(0).Select(static clear => Encoding.UTF8.GetString(clear.Clear.Prefix.Span)),
+            Is.EqualTo(new[] { "a:1", "a:2", "a:", "a:3" })
+        );
     }
 
     [Test]
@@ -120,5 +123,6 @@ public sealed class ClearedPrefixesTests
         Assert.That(Enumerable.Range(0, clears).Where(i => _store.Get($"{i}:") is not null), Is.Empty);
     }
 
-    private bool Clear(string prefix, ulong clock) => _store.Clear(new PrefixClear(Encoding.UTF8.GetBytes(prefix), TierFace.Version(clock)));
+    private bool Clear(string prefix, ulong clock) =>
+        _store.Clear(new PrefixClear(Encoding.UTF8.GetBytes(prefix), TierFace.Version(clock)));
 }

@@ -12,7 +12,10 @@ internal static class EntryLimit
         {
             var entries = state.ShardOf(state.Hash.Compute(key)).Store;
             entries.SettleUses();
-            var sizeClass = Enumerable.Range(0, state.Classes.Count).Reverse().Prepend(state.Classes.ClassOf(EntryHeader.Bytes + key.Length))
+            var sizeClass = Enumerable
+                .Range(0, state.Classes.Count)
+                .Reverse()
+                .Prepend(state.Classes.ClassOf(EntryHeader.Bytes + key.Length))
                 .FirstOrDefault(sizeClass => entries.Lists.ValueCount(sizeClass) > 0, -1);
             if (sizeClass < 0)
             {

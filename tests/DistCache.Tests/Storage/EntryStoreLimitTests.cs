@@ -13,16 +13,22 @@ internal sealed class EntryStoreLimitTests
     private static readonly long[] BudgetsOutOfBounds = [EntryStore.MinimumSizeLimit - 1, 1, EntryStore.MaximumSizeLimit + 1];
 
     private static IEnumerable<TestCaseData> BudgetsWithinBounds() =>
-    [
-        new(EntryStore.MinimumSizeLimit, Eviction.Lru), new(EntryStore.MinimumSizeLimit + 1, Eviction.Lfu), new((16L << 20) - 1, Eviction.Lru),
-        new(16L << 20, Eviction.Lru), new((64L << 20) - 1, Eviction.Lfu), new(64L << 20, Eviction.Lru), new(256L << 20, Eviction.Lru),
-    ];
+        [
+            new(EntryStore.MinimumSizeLimit, Eviction.Lru),
+            new(EntryStore.MinimumSizeLimit + 1, Eviction.Lfu),
+            new((16L << 20) - 1, Eviction.Lru),
+            new(16L << 20, Eviction.Lru),
+            new((64L << 20) - 1, Eviction.Lfu),
+            new(64L << 20, Eviction.Lru),
+            new(256L << 20, Eviction.Lru),
+        ];
 
     [TestCaseSource(nameof(BudgetsOutOfBounds))]
     public void Budget_OutOfBounds_IsRefusedWithTheBoundsNamed(long budget) =>
         Assert.That(
             () => new EntryStore(budget, Eviction.Lru, _time),
-            Throws.TypeOf<ArgumentOutOfRangeException>().With.Message.Contains($"{EntryStore.MinimumSizeLimit}"));
+            Throws.TypeOf<ArgumentOutOfRangeException>().With.Message.Contains($"{EntryStore.MinimumSizeLimit}")
+        );
 
     [TestCaseSource(nameof(BudgetsWithinBounds))]
     public void Budget_WithinBounds_HoldsEntriesOfEverySizeInTurn(long budget, Eviction eviction)
@@ -55,7 +61,10 @@ internal sealed class EntryStoreLimitTests
         }
 
         Assert.That(stored, Is.GreaterThan(2_500));
-        Assert.That(Enumerable.Range(0, stored).Count(i => tier.Get($"key{i}").AsSpan().SequenceEqual(TierFace.Value(1_000, i))), Is.EqualTo(stored));
+        Assert.That(
+            Enumerable.Range(0, stored).Count(i => tier.Get($"key{i}").AsSpan().SequenceEqual(TierFace.Value(1_000, i))),
+            Is.EqualTo(stored)
+        );
         Assert.That(tier.Put("key0", 2, TierFace.Value(1_000)), Is.EqualTo(ApplyOutcome.Applied), "it takes no more room");
         Assert.That(tier.Put("key0", 3, TierFace.Value(1_001)), Is.EqualTo(ApplyOutcome.TooLarge));
 
@@ -119,8 +128,11 @@ internal sealed class EntryStoreLimitTests
         using var tier = new EntryStore(64 << 20, Eviction.Lru, _time);
         var classes = new SizeClasses(new PageGeometry(64 << 20).PageBytes, unitBytes: 8);
         var random = new Random(5);
-        var lengths = Enumerable.Range(0, classes.Count)
-            .SelectMany(sizeClass => new[] { -1, 0, 1 }.Select(delta => Math.Max(0, classes.ChunkBytes(sizeClass) - EntryHeader.Bytes - 1 + delta)))
+        var lengths = Enumerable
+            .Range(0, classes.Count)
+            .SelectMany(sizeClass =>
+                new[] { -1, 0, 1 }.Select(delta => Math.Max(0, classes.ChunkBytes(sizeClass) - EntryHeader.Bytes - 1 + delta))
+            )
             .Concat([65_502, 65_503, 65_504, 65_505, 65_536, 131_072, 1 << 20])
             .ToArray();
         random.Shuffle(lengths);
@@ -196,7 +208,9 @@ internal sealed class EntryStoreLimitTests
                     tier.Get($"{turn}:{pass}:{i}");
                 }
 
-                held = Enumerable.Range(0, (pass + 1) * count).Count(i => tier.Get($"{turn}:{i / count}:{i % count}", renew: false) is not null);
+                held = Enumerable
+                    .Range(0, (pass + 1) * count)
+                    .Count(i => tier.Get($"{turn}:{i / count}:{i % count}", renew: false) is not null);
             }
 
             Assert.That(held * (size + 40L), Is.GreaterThan(budget * fairPercent / 100), $"bytes held of the values of {size} bytes");
@@ -265,7 +279,10 @@ internal sealed class EntryStoreLimitTests
         else
         {
             tier.Dispose();
-            Assert.That(SpinWait.SpinUntil(() => tier.Memory!.Pool.Memory.Handle.IsGivenBack, Patience.Time), "a huge block may just be on its way");
+            Assert.That(
+                SpinWait.SpinUntil(() => tier.Memory!.Pool.Memory.Handle.IsGivenBack, Patience.Time),
+                "a huge block may just be on its way"
+            );
         }
 
         // Tests beside this one take and give memory too.
@@ -290,7 +307,8 @@ internal sealed class EntryStoreLimitTests
     private static long ResidentBytes()
     {
         var line = File.ReadLines("/proc/self/status").First(text => text.StartsWith("VmRSS:", StringComparison.Ordinal));
-        return long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], System.Globalization.CultureInfo.InvariantCulture) << 10;
+        return long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], System.Globalization.CultureInfo.InvariantCulture)
+            << 10;
     }
 
     private static WeakReference<VirtualMemoryRegion> Abandon(TimeProvider time)

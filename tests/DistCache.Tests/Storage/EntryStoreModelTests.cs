@@ -29,7 +29,14 @@ internal sealed class EntryStoreModelTests
     }
 
     [TestCaseSource(nameof(Cases))]
-    public void RandomOperations_AgreeWithADictionary(Eviction eviction, long budget, int shards, int operations, int keys, int granuleBytes)
+    public void RandomOperations_AgreeWithADictionary(
+        Eviction eviction,
+        long budget,
+        int shards,
+        int operations,
+        int keys,
+        int granuleBytes
+    )
     {
         var seed = RandomRun.Seed();
         using var run = new ModelRun(seed, eviction, budget, shards, keys, granuleBytes);
@@ -149,9 +156,14 @@ internal sealed class EntryStoreModelTests
             var value = _bytes.AsMemory(_random.Next(_bytes.Length - length), length);
             var tombstone = _random.Next(12) == 0;
             var expiration = new Expiration(
-                _random.Next(3) == 0 ? Now + _random.Next(20_000) : Expiration.Never, _random.Next(4) == 0 ? _random.Next(1, 5_000) : 0);
+                _random.Next(3) == 0 ? Now + _random.Next(20_000) : Expiration.Never,
+                _random.Next(4) == 0 ? _random.Next(1, 5_000) : 0
+            );
             var flags = tombstone ? EntryFlags.Tombstone : EntryFlags.None;
-            var version = new EntryVersion(_random.Next(10) == 0 ? _clock - (ulong)_random.Next(200) : ++_clock + 1_000, (uint)_random.Next());
+            var version = new EntryVersion(
+                _random.Next(10) == 0 ? _clock - (ulong)_random.Next(200) : ++_clock + 1_000,
+                (uint)_random.Next()
+            );
             var info = new EntryInfo(version, expiration, expiration.Window > 0 ? Now : 0, flags);
             var entry = new Entry(info, tombstone ? default : value);
 
@@ -160,7 +172,10 @@ internal sealed class EntryStoreModelTests
             var result = _tier.Apply(Utf8(key), info, new ReadOnlySequence<byte>(entry.Value), out var held);
             if (isHeld && heldInfo.Version >= version)
             {
-                Assert.That((result, held), Is.EqualTo((heldInfo.Version == version ? ApplyOutcome.Applied : ApplyOutcome.Older, heldInfo.Version)));
+                Assert.That(
+                    (result, held),
+                    Is.EqualTo((heldInfo.Version == version ? ApplyOutcome.Applied : ApplyOutcome.Older, heldInfo.Version))
+                );
                 return;
             }
 
@@ -227,7 +242,11 @@ internal sealed class EntryStoreModelTests
 
         private void Renew(string key)
         {
-            if (_model.TryGetValue(key, out var entry) && _tier.Renew(Utf8(key), entry.Info.Version, Now + 5, out _) && entry.Info.Expiration.Window > 0)
+            if (
+                _model.TryGetValue(key, out var entry)
+                && _tier.Renew(Utf8(key), entry.Info.Version, Now + 5, out _)
+                && entry.Info.Expiration.Window > 0
+            )
             {
                 _model[key] = entry with { Info = entry.Info with { LastAccess = Math.Max(entry.Info.LastAccess, Now + 5) } };
             }

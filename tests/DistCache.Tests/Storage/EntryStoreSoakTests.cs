@@ -21,15 +21,18 @@ internal sealed class EntryStoreSoakTests
         using var tier = new EntryStore(budget, eviction, time, null, new StoreTestOptions(shards), TimeSpan.FromSeconds(20));
         tier.Put("first", 1, []);
         var torn = 0;
-        var workers = Enumerable.Range(0, Threads).Select(worker => new Thread(() =>
-        {
-            var random = new Random(seed + worker);
-            var buffer = new byte[8 << 20];
-            for (var i = 0; i < 25_000 * RandomRun.Rounds; i++)
+        var workers = Enumerable
+            .Range(0, Threads)
+            .Select(worker => new Thread(() =>
             {
-                Interlocked.Add(ref torn, Step(tier, time, random, buffer, budget) ? 0 : 1);
-            }
-        })).ToArray();
+                var random = new Random(seed + worker);
+                var buffer = new byte[8 << 20];
+                for (var i = 0; i < 25_000 * RandomRun.Rounds; i++)
+                {
+                    Interlocked.Add(ref torn, Step(tier, time, random, buffer, budget) ? 0 : 1);
+                }
+            }))
+            .ToArray();
         Run(workers);
 
         Assert.That(torn, Is.Zero, "a value was torn, or the budget exceeded");
@@ -48,36 +51,37 @@ internal sealed class EntryStoreSoakTests
         tier.Put("first", 1, []);
         var failures = new List<Exception>();
         using var started = new CountdownEvent(Threads);
-        var workers = Enumerable.Range(0, Threads).Select(worker => new Thread(() =>
-        {
-            var random = new Random(seed + worker);
-            var buffer = new byte[8 << 20];
-            try
+        var workers = Enumerable
+            .Range(0, Threads)
+            .Select(worker => new Thread(() =>
             {
-                for (var i = 0; i < 10_000_000; i++)
+                var random = new Random(seed + worker);
+                var buffer = new byte[8 << 20];
+                try
                 {
-                    if (!Step(tier, time, random, buffer, 16 << 20))
+                    for (var i = 0; i < 10_000_000; i++)
                     {
-                        throw new InvalidOperationException("A value was torn, or the budget exceeded.");
-                    }
+                        if (!Step(tier, time, random, buffer, 16 << 20))
+                        {
+                            throw new InvalidOperationException("A value was torn, or the budget exceeded.");
+                        }
 
-                    if (i == 500)
-                    {
-                        started.Signal();
+                        if (i == 500)
+                        {
+                            started.Signal();
+                        }
                     }
                 }
-            }
-            catch (ObjectDisposedException)
-            {
-            }
-            catch (Exception e)
-            {
-                lock (failures)
+                catch (ObjectDisposedException) { }
+                catch (Exception e)
                 {
-                    failures.Add(e);
+                    lock (failures)
+                    {
+                        failures.Add(e);
+                    }
                 }
-            }
-        })).ToArray();
+            }))
+            .ToArray();
         Array.ForEach(workers, worker => worker.Start());
         Assert.That(started.Wait(Patience.Time));
         tier.Dispose();

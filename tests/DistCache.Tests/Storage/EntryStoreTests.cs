@@ -115,10 +115,20 @@ internal sealed class EntryStoreTests
         var value = new ReadOnlySequence<byte>(new byte[length]);
         var key = TierFace.Key("a");
         _tier.Put("a", 5, new byte[length]);
-        Assert.That(_tier.Apply(key, TierFace.Info(9), value, new ReplaceCondition(TierFace.Version(4)), out var held), Is.EqualTo(ApplyOutcome.Older));
+        Assert.That(
+            _tier.Apply(key, TierFace.Info(9), value, new ReplaceCondition(TierFace.Version(4)), out var held),
+            Is.EqualTo(ApplyOutcome.Older)
+        );
         Assert.That(held, Is.EqualTo(TierFace.Version(5)));
-        Assert.That(_tier.Apply(key, TierFace.Info(9), value, new ReplaceCondition(TierFace.Version(5)), out _), Is.EqualTo(ApplyOutcome.Applied));
-        Assert.That(_tier.Apply(key, TierFace.Info(8), value, ReplaceCondition.None, out _), Is.EqualTo(ApplyOutcome.Older), "the higher version wins");
+        Assert.That(
+            _tier.Apply(key, TierFace.Info(9), value, new ReplaceCondition(TierFace.Version(5)), out _),
+            Is.EqualTo(ApplyOutcome.Applied)
+        );
+        Assert.That(
+            _tier.Apply(key, TierFace.Info(8), value, ReplaceCondition.None, out _),
+            Is.EqualTo(ApplyOutcome.Older),
+            "the higher version wins"
+        );
     }
 
     [Test]

@@ -16,10 +16,20 @@ public sealed class HashTagWarningTests
     public void Sweep_WhereOneSlotHasMoreThanATwentieth_ExplainsHashTagsOnce(int entries, int tags, bool hasPeers, string key, int expected)
     {
         var (time, log) = (new ManualTime(), new LineLogger());
-        using var store = new EntryStore(16 << 20, Eviction.Lru, time, log, tombstoneLifetime: hasPeers ? TimeSpan.FromHours(1) : TimeSpan.Zero);
+        using var store = new EntryStore(
+            16 << 20,
+            Eviction.Lru,
+            time,
+            log,
+            tombstoneLifetime: hasPeers ? TimeSpan.FromHours(1) : TimeSpan.Zero
+        );
         for (var i = 0; i < entries; i++)
         {
-            store.Put(string.Format(null, key, i, i % tags), new EntryInfo(new EntryVersion(1, 1), Expiration.None, 0, EntryFlags.None), [1]);
+            store.Put(
+                string.Format(null, key, i, i % tags),
+                new EntryInfo(new EntryVersion(1, 1), Expiration.None, 0, EntryFlags.None),
+                [1]
+            );
         }
 
         for (var i = 0; i < 3; i++)

@@ -45,7 +45,11 @@ internal sealed class LinearHashTests
             var baseBucket = HashBits.BaseBucket(hash, 64);
             Assert.That(layout.BucketAt(baseBucket, position, out var end), Is.EqualTo(layout.BucketOf(hash)));
             Assert.That(end, Is.GreaterThan(position));
-            Assert.That(layout.BucketAt(baseBucket, (uint)(end - 1), out var sameEnd), Is.EqualTo(layout.BucketOf(hash)), "its last position");
+            Assert.That(
+                layout.BucketAt(baseBucket, (uint)(end - 1), out var sameEnd),
+                Is.EqualTo(layout.BucketOf(hash)),
+                "its last position"
+            );
             Assert.That(sameEnd, Is.EqualTo(end));
         }
     }

@@ -34,7 +34,13 @@ internal sealed class LockFreeReadTests
         var shardLock = new SequenceLock();
         shardLock.Close();
         Assert.That(shardLock.TryLook(out _), Is.False);
-        Assert.That(() => { using var _ = shardLock.Change(); }, Throws.TypeOf<ObjectDisposedException>());
+        Assert.That(
+            () =>
+            {
+                using var _ = shardLock.Change();
+            },
+            Throws.TypeOf<ObjectDisposedException>()
+        );
         using (shardLock.Hold())
         {
             Assert.That(shardLock.IsClosedLocked);
@@ -70,16 +76,19 @@ internal sealed class LockFreeReadTests
         var notes = new StripedReadBuffer();
         using var allLive = new Barrier(count);
         var numbers = new int[count];
-        var threads = Enumerable.Range(0, count).Select(thread => new Thread(() =>
-        {
-            numbers[thread] = ThreadStripe.Current;
-            allLive.SignalAndWait();
-            for (var i = 0; i < notesEach; i++)
+        var threads = Enumerable
+            .Range(0, count)
+            .Select(thread => new Thread(() =>
             {
-                notes.NoteHit(1, out _);
-                notes.NoteMiss();
-            }
-        })).ToArray();
+                numbers[thread] = ThreadStripe.Current;
+                allLive.SignalAndWait();
+                for (var i = 0; i < notesEach; i++)
+                {
+                    notes.NoteHit(1, out _);
+                    notes.NoteMiss();
+                }
+            }))
+            .ToArray();
         Array.ForEach(threads, thread => thread.Start());
         Array.ForEach(threads, thread => Assert.That(thread.Join(Patience.Time)));
         Assert.That(numbers.Where(number => !ThreadStripe.IsShared(number)), Is.Unique);
@@ -94,7 +103,9 @@ internal sealed class LockFreeReadTests
     public void Number_OfAThreadThatEnded_IsGivenToAnother()
     {
         var copy = new AssemblyLoadContext("a copy").LoadFromAssemblyPath(typeof(ThreadStripe).Assembly.Location);
-        var current = copy.GetType(typeof(ThreadStripe).FullName!, true)!.GetProperty(nameof(ThreadStripe.Current))!.GetMethod!.CreateDelegate<Func<int>>();
+        var current = copy.GetType(typeof(ThreadStripe).FullName!, true)!
+            .GetProperty(nameof(ThreadStripe.Current))!
+            .GetMethod!.CreateDelegate<Func<int>>();
         var own = 0;
         for (var i = 0; i < 8 * ThreadStripe.OwnCount; i++)
         {
@@ -122,25 +133,28 @@ internal sealed class LockFreeReadTests
         }
 
         var (hits, misses, wrong) = (0, 0, 0);
-        var workers = Enumerable.Range(0, threads).Select(worker => new Thread(() =>
-        {
-            var destination = new byte[100];
-            for (var i = 0; i < reads; i++)
+        var workers = Enumerable
+            .Range(0, threads)
+            .Select(worker => new Thread(() =>
             {
-                var number = ((i * 7) + worker) % 2_000;
-                if (worker == 0 && i % 16 == 0)
+                var destination = new byte[100];
+                for (var i = 0; i < reads; i++)
                 {
-                    tier.Put($"key{number % 1_000}", (ulong)i + 2, TierFace.Value(100, number % 1_000));
-                }
+                    var number = ((i * 7) + worker) % 2_000;
+                    if (worker == 0 && i % 16 == 0)
+                    {
+                        tier.Put($"key{number % 1_000}", (ulong)i + 2, TierFace.Value(100, number % 1_000));
+                    }
 
-                var outcome = tier.Read(TierFace.Key($"key{number}"), destination, true, out _, out _);
-                Interlocked.Increment(ref outcome == LookupOutcome.Hit ? ref hits : ref misses);
-                if (outcome == LookupOutcome.Hit && !destination.AsSpan().SequenceEqual(TierFace.Value(100, number)))
-                {
-                    Interlocked.Increment(ref wrong);
+                    var outcome = tier.Read(TierFace.Key($"key{number}"), destination, true, out _, out _);
+                    Interlocked.Increment(ref outcome == LookupOutcome.Hit ? ref hits : ref misses);
+                    if (outcome == LookupOutcome.Hit && !destination.AsSpan().SequenceEqual(TierFace.Value(100, number)))
+                    {
+                        Interlocked.Increment(ref wrong);
+                    }
                 }
-            }
-        })).ToArray();
+            }))
+            .ToArray();
         Array.ForEach(workers, worker => worker.Start());
         Array.ForEach(workers, worker => Assert.That(worker.Join(Patience.Time)));
         Assert.That(wrong, Is.Zero);
@@ -156,20 +170,25 @@ internal sealed class LockFreeReadTests
         tier.Put("moves", 10, TierFace.Value(10, 10));
         var isOver = false;
         var wrong = 0;
-        var readers = Enumerable.Range(0, 3).Select(_ => new Thread(() =>
-        {
-            var destination = new byte[4_000];
-            while (!Volatile.Read(ref isOver))
+        var readers = Enumerable
+            .Range(0, 3)
+            .Select(_ => new Thread(() =>
             {
-                var outcome = tier.Read(TierFace.Key("moves"), destination, true, out var info, out var length);
-                if (outcome != LookupOutcome.Hit
-                    || (int)(info.Version.Clock % 4_000) != length
-                    || !destination.AsSpan(0, length).SequenceEqual(TierFace.Value(length, length)))
+                var destination = new byte[4_000];
+                while (!Volatile.Read(ref isOver))
                 {
-                    Interlocked.Increment(ref wrong);
+                    var outcome = tier.Read(TierFace.Key("moves"), destination, true, out var info, out var length);
+                    if (
+                        outcome != LookupOutcome.Hit
+                        || (int)(info.Version.Clock % 4_000) != length
+                        || !destination.AsSpan(0, length).SequenceEqual(TierFace.Value(length, length))
+                    )
+                    {
+                        Interlocked.Increment(ref wrong);
+                    }
                 }
-            }
-        })).ToArray();
+            }))
+            .ToArray();
         Array.ForEach(readers, reader => reader.Start());
         // Each length is of another size class than the one before, so the entry moves, and its old chunk is used again.
         for (var round = 1; round <= 30_000; round++)

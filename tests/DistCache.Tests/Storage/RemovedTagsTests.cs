@@ -14,7 +14,10 @@ internal sealed class RemovedTagsTests
         Assert.That(tags.IsEmpty);
         Assert.That(tags.Add(Clear(1, 10), 1));
         Assert.That(tags.Add(Clear(1, 9), 2), Is.False, "An older removal changes nothing.");
-        Assert.That((tags.IsEmpty, tags.IsRemovedSince(1, 9), tags.IsRemovedSince(1, 10), tags.IsRemovedSince(2, 9)), Is.EqualTo((false, true, false, false)));
+        Assert.That(
+            (tags.IsEmpty, tags.IsRemovedSince(1, 9), tags.IsRemovedSince(1, 10), tags.IsRemovedSince(2, 9)),
+            Is.EqualTo((false, true, false, false))
+        );
     }
 
     [Test]
@@ -32,7 +35,11 @@ internal sealed class RemovedTagsTests
         Assert.That(Enumerable.Range(1, Many).Where(i => !tags.IsRemovedSince((ulong)i, (ulong)i)), Is.Empty, "None is forgotten.");
         Assert.That(tags.IsRemovedSince(Many + 1, Many / 2), "A tag that was never removed, on an old object.");
         Assert.That(tags.IsRemovedSince(Many + 1, Many), Is.False, "The same on a new one.");
-        Assert.That((tags.IsRemovedSince(everything, 0), tags.IsRemovedSince(everything, 1)), Is.EqualTo((true, false)), "Objects without a tag live on.");
+        Assert.That(
+            (tags.IsRemovedSince(everything, 0), tags.IsRemovedSince(everything, 1)),
+            Is.EqualTo((true, false)),
+            "Objects without a tag live on."
+        );
     }
 
     [Test]

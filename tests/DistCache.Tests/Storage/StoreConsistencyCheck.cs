@@ -36,9 +36,14 @@ internal sealed class StoreConsistencyCheck
     public static void VerifyPool(PagePool pool, long fixedBytes, long limit)
     {
         var memory = pool.Memory;
-        var committed = fixedBytes + ((long)memory.RegionCount * memory.Geometry.RegionInfoBytes)
+        var committed =
+            fixedBytes
+            + ((long)memory.RegionCount * memory.Geometry.RegionInfoBytes)
             + Enumerable.Range(0, memory.PageCount).Skip(memory.Geometry.FirstPage).Sum(page => (long)memory.Info(page).CommittedBytes);
-        Require(committed == pool.ChargedBytes && committed <= limit, $"{pool.ChargedBytes} bytes are charged, {committed} committed, {limit} allowed.");
+        Require(
+            committed == pool.ChargedBytes && committed <= limit,
+            $"{pool.ChargedBytes} bytes are charged, {committed} committed, {limit} allowed."
+        );
     }
 
     /// <summary>Checks the links and the length of every list, and calls <paramref name="seen"/> for each entry, the newest first.</summary>
@@ -71,9 +76,18 @@ internal sealed class StoreConsistencyCheck
         {
             ref var header = ref _memory.Header(handle);
             Require(listed.Add(handle), "An entry is in two lists.");
-            Require(!header.Shape.IsFree && header.Segment == segment && store.Lists.SizeClassOf(handle) == sizeClass, "An entry is in the wrong list.");
-            Require(header.Shape.IsTombstone == (segment == Segment.Tombstones), "A tombstone is in a list of values, or a value in a list of tombstones.");
-            Require(store.InfoOf(handle).DueAt >= _memory.Info(_memory.PageOf(handle)).EarliestDue, "A page has an entry that expires before the page's earliest due time.");
+            Require(
+                !header.Shape.IsFree && header.Segment == segment && store.Lists.SizeClassOf(handle) == sizeClass,
+                "An entry is in the wrong list."
+            );
+            Require(
+                header.Shape.IsTombstone == (segment == Segment.Tombstones),
+                "A tombstone is in a list of values, or a value in a list of tombstones."
+            );
+            Require(
+                store.InfoOf(handle).DueAt >= _memory.Info(_memory.PageOf(handle)).EarliestDue,
+                "A page has an entry that expires before the page's earliest due time."
+            );
             CountEntry(handle, sizeClass, counted, store.Index);
         });
         var indexed = VerifyIndex(store.Index);
@@ -81,14 +95,15 @@ internal sealed class StoreConsistencyCheck
         Require(
             (counted.PayloadBytes, counted.Tombstones, counted.TombstoneBytes)
                 == (shard.Counters.PayloadBytes, shard.Counters.Tombstones, shard.Counters.TombstoneBytes),
-            "The shard's counters do not match its entries.");
+            "The shard's counters do not match its entries."
+        );
         VerifyPages(shard, listed);
     }
 
     private HashSet<uint> VerifyIndex(KeyIndex index)
     {
         var (indexed, bucket, ofSlot, slots) = (new HashSet<uint>(), new List<uint>(), new List<uint>(), new SlotSet());
-        for (var position = 0UL; position < index.EndPosition;)
+        for (var position = 0UL; position < index.EndPosition; )
         {
             position = index.Read(position, slots: null, bucket);
             foreach (var handle in bucket)
@@ -98,7 +113,10 @@ internal sealed class StoreConsistencyCheck
                 index.Read(index.PositionOf(handle), slots, ofSlot);
                 slots.Remove(slot);
                 Require(indexed.Add(handle), "The index has an entry twice.");
-                Require(index.Find(index.HashOf(handle), index.KeyOf(handle)) == handle, "An entry is in the wrong bucket, or has the wrong tag.");
+                Require(
+                    index.Find(index.HashOf(handle), index.KeyOf(handle)) == handle,
+                    "An entry is in the wrong bucket, or has the wrong tag."
+                );
                 Require(ofSlot.Contains(handle) && _memory.Header(handle).Shape.Slot == slot, "A scan of its slot does not find an entry.");
             }
         }
@@ -113,8 +131,10 @@ internal sealed class StoreConsistencyCheck
         _slotDigests[header.Shape.Slot.Number] += (long)EntryDigest.Of(index.KeyOf(handle), header.Version, header.Shape.IsTombstone);
         counted.PayloadBytes += header.Shape.KeyLength + header.Shape.ValueLength;
         counted.Tombstones += header.Shape.IsTombstone ? 1 : 0;
-        counted.TombstoneBytes += !header.Shape.IsTombstone ? 0
-            : sizeClass == _state.Classes.LargeClass ? header.Shape.TotalBytes : _state.Classes.ChunkBytes(sizeClass);
+        counted.TombstoneBytes +=
+            !header.Shape.IsTombstone ? 0
+            : sizeClass == _state.Classes.LargeClass ? header.Shape.TotalBytes
+            : _state.Classes.ChunkBytes(sizeClass);
     }
 
     private void VerifyPages(Shard shard, HashSet<uint> listed)
@@ -140,7 +160,10 @@ internal sealed class StoreConsistencyCheck
                     pagesWithRoom[info.SizeClass] += info.Live < classes.ChunksPerPage(info.SizeClass) ? 1 : 0;
                     break;
                 case PageState.LargeHead:
-                    Require(listed.Contains(_memory.HandleOf(page, 0)) && info.Previous == 0, "A large entry is in no list, or is still pinned.");
+                    Require(
+                        listed.Contains(_memory.HandleOf(page, 0)) && info.Previous == 0,
+                        "A large entry is in no list, or is still pinned."
+                    );
                     entries++;
                     largeBytes += LargeEntries.CommittedBytes(_memory, page);
                     break;
@@ -163,7 +186,8 @@ internal sealed class StoreConsistencyCheck
         Require(entries == listed.Count, $"The pages have {entries} entries, the lists {listed.Count}.");
         Require(
             shard.Store.HeldBytes == ((pages.Sum() + tables) * (long)_memory.Geometry.PageBytes) + largeBytes,
-            "The shard's byte count does not match its pages.");
+            "The shard's byte count does not match its pages."
+        );
         Require(tables == shard.Store.TablePageCount, $"The shard has {tables} table pages but counts {shard.Store.TablePageCount}.");
     }
 
@@ -173,7 +197,10 @@ internal sealed class StoreConsistencyCheck
         for (var page = shard.Store.Slabs.FirstWithRoom(sizeClass); page != 0; page = _memory.Info(page).Next)
         {
             ref var info = ref _memory.Info(page);
-            Require(info.IsUsed(PageState.Slab, shard.Number) && info.SizeClass == sizeClass && ++linked <= expected, "A page is in the wrong list.");
+            Require(
+                info.IsUsed(PageState.Slab, shard.Number) && info.SizeClass == sizeClass && ++linked <= expected,
+                "A page is in the wrong list."
+            );
         }
 
         Require(linked == expected, "A page with room is in no list.");
@@ -185,14 +212,20 @@ internal sealed class StoreConsistencyCheck
         var (used, freed) = (info.FirstUnused / info.ChunkUnits, 0);
         for (int unit = info.FirstFreed; unit != 0; unit = (int)_memory.Header(_memory.HandleOf(page, unit - 1)).Newer)
         {
-            Require(_memory.Header(_memory.HandleOf(page, unit - 1)).Shape.IsFree && ++freed <= used, "A page's free list has a broken link.");
+            Require(
+                _memory.Header(_memory.HandleOf(page, unit - 1)).Shape.IsFree && ++freed <= used,
+                "A page's free list has a broken link."
+            );
         }
 
         Require(used - freed == info.Live && info.Live > 0 && !info.IsLeaving, "A page's count of entries is wrong.");
         for (var unit = 0; unit < info.FirstUnused; unit += info.ChunkUnits)
         {
             var handle = _memory.HandleOf(page, unit);
-            Require(_memory.Header(handle).Shape.IsFree != listed.Contains(handle), "A chunk is neither free nor in a list, or it is both.");
+            Require(
+                _memory.Header(handle).Shape.IsFree != listed.Contains(handle),
+                "A chunk is neither free nor in a list, or it is both."
+            );
         }
     }
 

@@ -24,7 +24,7 @@ internal static class TierFace
     {
         var value = new byte[length];
         var offset = (int)((uint)seed * 2_654_435_761u % NoisePeriod);
-        for (var filled = 0; filled < length;)
+        for (var filled = 0; filled < length; )
         {
             var part = Noise.AsSpan(offset, Math.Min(length - filled, Noise.Length - offset));
             part.CopyTo(value.AsSpan(filled));

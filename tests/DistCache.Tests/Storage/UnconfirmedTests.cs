@@ -103,7 +103,10 @@ public sealed class UnconfirmedTests
     {
         var version = PutExpiring("a", 1_000);
         _time.Advance(TimeSpan.FromSeconds(1));
-        Assert.That(_tier.Put("a", new EntryInfo(new EntryVersion(version.Clock - 1, 1), Expiration.None, 0, EntryFlags.None), [1]), Is.EqualTo(ApplyOutcome.Older));
+        Assert.That(
+            _tier.Put("a", new EntryInfo(new EntryVersion(version.Clock - 1, 1), Expiration.None, 0, EntryFlags.None), [1]),
+            Is.EqualTo(ApplyOutcome.Older)
+        );
     }
 
     [Test]
@@ -142,7 +145,11 @@ public sealed class UnconfirmedTests
     [TestCase(false, 100, 1)]
     public void Tombstone_ThatAllOwnersHold_GoesAfterAMinute(bool isConfirmed, int seconds, int left)
     {
-        _tier.Put("a", new EntryInfo(Now(), new Expiration(_time.Milliseconds() + (long)Lifetime.TotalMilliseconds, 0), 0, EntryFlags.Tombstone), []);
+        _tier.Put(
+            "a",
+            new EntryInfo(Now(), new Expiration(_time.Milliseconds() + (long)Lifetime.TotalMilliseconds, 0), 0, EntryFlags.Tombstone),
+            []
+        );
         _time.Advance(TimeSpan.FromSeconds(5));
         if (isConfirmed)
         {
@@ -252,7 +259,8 @@ public sealed class UnconfirmedTests
     }
 
     /// <summary>The watermark has steps of about a second, so it goes a little beyond now.</summary>
-    private void Confirm(string key) => _tier.Confirm(Slot.Of(TierFace.Key(key)), (ulong)(_time.Milliseconds() + 1_100) << HybridClock.CounterBits);
+    private void Confirm(string key) =>
+        _tier.Confirm(Slot.Of(TierFace.Key(key)), (ulong)(_time.Milliseconds() + 1_100) << HybridClock.CounterBits);
 
     private sealed class Seen(List<EntryInfo> seen) : IScanVisitor
     {

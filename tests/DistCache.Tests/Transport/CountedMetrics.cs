@@ -18,11 +18,13 @@ internal sealed class CountedMetrics : IDisposable
                 listener.EnableMeasurementEvents(instrument);
             }
         };
-        _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) =>
-        {
-            var name = tags.Length == 0 ? instrument.Name : $"{instrument.Name}/{tags[0].Value}";
-            _counts.AddOrUpdate(name, value, (_, sum) => sum + value);
-        });
+        _listener.SetMeasurementEventCallback<long>(
+            (instrument, value, tags, _) =>
+            {
+                var name = tags.Length == 0 ? instrument.Name : $"{instrument.Name}/{tags[0].Value}";
+                _counts.AddOrUpdate(name, value, (_, sum) => sum + value);
+            }
+        );
         _listener.Start();
     }
 

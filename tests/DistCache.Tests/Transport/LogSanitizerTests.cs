@@ -14,7 +14,8 @@ internal sealed class LogSanitizerTests
     [TestCase(256, 256)]
     [TestCase(257, 257)]
     [TestCase(30_000, 257)]
-    public void Clean_LongText_IsCut(int length, int expected) => Assert.That(LogSanitizer.Clean(new string('x', length)), Has.Length.EqualTo(expected));
+    public void Clean_LongText_IsCut(int length, int expected) =>
+        Assert.That(LogSanitizer.Clean(new string('x', length)), Has.Length.EqualTo(expected));
 
     [Test]
     public async Task ClusterName_WithALineBreak_StaysOnOneLineOfTheLog()

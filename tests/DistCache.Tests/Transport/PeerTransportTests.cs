@@ -5,8 +5,8 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Released;
-using TransportLimits = DistCache.Transport.TransportLimits;
 using PeerConnector = DistCache.Transport.PeerConnector;
+using TransportLimits = DistCache.Transport.TransportLimits;
 
 namespace DistCache.Tests.Transport;
 
@@ -48,12 +48,14 @@ internal sealed class PeerTransportTests
         _there.OnRequest = (dialler, request, _) =>
         {
             from = dialler;
-            return ValueTask.FromResult<PeerReply>(request.Channel switch
-            {
-                PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true),
-                PeerChannel.Data => TestNode.Echo(request),
-                _ => new TransferReply([], 5, IsEnd: true, Lookups: 0),
-            });
+            return ValueTask.FromResult<PeerReply>(
+                request.Channel switch
+                {
+                    PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true),
+                    PeerChannel.Data => TestNode.Echo(request),
+                    _ => new TransferReply([], 5, IsEnd: true, Lookups: 0),
+                }
+            );
         };
 
         var control = await _here.SendAsync(_there, new SlotInventoryRequest(7));
@@ -69,7 +71,9 @@ internal sealed class PeerTransportTests
     [Test]
     public async Task Requests_Pipelined_GetEachItsOwnReply()
     {
-        var replies = await Task.WhenAll(Enumerable.Range(0, 5_000).Select(i => _here.SendAsync(_there, TestNode.Read($"key {i}")).AsTask()));
+        var replies = await Task.WhenAll(
+            Enumerable.Range(0, 5_000).Select(i => _here.SendAsync(_there, TestNode.Read($"key {i}")).AsTask())
+        );
 
         Assert.That(replies.Select(Text), Is.EqualTo(Enumerable.Range(0, 5_000).Select(i => $"key {i}")));
     }
@@ -79,7 +83,9 @@ internal sealed class PeerTransportTests
     {
         var first = new TaskCompletionSource<PeerReply>(TaskCreationOptions.RunContinuationsAsynchronously);
         _there.OnRequest = (_, request, _) =>
-            Text(((ReadRequest)request).Key) == "first" ? new ValueTask<PeerReply>(first.Task) : ValueTask.FromResult(TestNode.Echo(request));
+            Text(((ReadRequest)request).Key) == "first"
+                ? new ValueTask<PeerReply>(first.Task)
+                : ValueTask.FromResult(TestNode.Echo(request));
 
         var slow = _here.SendAsync(_there, TestNode.Read("first"));
         var quick = await _here.SendAsync(_there, TestNode.Read("second"));
@@ -100,7 +106,9 @@ internal sealed class PeerTransportTests
             return TestNode.Hit(((ReadRequest)request).Key);
         };
 
-        var replies = await Task.WhenAll(Enumerable.Range(0, 5_000).Select(i => _here.SendAsync(_there, TestNode.Read($"key {i}")).AsTask()));
+        var replies = await Task.WhenAll(
+            Enumerable.Range(0, 5_000).Select(i => _here.SendAsync(_there, TestNode.Read($"key {i}")).AsTask())
+        );
 
         Assert.That(replies.Select(Text), Is.EqualTo(Enumerable.Range(0, 5_000).Select(i => $"key {i}")));
     }
@@ -110,7 +118,9 @@ internal sealed class PeerTransportTests
     {
         var never = new TaskCompletionSource<PeerReply>();
         _there.OnRequest = (_, request, _) =>
-            Text(((ReadRequest)request).Key) == "never" ? new ValueTask<PeerReply>(never.Task) : ValueTask.FromResult(TestNode.Echo(request));
+            Text(((ReadRequest)request).Key) == "never"
+                ? new ValueTask<PeerReply>(never.Task)
+                : ValueTask.FromResult(TestNode.Echo(request));
         await _here.SendAsync(_there, TestNode.Read("dials"));
 
         var clock = TimeProvider.System.GetTimestamp();
@@ -142,7 +152,9 @@ internal sealed class PeerTransportTests
         _there.OnRequest = (_, request, _) =>
         {
             arrived.Release();
-            return Text(((ReadRequest)request).Key) == "never" ? new ValueTask<PeerReply>(never.Task) : ValueTask.FromResult(TestNode.Echo(request));
+            return Text(((ReadRequest)request).Key) == "never"
+                ? new ValueTask<PeerReply>(never.Task)
+                : ValueTask.FromResult(TestNode.Echo(request));
         };
         var broken = 0;
         here.Transport.Broken += _ => broken++;
@@ -206,7 +218,10 @@ internal sealed class PeerTransportTests
         await RunOutOfTimeAsync();
         time.Advance(TransportLimits.LongestSilence);
         var write = here.SendAsync(
-            _there, new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, value, WriteAck.All, 0, false), TimeSpan.FromHours(1));
+            _there,
+            new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, value, WriteAck.All, 0, false),
+            TimeSpan.FromHours(1)
+        );
         await arrived.WaitAsync(TestNode.Patience);
         await RunOutOfTimeAsync();
         time.Advance(TransportLimits.LastLook);
@@ -242,7 +257,10 @@ internal sealed class PeerTransportTests
         await caller.CancelAsync();
 
         Assert.That(async () => await pending, Throws.InstanceOf<OperationCanceledException>());
-        Assert.That(async () => await _here.SendAsync(_there, TestNode.Read("key"), cancellationToken: caller.Token), Throws.InstanceOf<OperationCanceledException>());
+        Assert.That(
+            async () => await _here.SendAsync(_there, TestNode.Read("key"), cancellationToken: caller.Token),
+            Throws.InstanceOf<OperationCanceledException>()
+        );
         _there.OnRequest = (_, request, _) => ValueTask.FromResult(TestNode.Echo(request));
         Assert.That(Text(await _here.SendAsync(_there, TestNode.Read("next"))), Is.EqualTo("next"));
     }
@@ -256,7 +274,10 @@ internal sealed class PeerTransportTests
         var blocking = BlockAsync();
         for (var i = 0; i < 100; i++)
         {
-            Assert.That(Text(await _here.SendAsync(_there, TestNode.Read($"{i}")).AsTask().WaitAsync(TestNode.Patience)), Is.EqualTo($"{i}"));
+            Assert.That(
+                Text(await _here.SendAsync(_there, TestNode.Read($"{i}")).AsTask().WaitAsync(TestNode.Patience)),
+                Is.EqualTo($"{i}")
+            );
         }
 
         gate.Set();
@@ -302,7 +323,10 @@ internal sealed class PeerTransportTests
         var broken = new TaskCompletionSource<PeerAddress>(TaskCreationOptions.RunContinuationsAsynchronously);
         _here.Transport.Broken += address => broken.TrySetResult(address);
 
-        var pending = Enumerable.Range(0, 10).Select(i => _here.SendAsync(_there, TestNode.Read($"{i}"), TimeSpan.FromMinutes(1)).AsTask()).ToArray();
+        var pending = Enumerable
+            .Range(0, 10)
+            .Select(i => _here.SendAsync(_there, TestNode.Read($"{i}"), TimeSpan.FromMinutes(1)).AsTask())
+            .ToArray();
         await Task.Run(() => arrived.Wait(TestNode.Patience));
         await _there.DisposeAsync();
         var replies = await Task.WhenAll(pending).WaitAsync(TestNode.Patience);
@@ -345,8 +369,7 @@ internal sealed class PeerTransportTests
         {
             reply = await _here.SendAsync(_there, TestNode.Read("key"));
             await Task.Yield();
-        }
-        while (reply is PeerFault && ++attempts < 1_000_000);
+        } while (reply is PeerFault && ++attempts < 1_000_000);
 
         Assert.That(Text(reply), Is.EqualTo("key"));
     }
@@ -362,7 +385,11 @@ internal sealed class PeerTransportTests
         var data = TestNode.Read("key");
         Assert.That(await dialler.Transport.SendAsync(address, data, TestNode.Patience, default), Is.TypeOf<PeerFault>());
         _there = await TestNode.StartAsync("there", port: address.Port);
-        Assert.That(await dialler.Transport.SendAsync(address, data, TestNode.Patience, default), Is.TypeOf<PeerFault>(), "the rest is not over");
+        Assert.That(
+            await dialler.Transport.SendAsync(address, data, TestNode.Patience, default),
+            Is.TypeOf<PeerFault>(),
+            "the rest is not over"
+        );
 
         await dialler.SendAsync(_there, new SlotInventoryRequest(7));
 
@@ -391,15 +418,21 @@ internal sealed class PeerTransportTests
         PeerRequest other = question.Channel == PeerChannel.Data ? TestNode.Read("key") : new GossipRequest([]);
         await _there.DisposeAsync();
         await dialler.SendAsync(_there, other);
-        Assert.That(await dialler.SendAsync(_there, question), Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.NotListening));
+        Assert.That(
+            await dialler.SendAsync(_there, question),
+            Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.NotListening)
+        );
         _there = await TestNode.StartAsync("there", port: address.Port);
-        _there.OnRequest = (_, request, _) => ValueTask.FromResult<PeerReply>(request switch
-        {
-            ProbeRequest => new ProbeReply([]),
-            IndirectProbeRequest => new IndirectProbeReply(Reached: true, Refused: false, []),
-            ExchangeRequest => new ExchangeReply([]),
-            _ => Ack.Instance,
-        });
+        _there.OnRequest = (_, request, _) =>
+            ValueTask.FromResult<PeerReply>(
+                request switch
+                {
+                    ProbeRequest => new ProbeReply([]),
+                    IndirectProbeRequest => new IndirectProbeReply(Reached: true, Refused: false, []),
+                    ExchangeRequest => new ExchangeReply([]),
+                    _ => Ack.Instance,
+                }
+            );
         Assert.That(await dialler.SendAsync(_there, other), Is.TypeOf<PeerFault>(), "the rest is not over");
 
         Assert.That(await dialler.SendAsync(_there, question), Is.Not.TypeOf<PeerFault>());
@@ -490,7 +523,16 @@ internal sealed class PeerTransportTests
             arrived.TrySetResult();
             return new ValueTask<PeerReply>(answer.Task);
         };
-        var request = new WriteRequest(new byte[] { 1 }, false, default, RemainingTime.Unlimited, new byte[8 << 20], WriteAck.All, 0, false);
+        var request = new WriteRequest(
+            new byte[] { 1 },
+            false,
+            default,
+            RemainingTime.Unlimited,
+            new byte[8 << 20],
+            WriteAck.All,
+            0,
+            false
+        );
         var write = here.SendAsync(_there, request, TimeSpan.FromSeconds(1)).AsTask();
         await arrived.Task.WaitAsync(TestNode.Patience);
 
@@ -518,7 +560,9 @@ internal sealed class PeerTransportTests
         };
 
         var writeReply = await _here.SendAsync(
-            _there, new WriteRequest(SampleMessages.Bytes("key"), false, default, RemainingTime.Unlimited, value, WriteAck.All, 0, false));
+            _there,
+            new WriteRequest(SampleMessages.Bytes("key"), false, default, RemainingTime.Unlimited, value, WriteAck.All, 0, false)
+        );
         var readReply = await _here.SendAsync(_there, TestNode.Read("key"));
 
         Assert.That(writeReply, Is.TypeOf<WriteReply>());
@@ -536,7 +580,8 @@ internal sealed class PeerTransportTests
         await here.SendAsync(_there, write);
         time.Advance(TimeSpan.FromSeconds(1));
         var wrong = new TaskCompletionSource<PeerReply>();
-        _there.OnRequest = (_, request, _) => request is WriteRequest { Value.Length: TransportLimits.BytesInFlight } ? new(wrong.Task) : new(TestNode.Echo(request));
+        _there.OnRequest = (_, request, _) =>
+            request is WriteRequest { Value.Length: TransportLimits.BytesInFlight } ? new(wrong.Task) : new(TestNode.Echo(request));
 
         var filling = here.SendAsync(_there, write with { Value = new byte[TransportLimits.BytesInFlight] }).AsTask();
         var waiting = here.SendAsync(_there, write).AsTask();
@@ -598,7 +643,9 @@ internal sealed class PeerTransportTests
         await channel.ReadAsync();
 
         // More than fits into the windows: the write ends only if somebody reads it.
-        var writing = channel.WriteAsync([.. Enumerable.Range(0, requests).SelectMany(i => RawStream.Frame((uint)i, TestNode.Read("key")))]);
+        var writing = channel.WriteAsync([
+            .. Enumerable.Range(0, requests).SelectMany(i => RawStream.Frame((uint)i, TestNode.Read("key"))),
+        ]);
         Assert.That(() => Volatile.Read(ref handled), Is.GreaterThan(1_000).After(Patience.Milliseconds, 10));
         for (var i = 0; i < 2_000; i++)
         {
@@ -632,7 +679,10 @@ internal sealed class PeerTransportTests
             Interlocked.Increment(ref handled);
             return new ValueTask<PeerReply>(answer.Task);
         };
-        var request = RawStream.Frame(5, new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, new byte[valueBytes], WriteAck.All, 0, false));
+        var request = RawStream.Frame(
+            5,
+            new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, new byte[valueBytes], WriteAck.All, 0, false)
+        );
         using var channel = new RawStream(_there.Address, RawStream.Frame(RawStream.Hello()));
         await channel.ReadAsync();
 
@@ -708,9 +758,7 @@ internal sealed class PeerTransportTests
         await isHere.Task.WaitAsync(TestNode.Patience);
 
         var disposed = _there.DisposeAsync();
-        while (await TakesConnectionsAsync(_there.Address))
-        {
-        }
+        while (await TakesConnectionsAsync(_there.Address)) { }
 
         // The channels were told before the port was closed.
         reply.SetResult(TestNode.Hit(SampleMessages.Bytes("value")));
@@ -741,7 +789,10 @@ internal sealed class PeerTransportTests
 
         Assert.That(
             async () => await second.Transport.StartAsync(_there.Address, CancellationToken.None),
-            Throws.TypeOf<IOException>().With.Message.EqualTo($"DistCache cannot listen on {_there.Address} (Cluster.Listen): the address is already in use."));
+            Throws
+                .TypeOf<IOException>()
+                .With.Message.EqualTo($"DistCache cannot listen on {_there.Address} (Cluster.Listen): the address is already in use.")
+        );
     }
 
     /// <summary>The request arrives, and nobody answers it in its time.</summary>

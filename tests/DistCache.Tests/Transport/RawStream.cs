@@ -46,7 +46,15 @@ internal sealed class RawStream : IDisposable
     public static byte[] Frame(uint id, PeerRequest request) => Frame(buffer => MessageCodec.Encode(buffer, id, 1, request));
 
     public static Hello Hello(string cluster = "test", PeerChannel channel = PeerChannel.Data, ulong clock = 1, bool hasSecret = false) =>
-        new(TransportLimits.ProtocolVersion, cluster, SampleMessages.Identity, new byte[DistCache.Tests.Released.Hello.NonceBytes], clock, channel, hasSecret);
+        new(
+            TransportLimits.ProtocolVersion,
+            cluster,
+            SampleMessages.Identity,
+            new byte[DistCache.Tests.Released.Hello.NonceBytes],
+            clock,
+            channel,
+            hasSecret
+        );
 
     public async Task WriteAsync(params byte[] bytes)
     {
@@ -70,14 +78,15 @@ internal sealed class RawStream : IDisposable
     /// <summary>Reads to the end and gives the gRPC status with its message.</summary>
     public async Task<(GrpcStatus Status, string Message)> ReadStatusAsync()
     {
-        while (await ReadAsync() is not null)
-        {
-        }
+        while (await ReadAsync() is not null) { }
 
         var response = await _response;
         var status = Find(response, GrpcProtocol.StatusName);
         Assert.That(status, Is.Not.Null, $"no gRPC status, HTTP {(int)response.StatusCode}");
-        return ((GrpcStatus)int.Parse(status!, CultureInfo.InvariantCulture), GrpcProtocol.DecodeMessage(Find(response, GrpcProtocol.MessageName) ?? ""));
+        return (
+            (GrpcStatus)int.Parse(status!, CultureInfo.InvariantCulture),
+            GrpcProtocol.DecodeMessage(Find(response, GrpcProtocol.MessageName) ?? "")
+        );
     }
 
     public void Dispose()
@@ -94,5 +103,7 @@ internal sealed class RawStream : IDisposable
     }
 
     private static string? Find(HttpResponseMessage response, string name) =>
-        response.TrailingHeaders.TryGetValues(name, out var values) || response.Headers.TryGetValues(name, out values) ? values.Single() : null;
+        response.TrailingHeaders.TryGetValues(name, out var values) || response.Headers.TryGetValues(name, out values)
+            ? values.Single()
+            : null;
 }

@@ -49,7 +49,8 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
         TimeProvider? time = null,
         TlsOptions? tls = null,
         ILogger? logger = null,
-        KeepAlive? keepAlive = null)
+        KeepAlive? keepAlive = null
+    )
     {
         time ??= TimeProvider.System;
         logger ??= NullLogger.Instance;
@@ -71,7 +72,8 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
         int port = 0,
         TlsOptions? tls = null,
         ILogger? logger = null,
-        KeepAlive? keepAlive = null)
+        KeepAlive? keepAlive = null
+    )
     {
         var node = Create(name, cluster, secret, clockTime, time, tls, logger, keepAlive);
         node.Address = await node.Transport.StartAsync(new PeerAddress("127.0.0.1", port), CancellationToken.None);
@@ -80,18 +82,23 @@ internal sealed class TestNode : IPeerHandler, IAsyncDisposable
 
     public static ReadRequest Read(string key) => new(SampleMessages.Bytes(key), 0, Renew: false, WithValue: true, AsHolder: false);
 
-    public static PeerReply Echo(PeerRequest request) => request switch
-    {
-        ReadRequest read => Hit(read.Key),
-        WriteRequest => new WriteReply(WriteOutcome.Acknowledged, 0, 1, 1),
-        _ => Ack.Instance,
-    };
+    public static PeerReply Echo(PeerRequest request) =>
+        request switch
+        {
+            ReadRequest read => Hit(read.Key),
+            WriteRequest => new WriteReply(WriteOutcome.Acknowledged, 0, 1, 1),
+            _ => Ack.Instance,
+        };
 
     public static ReadReply Hit(ReadOnlyMemory<byte> value) =>
         new(ReadOutcome.Hit, SlotRole.Primary, 0, new EntryVersion(1, 1), RemainingTime.Unlimited, value);
 
-    public ValueTask<PeerReply> SendAsync(TestNode to, PeerRequest request, TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
-        Transport.SendAsync(to.Address, request, timeout ?? Patience, cancellationToken);
+    public ValueTask<PeerReply> SendAsync(
+        TestNode to,
+        PeerRequest request,
+        TimeSpan? timeout = null,
+        CancellationToken cancellationToken = default
+    ) => Transport.SendAsync(to.Address, request, timeout ?? Patience, cancellationToken);
 
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
         OnRequest(from, request, cancellationToken);

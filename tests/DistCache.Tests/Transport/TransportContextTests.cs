@@ -15,8 +15,23 @@ public sealed class TransportContextTests
         var clock = new HybridClock(time);
         var ahead = (ulong)time.GetUtcNow().AddHours(23).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
         var self = new NodeIdentity(NodeName.Parse("self"), 1);
-        var context = new TransportContext(new TransportSettings("shop") { Secret = new byte[16] }, () => self, clock, null!, time, NullLogger.Instance);
-        var hello = new Hello(TransportLimits.ProtocolVersion, "shop", self, new byte[Hello.NonceBytes], ahead, PeerChannel.Data, hasSecret);
+        var context = new TransportContext(
+            new TransportSettings("shop") { Secret = new byte[16] },
+            () => self,
+            clock,
+            null!,
+            time,
+            NullLogger.Instance
+        );
+        var hello = new Hello(
+            TransportLimits.ProtocolVersion,
+            "shop",
+            self,
+            new byte[Hello.NonceBytes],
+            ahead,
+            PeerChannel.Data,
+            hasSecret
+        );
         if (hasSecret)
         {
             context.Check(hello);
@@ -33,7 +48,11 @@ public sealed class TransportContextTests
     [TestCase("a secret of more than 16 characters")]
     public async Task Clock_OfAListenerThatIsFarAhead_IsRefusedByTheDialler(string? secret)
     {
-        await using var ahead = await TestNode.StartAsync("ahead", secret: secret, clockTime: new ManualTime(DateTimeOffset.UtcNow.AddHours(25)));
+        await using var ahead = await TestNode.StartAsync(
+            "ahead",
+            secret: secret,
+            clockTime: new ManualTime(DateTimeOffset.UtcNow.AddHours(25))
+        );
         await using var dialler = TestNode.Create("dialler", secret: secret);
         var before = dialler.Clock.Current;
         var isAsked = false;

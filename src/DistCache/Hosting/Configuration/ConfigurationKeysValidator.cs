@@ -8,7 +8,8 @@ namespace DistCache.Hosting;
 /// Rejects misspelt and misplaced configuration keys, which would otherwise be ignored silently. For other unknown keys it only logs a warning: they may belong to a
 /// newer release, whose configuration must still start this one.
 /// </summary>
-internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> sections, ILoggerFactory? loggers = null) : IValidateOptions<DistCacheOptions>
+internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> sections, ILoggerFactory? loggers = null)
+    : IValidateOptions<DistCacheOptions>
 {
     private bool _hasWarned;
 
@@ -21,7 +22,9 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         }
 
         return unknown[false].Any()
-            ? ValidateOptionsResult.Fail(unknown[false].Select(static found => $"The configuration key {found.Key} has no effect. Did you mean {found.Meant}?"))
+            ? ValidateOptionsResult.Fail(
+                unknown[false].Select(static found => $"The configuration key {found.Key} has no effect. Did you mean {found.Meant}?")
+            )
             : ValidateOptionsResult.Success;
     }
 

@@ -20,9 +20,12 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
         ["Hybrid"] = typeof(HybridOptions).GetProperties(),
     };
 
-    private static IEnumerable<string> Times => Known.SelectMany(static section => section.Value
-        .Where(static option => option.PropertyType == typeof(TimeSpan) || option.PropertyType == typeof(TimeSpan?))
-        .Select(option => Join(section.Key, option.Name)));
+    private static IEnumerable<string> Times =>
+        Known.SelectMany(static section =>
+            section
+                .Value.Where(static option => option.PropertyType == typeof(TimeSpan) || option.PropertyType == typeof(TimeSpan?))
+                .Select(option => Join(section.Key, option.Name))
+        );
 
     /// <summary>The section's path in the application's configuration; empty for the root.</summary>
     public string Path { get; } = (configuration as IConfigurationSection)?.Path ?? "";
@@ -35,8 +38,10 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
     {
         // The root of the configuration contains keys of others, such as environment variables. Only sections with the names of ours are checked there.
         return Path.Length > 0 ? FindUnknown(configuration, "")
-            : configuration.GetChildren().Any(static child => IsKnown("", child.Key)) ? Known[""].SelectMany(section => FindUnknown(configuration.GetSection(section.Name), section.Name))
-            : configuration.GetSection("DistCache").GetChildren().Any() ? [("DistCache", "the section itself: AddDistCache(configuration.GetSection(\"DistCache\"))")]
+            : configuration.GetChildren().Any(static child => IsKnown("", child.Key))
+                ? Known[""].SelectMany(section => FindUnknown(configuration.GetSection(section.Name), section.Name))
+            : configuration.GetSection("DistCache").GetChildren().Any()
+                ? [("DistCache", "the section itself: AddDistCache(configuration.GetSection(\"DistCache\"))")]
             : [];
     }
 
@@ -71,13 +76,16 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
         }
     }
 
-    private static bool IsKnown(string path, string key) => Known[path].Any(option => option.Name.Equals(key, StringComparison.OrdinalIgnoreCase));
+    private static bool IsKnown(string path, string key) =>
+        Known[path].Any(option => option.Name.Equals(key, StringComparison.OrdinalIgnoreCase));
 
     /// <summary>Finds an option with nearly this name, first in the same section, then in the others.</summary>
-    private static string? FindMeant(string path, string key) => Known
-        .OrderByDescending(section => section.Key == path)
-        .SelectMany(static section => section.Value, static (section, option) => (Path: Join(section.Key, option.Name), option.Name))
-        .FirstOrDefault(option => IsSlipOf(key, option.Name)).Path;
+    private static string? FindMeant(string path, string key) =>
+        Known
+            .OrderByDescending(section => section.Key == path)
+            .SelectMany(static section => section.Value, static (section, option) => (Path: Join(section.Key, option.Name), option.Name))
+            .FirstOrDefault(option => IsSlipOf(key, option.Name))
+            .Path;
 
     private static string Join(string path, string key) => path.Length == 0 ? key : $"{path}:{key}";
 

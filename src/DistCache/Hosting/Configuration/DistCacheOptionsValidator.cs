@@ -1,8 +1,8 @@
 using System.Globalization;
 using DistCache.Entries;
-using DistCache.Storage;
 using DistCache.Membership;
 using DistCache.Protocol;
+using DistCache.Storage;
 using DistCache.Transport;
 using Microsoft.Extensions.Options;
 
@@ -49,17 +49,23 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
 
         if (cluster.SeedFinder is not null && cluster.Listen is null)
         {
-            failures.Add("Cluster.FindSeeds was called but Cluster.Listen is not set, so the node joins no cluster. Set Cluster.Listen, for example to \"0.0.0.0:7600\".");
+            failures.Add(
+                "Cluster.FindSeeds was called but Cluster.Listen is not set, so the node joins no cluster. Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
+            );
         }
 
         if (cluster.Seeds.Count > 0 && cluster.Listen is null)
         {
-            failures.Add("Cluster.Seeds has entries but Cluster.Listen is not set: a node that joins a cluster must be reachable by the others. Set Cluster.Listen, for example to \"0.0.0.0:7600\".");
+            failures.Add(
+                "Cluster.Seeds has entries but Cluster.Listen is not set: a node that joins a cluster must be reachable by the others. Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
+            );
         }
 
         if (cluster.NodeName is not null && !NodeName.TryParse(cluster.NodeName, out _))
         {
-            failures.Add($"Cluster.NodeName is \"{cluster.NodeName}\"; it must have 1 to {NodeName.MaximumBytes} bytes of UTF-8 without control characters.");
+            failures.Add(
+                $"Cluster.NodeName is \"{cluster.NodeName}\"; it must have 1 to {NodeName.MaximumBytes} bytes of UTF-8 without control characters."
+            );
         }
 
         if (cluster.Zone is null || cluster.Zone.Length > MemberRecord.MaximumZoneLength)
@@ -70,7 +76,9 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         if (cluster.SharedSecret is { Length: < MinimumSecretLength })
         {
             // Without the value, because the message appears in logs.
-            failures.Add($"Cluster.SharedSecret has {cluster.SharedSecret.Length} characters; it must have at least {MinimumSecretLength}.");
+            failures.Add(
+                $"Cluster.SharedSecret has {cluster.SharedSecret.Length} characters; it must have at least {MinimumSecretLength}."
+            );
         }
 
         CheckTls(cluster.Tls, failures);
@@ -84,7 +92,9 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
     {
         if (tls.IsHalfSet)
         {
-            failures.Add("Cluster.Tls has options but no certificate, so TLS is off. Set Cluster.Tls.CertificatePath, or call Cluster.Tls.UseCertificate.");
+            failures.Add(
+                "Cluster.Tls has options but no certificate, so TLS is off. Set Cluster.Tls.CertificatePath, or call Cluster.Tls.UseCertificate."
+            );
         }
 
         if (tls is { Provider: not null, CertificatePath: { } path })
@@ -100,12 +110,16 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
 
         if (tls is { RequireClientCertificate: true, AuthorityPath: null, PeerName: null } && tls.GivenAuthorities().Count == 0)
         {
-            failures.Add("Cluster.Tls.RequireClientCertificate is True, but neither Cluster.Tls.AuthorityPath nor Cluster.Tls.PeerName is set: every client with a certificate of a public authority would be accepted. Set one of them.");
+            failures.Add(
+                "Cluster.Tls.RequireClientCertificate is True, but neither Cluster.Tls.AuthorityPath nor Cluster.Tls.PeerName is set: every client with a certificate of a public authority would be accepted. Set one of them."
+            );
         }
 
         if (tls.PeerName is not null && Uri.CheckHostName(tls.PeerName) != UriHostNameType.Dns)
         {
-            failures.Add($"Cluster.Tls.PeerName is \"{tls.PeerName}\"; it must be a DNS name that the certificates of all nodes contain, for example \"cache.internal\".");
+            failures.Add(
+                $"Cluster.Tls.PeerName is \"{tls.PeerName}\"; it must be a DNS name that the certificates of all nodes contain, for example \"cache.internal\"."
+            );
         }
 
         if (TlsMaterial.FindProblem(tls) is { } problem)
@@ -122,15 +136,24 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         }
         else if (entry.Length == CombinedSeedSource.FilePrefix.Length)
         {
-            failures.Add($"{property} is \"{entry}\"; \"{CombinedSeedSource.FilePrefix}\" must be followed by the path of a file with an address on each line.");
+            failures.Add(
+                $"{property} is \"{entry}\"; \"{CombinedSeedSource.FilePrefix}\" must be followed by the path of a file with an address on each line."
+            );
         }
-        else if (!entry.StartsWith(CombinedSeedSource.FilePrefix, StringComparison.Ordinal) && !Uri.IsWellFormedUriString(entry, UriKind.Absolute))
+        else if (
+            !entry.StartsWith(CombinedSeedSource.FilePrefix, StringComparison.Ordinal)
+            && !Uri.IsWellFormedUriString(entry, UriKind.Absolute)
+        )
         {
-            failures.Add($"{property} is \"{CombinedSeedSource.WithoutSecrets(entry)}\", which is no address of a page with an address on each line.");
+            failures.Add(
+                $"{property} is \"{CombinedSeedSource.WithoutSecrets(entry)}\", which is no address of a page with an address on each line."
+            );
         }
         else if (!entry.StartsWith(CombinedSeedSource.FilePrefix, StringComparison.Ordinal) && new Uri(entry).UserInfo.Length > 0)
         {
-            failures.Add($"{property} has a user name or password, which would not be sent. Use a token in the query, or fetch the page in Cluster.FindSeeds.");
+            failures.Add(
+                $"{property} has a user name or password, which would not be sent. Use a token in the query, or fetch the page in Cluster.FindSeeds."
+            );
         }
     }
 
@@ -150,8 +173,12 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
     {
         if (near is { Enabled: true, SizeLimit: { } limit } && (limit < MemoryBudget.Smallest || limit > budget / 2))
         {
-            failures.Add(string.Create(
-                CultureInfo.InvariantCulture, $"Near.SizeLimit is {limit}; it must be from {MemoryBudget.Smallest} to half of Memory.SizeLimit, which is {budget / 2}."));
+            failures.Add(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"Near.SizeLimit is {limit}; it must be from {MemoryBudget.Smallest} to half of Memory.SizeLimit, which is {budget / 2}."
+                )
+            );
         }
 
         CheckRange("Near.Expiration", near.Expiration, TimeSpan.FromTicks(1), TimeSpan.MaxValue, failures);
@@ -165,7 +192,13 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         CheckEnum("Replication.OnReadFailure", replication.OnReadFailure, failures);
         CheckEnum("Replication.OnWriteFailure", replication.OnWriteFailure, failures);
         CheckRange("Replication.Timeout", replication.Timeout, TimeSpan.FromMilliseconds(10), TimeSpan.FromMinutes(1), failures);
-        CheckRange("Replication.TombstoneLifetime", replication.TombstoneLifetime, ReplicationOptions.SmallestTombstoneLifetime, TimeSpan.FromDays(7), failures);
+        CheckRange(
+            "Replication.TombstoneLifetime",
+            replication.TombstoneLifetime,
+            ReplicationOptions.SmallestTombstoneLifetime,
+            TimeSpan.FromDays(7),
+            failures
+        );
         CheckRange("Replication.MinimumMembers", replication.MinimumMembers, 1, MaximumMembers, failures);
     }
 
@@ -197,21 +230,29 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         else if (value.IndexOf('-', value.LastIndexOf(':') + 1) is > 0 and var dash && PeerAddress.TryParse(value[..dash], out _))
         {
             failures.Add(
-                $"{property} is \"{value}\"; a range of ports is first-last, from 1 to 65535, with at most {PeerAddressRange.MaximumCount} ports, for example \"10.0.0.5:7600-7609\".");
+                $"{property} is \"{value}\"; a range of ports is first-last, from 1 to 65535, with at most {PeerAddressRange.MaximumCount} ports, for example \"10.0.0.5:7600-7609\"."
+            );
         }
         else
         {
-            failures.Add($"{property} is \"{WithoutSecret(value)}\"; it must be host:port, with an IPv6 address in brackets, for example \"10.0.0.5:7600\".");
+            failures.Add(
+                $"{property} is \"{WithoutSecret(value)}\"; it must be host:port, with an IPv6 address in brackets, for example \"10.0.0.5:7600\"."
+            );
         }
     }
 
     /// <summary>A node that took one of several ports must know which one to advertise.</summary>
     private static void CheckPortsBelongTogether(ClusterOptions cluster, List<string> failures)
     {
-        if (PeerAddressRange.TryParse(cluster.Listen, out var listen) && PeerAddressRange.TryParse(cluster.Advertise, out var advertise) && listen.Count != advertise.Count)
+        if (
+            PeerAddressRange.TryParse(cluster.Listen, out var listen)
+            && PeerAddressRange.TryParse(cluster.Advertise, out var advertise)
+            && listen.Count != advertise.Count
+        )
         {
             failures.Add(
-                $"Cluster.Advertise is \"{advertise}\" and Cluster.Listen is \"{listen}\"; they must have equally many ports, because the first port of one belongs to the first of the other, and so on.");
+                $"Cluster.Advertise is \"{advertise}\" and Cluster.Listen is \"{listen}\"; they must have equally many ports, because the first port of one belongs to the first of the other, and so on."
+            );
         }
     }
 

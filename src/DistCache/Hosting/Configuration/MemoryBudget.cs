@@ -19,19 +19,28 @@ internal static class MemoryBudget
     /// <summary>What is taken from the budget, and what the copies have of that. Nothing if this node keeps none.</summary>
     public static (long Taken, long ForCopies) Of(DistCacheOptions options)
     {
-        var taken = !options.Near.Enabled || options.Cluster.Listen is null || options.Replication.ReadFrom == ReadFrom.Majority ? 0
-            : options.Near.SizeLimit ?? (options.Memory.SizeLimit / Part);
+        var taken =
+            !options.Near.Enabled || options.Cluster.Listen is null || options.Replication.ReadFrom == ReadFrom.Majority
+                ? 0
+                : options.Near.SizeLimit ?? (options.Memory.SizeLimit / Part);
         return taken < Smallest ? default : (taken, taken - TableBytes);
     }
 
     /// <summary>Not for a local cache, which runs with the settings of a cluster on a developer's machine.</summary>
     public static void WarnIfUnused(DistCacheOptions options, ILogger logger)
     {
-        if (options.Cluster.Listen is not null && Of(options).Taken == 0 && (options.Near.SizeLimit is not null || options.Near.Expiration != new NearOptions().Expiration))
+        if (
+            options.Cluster.Listen is not null
+            && Of(options).Taken == 0
+            && (options.Near.SizeLimit is not null || options.Near.Expiration != new NearOptions().Expiration)
+        )
         {
-            Log.NearOptionsUnused(logger, !options.Near.Enabled ? "Near.Enabled is false"
-                : options.Replication.ReadFrom == ReadFrom.Majority ? "Replication.ReadFrom is Majority"
-                : $"an eighth of Memory.SizeLimit is less than {Smallest} bytes");
+            Log.NearOptionsUnused(
+                logger,
+                !options.Near.Enabled ? "Near.Enabled is false"
+                    : options.Replication.ReadFrom == ReadFrom.Majority ? "Replication.ReadFrom is Majority"
+                    : $"an eighth of Memory.SizeLimit is less than {Smallest} bytes"
+            );
         }
     }
 

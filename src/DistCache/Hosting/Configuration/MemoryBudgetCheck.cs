@@ -14,7 +14,10 @@ internal static class MemoryBudgetCheck
         var info = GC.GetGCMemoryInfo();
 
         // The garbage collector knows the limit of a container, on every system. It only tells a share of that.
-        var percent = GC.GetConfigurationVariables().TryGetValue("GCHighMemPercent", out var value) && value is long and > 0 and <= 100 ? (long)value : 90;
+        var percent =
+            GC.GetConfigurationVariables().TryGetValue("GCHighMemPercent", out var value) && value is long and > 0 and <= 100
+                ? (long)value
+                : 90;
         var memory = (long)(info.HighMemoryLoadThresholdBytes * 100.0 / percent);
         if (Exceeds(sizeLimit, info.TotalAvailableMemoryBytes, memory))
         {
@@ -26,5 +29,6 @@ internal static class MemoryBudgetCheck
     /// <param name="sizeLimit">The budget for entries.</param>
     /// <param name="heapLimit">What the heap may use: its own limit, or all memory.</param>
     /// <param name="memory">The memory of the machine or container, within a rounding error.</param>
-    internal static bool Exceeds(long sizeLimit, long heapLimit, long memory) => sizeLimit + (heapLimit < memory / 100 * 99 ? heapLimit : 0) > memory;
+    internal static bool Exceeds(long sizeLimit, long heapLimit, long memory) =>
+        sizeLimit + (heapLimit < memory / 100 * 99 ? heapLimit : 0) > memory;
 }

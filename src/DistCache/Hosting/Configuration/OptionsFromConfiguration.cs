@@ -27,7 +27,10 @@ internal static class OptionsFromConfiguration
             cluster.Seeds.Add(seeds);
         }
 
-        var isSet = configuration.GetSection("Cluster").GetChildren().Any(child => child.Key.Equals(nameof(cluster.Listen), StringComparison.OrdinalIgnoreCase));
+        var isSet = configuration
+            .GetSection("Cluster")
+            .GetChildren()
+            .Any(child => child.Key.Equals(nameof(cluster.Listen), StringComparison.OrdinalIgnoreCase));
         if (isSet && string.IsNullOrWhiteSpace(configuration[Listen]))
         {
             cluster.Listen = "";

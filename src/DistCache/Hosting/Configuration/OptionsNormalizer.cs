@@ -36,7 +36,8 @@ internal sealed class OptionsNormalizer : IPostConfigureOptions<DistCacheOptions
     /// <summary>Splits an entry into addresses. The path of a list stays whole, because it may contain separators. An empty entry is kept, so that the validation reports it.</summary>
     private static string[] Split(string? entry)
     {
-        var addresses = entry is null || CombinedSeedSource.IsList(entry) ? [] : entry.Split(Separators, StringSplitOptions.RemoveEmptyEntries);
+        var addresses =
+            entry is null || CombinedSeedSource.IsList(entry) ? [] : entry.Split(Separators, StringSplitOptions.RemoveEmptyEntries);
         return addresses.Length == 0 ? [entry ?? ""] : addresses;
     }
 }

@@ -49,7 +49,10 @@ internal sealed class ImbalanceDetector(CacheEngine engine, EntryStore store, Ti
         var routing = engine.Routing.Current;
         var others = routing.Owners.Where(member => !routing.IsSelf(member) && engine.PeerClient.IsUsable(member)).ToArray();
         Random.Shared.Shuffle(others);
-        var statuses = await Task.WhenAll(others.Take(MembersAsked).Select(member => NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter: null))).ConfigureAwait(false);
+        var statuses = await Task.WhenAll(
+                others.Take(MembersAsked).Select(member => NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter: null))
+            )
+            .ConfigureAwait(false);
         var slots = routing.SelfIndex < 0 ? 1 : routing.SlotMap.ShareOfCopies(routing.SelfIndex) * routing.SlotMap.Nodes.Length;
         Judge(slots, Load, [.. statuses.OfType<NodeStatus>().Select(static status => status.Load)]);
     }

@@ -8,7 +8,8 @@ namespace DistCache.Hosting;
 /// Fails until the node has joined, and again when it leaves, so that a load balancer sends it no requests. Problems that the node recovers from, or that affect all
 /// nodes at once, such as the death of a member, only degrade it. Otherwise a load balancer would take all nodes out of service.
 /// </summary>
-internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISource> sources, IOptions<DistCacheOptions> options) : IHealthCheck
+internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISource> sources, IOptions<DistCacheOptions> options)
+    : IHealthCheck
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
@@ -18,24 +19,51 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         var needed = options.Value.Replication.MinimumMembers;
         var (status, description) = life.Phase switch
         {
-            NodePhase.Starting => (context.Registration.FailureStatus, node.StartProgress is { } progress ? $"The node has not joined yet: it {progress}." : "The node has not joined yet."),
+            NodePhase.Starting => (
+                context.Registration.FailureStatus,
+                node.StartProgress is { } progress ? $"The node has not joined yet: it {progress}." : "The node has not joined yet."
+            ),
             NodePhase.PortTaken => (HealthStatus.Degraded, $"The node has not joined yet: {life.PortProblem}"),
             NodePhase.Leaving => (context.Registration.FailureStatus, "The node is leaving or has left."),
             NodePhase.Unused => (HealthStatus.Healthy, "No node runs here: the application uses another cache."),
-            NodePhase.Private => (HealthStatus.Degraded, "The cache is private: another service provider runs the node of these registrations."),
-            _ when alive == 1 && (options.Value.Cluster.Seeds.Count > 0 || options.Value.Cluster.SeedFinder is not null) && node.SeedProblem is { } problem =>
-                (HealthStatus.Degraded, $"No other member is alive, although seeds are configured. {problem}"),
-            _ when alive == 1 && dead > 0 => (HealthStatus.Degraded, $"No other member is alive. {dead} did not respond and were declared dead."),
+            NodePhase.Private => (
+                HealthStatus.Degraded,
+                "The cache is private: another service provider runs the node of these registrations."
+            ),
+            _ when alive == 1
+                    && (options.Value.Cluster.Seeds.Count > 0 || options.Value.Cluster.SeedFinder is not null)
+                    && node.SeedProblem is { } problem => (
+                HealthStatus.Degraded,
+                $"No other member is alive, although seeds are configured. {problem}"
+            ),
+            _ when alive == 1 && dead > 0 => (
+                HealthStatus.Degraded,
+                $"No other member is alive. {dead} did not respond and were declared dead."
+            ),
             _ when alive < needed => (HealthStatus.Degraded, $"{alive} members are alive; writes are rejected below {needed}."),
-            _ when node.DiskProblem is { } problem => (HealthStatus.Degraded, $"Entries are not written to Persistence.Folder until this node starts again: {problem}"),
+            _ when node.DiskProblem is { } problem => (
+                HealthStatus.Degraded,
+                $"Entries are not written to Persistence.Folder until this node starts again: {problem}"
+            ),
             _ when node.DiskStall is { } stall => (HealthStatus.Degraded, $"Changes wait to be written to Persistence.Folder: {stall}."),
-            _ when reading.ImportingSlots > 0 => (HealthStatus.Degraded, $"{reading.ImportingSlots} slots are still being imported from other members."),
+            _ when reading.ImportingSlots > 0 => (
+                HealthStatus.Degraded,
+                $"{reading.ImportingSlots} slots are still being imported from other members."
+            ),
             _ => (HealthStatus.Healthy, $"{alive} members are alive."),
         };
-        var waiting = string.Join(", ", sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}"));
+        var waiting = string.Join(
+            ", ",
+            sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}")
+        );
         description += waiting.Length == 0 ? "" : $" Waiting for the database: {waiting}.";
         description += node.Imbalance.Problem is { } figures ? $" Uneven load: this node has {figures}." : "";
-        var data = new Dictionary<string, object> { ["node"] = reading.Node, ["members"] = alive, ["slotsToTakeOver"] = reading.ImportingSlots };
+        var data = new Dictionary<string, object>
+        {
+            ["node"] = reading.Node,
+            ["members"] = alive,
+            ["slotsToTakeOver"] = reading.ImportingSlots,
+        };
         return Task.FromResult(new HealthCheckResult(status, description, exception: null, data));
     }
 }

@@ -39,11 +39,15 @@ internal sealed record NodeStatus(
     string? Imbalance,
     OperationCounts? Counts,
     long EventCount,
-    LoggedEvent[]? Events)
+    LoggedEvent[]? Events
+)
 {
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
 
-    private static readonly string Version = typeof(Node).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+')[0] ?? "";
+    private static readonly string Version = typeof(Node)
+        .Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()
+        ?.InformationalVersion.Split('+')[0]
+        ?? "";
 
     /// <param name="node">The node.</param>
     /// <param name="eventsAfter">As in <see cref="StatusRequest"/>.</param>
@@ -67,7 +71,8 @@ internal sealed record NodeStatus(
             node.Imbalance.Problem,
             eventsAfter is null ? null : node.Operations.Read(),
             count,
-            events);
+            events
+        );
     }
 
     /// <summary>Asks a member. Null if it does not answer, or is of the first release, which would count an unsupported message.</summary>
@@ -78,7 +83,9 @@ internal sealed record NodeStatus(
             return null;
         }
 
-        var reply = await peerClient.SendAsync(member.Address, new StatusRequest(eventsAfter), AnswerTimeout, CancellationToken.None).ConfigureAwait(false);
+        var reply = await peerClient
+            .SendAsync(member.Address, new StatusRequest(eventsAfter), AnswerTimeout, CancellationToken.None)
+            .ConfigureAwait(false);
         try
         {
             return reply is StatusReply said ? JsonSerializer.Deserialize(said.Json.Span, StatusJson.Default.NodeStatus) : null;

@@ -17,7 +17,8 @@ internal sealed class DedicatedThreadTimeProvider : TimeProvider
         public ThreadTimer(Action callback, TimeSpan dueTime, TimeSpan period) =>
             new Thread(() => Run(callback, dueTime, period)) { IsBackground = true, Name = "DistCache timer" }.UnsafeStart();
 
-        public bool Change(TimeSpan dueTime, TimeSpan period) => throw new NotSupportedException("This timer keeps the period with which it was created.");
+        public bool Change(TimeSpan dueTime, TimeSpan period) =>
+            throw new NotSupportedException("This timer keeps the period with which it was created.");
 
         public void Dispose() => _disposed.Set();
 

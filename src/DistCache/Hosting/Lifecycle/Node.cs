@@ -63,7 +63,14 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <param name="loggers">The application's logger factory.</param>
     /// <param name="application">The application's name; null for that of the program.</param>
     /// <param name="disk">Stands in for the folder in tests of the node itself.</param>
-    public Node(IOptions<DistCacheOptions> options, TimeProvider applicationTime, TimeProvider time, ILoggerFactory? loggers = null, string? application = null, IDisk? disk = null)
+    public Node(
+        IOptions<DistCacheOptions> options,
+        TimeProvider applicationTime,
+        TimeProvider time,
+        ILoggerFactory? loggers = null,
+        string? application = null,
+        IDisk? disk = null
+    )
     {
         _options = options.Value;
         HasPort = _options.Cluster.Listen is not null && BuildTool.Name is null;
@@ -80,7 +87,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var (taken, forCopies) = HasPort ? MemoryBudget.Of(_options) : default;
         _nearStore = forCopies > 0 ? new EntryStore(forCopies, Eviction.Lru, lifetimeClock) : null;
         var forObjects = MemoryBudget.ForObjects(_options, taken);
-        _store = new EntryStore(_options.Memory.SizeLimit - taken - forObjects, _options.Memory.Eviction, lifetimeClock, _logger, tombstoneLifetime: lifetime);
+        _store = new EntryStore(
+            _options.Memory.SizeLimit - taken - forObjects,
+            _options.Memory.Eviction,
+            lifetimeClock,
+            _logger,
+            tombstoneLifetime: lifetime
+        );
         var clock = new HybridClock(time);
         var secret = _options.Cluster.SharedSecret is { } text ? Encoding.UTF8.GetBytes(text) : null;
         var tls = _options.Cluster.Tls is { IsOn: true } set ? new TlsCredentials(set, time, _logger) : null;
@@ -88,7 +101,11 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var settings = new TransportSettings(_options.Cluster.Name)
         {
             Secret = secret,
-            Features = PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | (_options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence),
+            Features =
+                PeerFeatures.Batches
+                | PeerFeatures.Changes
+                | PeerFeatures.NearCopies
+                | (_options.Persistence.Folder is null ? PeerFeatures.None : PeerFeatures.Persistence),
             Tls = tls,
             Application = Shorten(application ?? Assembly.GetEntryAssembly()?.GetName().Name ?? ""),
             IsClusterNamed = _options.Cluster.Name != ClusterOptions.DefaultName,
@@ -99,21 +116,51 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _transport = new PeerTransport(settings, () => Identity, clock, this, time, _logger);
         var heartbeatTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time;
         _engine = new CacheEngine(
-            NodeMembership.Alone(_options, time), _store, _transport, clock, lifetimeClock, heartbeatTime, Random.Shared, _options.Replication, _logger,
-            () => _gossip!.ResetAndRejoin(), () => _gossip is { IsRejected: true }, (peer, token) => _gossip?.ExchangeAsync(peer, token) ?? default,
-            reason => DistributedCache.Unanswered(_options.Replication, reason), hasNearCopies: HasPort);
-        _engine.Near = new NearCopies(_engine.Routing, _engine.NearDirectory, _engine.PeerClient, _nearStore, lifetimeClock, _options.Near.Expiration);
+            NodeMembership.Alone(_options, time),
+            _store,
+            _transport,
+            clock,
+            lifetimeClock,
+            heartbeatTime,
+            Random.Shared,
+            _options.Replication,
+            _logger,
+            () => _gossip!.ResetAndRejoin(),
+            () => _gossip is { IsRejected: true },
+            (peer, token) => _gossip?.ExchangeAsync(peer, token) ?? default,
+            reason => DistributedCache.Unanswered(_options.Replication, reason),
+            hasNearCopies: HasPort
+        );
+        _engine.Near = new NearCopies(
+            _engine.Routing,
+            _engine.NearDirectory,
+            _engine.PeerClient,
+            _nearStore,
+            lifetimeClock,
+            _options.Near.Expiration
+        );
 
         if (HasPort && _options.Persistence.Folder is { } folder)
         {
-            var log = new DiskLog(disk ?? new FolderDisk(Path.GetFullPath(folder)), time, Random.Shared, _options.Cluster.Name, settings.Application, () => SnapshotSource.Read(_store), _logger);
+            var log = new DiskLog(
+                disk ?? new FolderDisk(Path.GetFullPath(folder)),
+                time,
+                Random.Shared,
+                _options.Cluster.Name,
+                settings.Application,
+                () => SnapshotSource.Read(_store),
+                _logger
+            );
             _engine.WarmStart = _warmStart = new WarmStart(_engine, log, _store, clock, time, _logger);
         }
 
         var cache = new DistributedCache(_engine.Routing, _store, _engine.Reads, _engine.Writes, clock, lifetimeClock, _options, _logger);
         Cache = new InstrumentedCache(cache, new StartGate(_options));
         Items = new VersionedCache(Cache, cache, _engine.Entries, _engine.Changes, _engine.Locks, _engine.Cleaner, lifetimeClock);
-        ApplicationCache = _options.Replication.OnWriteFailure == OnWriteFailure.Ignore ? new InstrumentedCache(cache, Cache.Gate, new IgnoredWrites(time, _logger)) : Cache;
+        ApplicationCache =
+            _options.Replication.OnWriteFailure == OnWriteFailure.Ignore
+                ? new InstrumentedCache(cache, Cache.Gate, new IgnoredWrites(time, _logger))
+                : Cache;
         var objects = new ObjectMemory(forObjects);
         Hybrid = MakeHybridStore(ApplicationCache);
         SourceStore = MakeHybridStore(Cache);
@@ -123,19 +170,21 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Imbalance = new ImbalanceDetector(_engine, _store, time, _logger);
         Metrics.Nodes.Add(this, Read);
 
-        HybridStore MakeHybridStore(InstrumentedCache writes) => new(
-            writes,
-            _engine,
-            _store.Cleared.Tags,
-            clock,
-            Cache.Gate.WaitToReadAsync,
-            objects,
-            lifetimeClock,
-            applicationTime == TimeProvider.System,
-            _options.Memory.MaximumKeyBytes,
-            _options.Memory.MaximumValueBytes,
-            _options.Hybrid,
-            _logger);
+        HybridStore MakeHybridStore(InstrumentedCache writes) =>
+            new(
+                writes,
+                _engine,
+                _store.Cleared.Tags,
+                clock,
+                Cache.Gate.WaitToReadAsync,
+                objects,
+                lifetimeClock,
+                applicationTime == TimeProvider.System,
+                _options.Memory.MaximumKeyBytes,
+                _options.Memory.MaximumValueBytes,
+                _options.Hybrid,
+                _logger
+            );
     }
 
     public InstrumentedCache Cache { get; }
@@ -204,7 +253,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             return;
         }
 
-        var bound = await PeerPort.OpenAsync(PeerAddressRange.Parse(_options.Cluster.Listen!), ListenAsync, cancellationToken).ConfigureAwait(false);
+        var bound = await PeerPort
+            .OpenAsync(PeerAddressRange.Parse(_options.Cluster.Listen!), ListenAsync, cancellationToken)
+            .ConfigureAwait(false);
         if (IsOpen(_options.Cluster, bound))
         {
             Log.OpenPort(_logger, bound);
@@ -219,14 +270,20 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _gossip = gossip;
         await gossip.JoinAsync(cancellationToken).ConfigureAwait(false);
         await FollowToEndAsync(gossip, cancellationToken).ConfigureAwait(false);
-        await (_warmStart?.RunAsync(_options.Cluster.JoinTimeout, cancellationToken) ?? new StartBarrier(_engine, _time).WaitAsync(hasRead: false, cancellationToken)).ConfigureAwait(false);
+        await (
+            _warmStart?.RunAsync(_options.Cluster.JoinTimeout, cancellationToken)
+            ?? new StartBarrier(_engine, _time).WaitAsync(hasRead: false, cancellationToken)
+        ).ConfigureAwait(false);
 
         _engine.Open();
         await _engine.GreetAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         await _engine.Cleaner.LearnAsync(cancellationToken).ConfigureAwait(false);
         _hasJoined = true;
         Imbalance.Start();
-        var seeds = _options.Cluster.Seeds.Count == 0 ? "none" : string.Join(", ", _options.Cluster.Seeds.Select(CombinedSeedSource.WithoutSecrets));
+        var seeds =
+            _options.Cluster.Seeds.Count == 0
+                ? "none"
+                : string.Join(", ", _options.Cluster.Seeds.Select(CombinedSeedSource.WithoutSecrets));
         Log.NodeStarted(_logger, Identity, bound, _options.Cluster.Name, seeds, Cluster.View.Members.Length);
     }
 
@@ -281,7 +338,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         if (_gossip is { } gossip && !Interlocked.Exchange(ref _isStopped, true))
         {
             // The stop may have cancelled a call that was taking a lock. Its release waits behind it, and must begin before the node refuses.
-            await _engine.Writes.Order.WaitForAllAsync().WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, _time)
+            await _engine
+                .Writes.Order.WaitForAllAsync()
+                .WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, _time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _engine.Close();
             _engine.Writes.HasSaved = _warmStart is not null;
@@ -316,7 +375,11 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
     /// <inheritdoc/>
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
-        (request is StatusRequest status ? new ValueTask<PeerReply>(NodeStatus.Read(this, status.EventsAfter).ToReply()) : default(ValueTask<PeerReply>?))
+        (
+            request is StatusRequest status
+                ? new ValueTask<PeerReply>(NodeStatus.Read(this, status.EventsAfter).ToReply())
+                : default(ValueTask<PeerReply>?)
+        )
         ?? _engine.Handle(from, request)
         ?? (_messages.Handle(request) is { } reply ? new ValueTask<PeerReply>(reply) : default(ValueTask<PeerReply>?))
         ?? _gossip?.HandleAsync(from, request, cancellationToken)
@@ -336,7 +399,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             _options.Memory.SizeLimit,
             [.. routing.View.Members.Select(member => member.State)],
             routing.Import.PendingSlots().Count,
-            _nearStore?.Statistics.Hits ?? 0);
+            _nearStore?.Statistics.Hits ?? 0
+        );
     }
 
     public async ValueTask DisposeAsync()
@@ -408,12 +472,15 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
     /// <summary>True if other machines may reach the port and clients need not authenticate.</summary>
     internal static bool IsOpen(ClusterOptions cluster, PeerAddress bound) =>
-        !AdvertisedAddress.IsLoopback(bound) && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
+        !AdvertisedAddress.IsLoopback(bound)
+        && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
 
     /// <summary>To what a Hello has room for. Each character takes at most three bytes.</summary>
     private static string Shorten(string application)
     {
         const int Maximum = TransportLimits.ApplicationNameBytes / 3;
-        return application.Length <= Maximum ? application : application[..(char.IsHighSurrogate(application[Maximum - 1]) ? Maximum - 1 : Maximum)];
+        return application.Length <= Maximum
+            ? application
+            : application[..(char.IsHighSurrogate(application[Maximum - 1]) ? Maximum - 1 : Maximum)];
     }
 }

@@ -23,7 +23,8 @@ internal static class NodeFactory
         if (outer == services)
         {
             throw new InvalidOperationException(
-                "A circular dependency was detected for the service of type 'Microsoft.Extensions.Caching.Distributed.IDistributedCache'. The cache needs the application's logging providers, its TimeProvider and the DistCacheOptions, so none of these can need the cache.");
+                "A circular dependency was detected for the service of type 'Microsoft.Extensions.Caching.Distributed.IDistributedCache'. The cache needs the application's logging providers, its TimeProvider and the DistCacheOptions, so none of these can need the cache."
+            );
         }
 
         _current = services;
@@ -34,7 +35,8 @@ internal static class NodeFactory
                 services.GetRequiredService<TimeProvider>(),
                 TimeProvider.System,
                 services.GetService<ILoggerFactory>(),
-                services.GetService<IHostEnvironment>()?.ApplicationName);
+                services.GetService<IHostEnvironment>()?.ApplicationName
+            );
         }
         finally
         {

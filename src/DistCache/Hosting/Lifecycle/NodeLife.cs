@@ -194,7 +194,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
             if (!_node.HasPort)
             {
                 OpenGate(NodePhase.Joined);
-                LogLocalOnce(BuildTool.Name is { } tool ? $"{tool} runs the application to inspect it" : $"Cluster.Listen is not set{EmptySections()}");
+                LogLocalOnce(
+                    BuildTool.Name is { } tool
+                        ? $"{tool} runs the application to inspect it"
+                        : $"Cluster.Listen is not set{EmptySections()}"
+                );
             }
             else if (_phase == NodePhase.Leaving)
             {
@@ -336,8 +340,13 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
         {
-            _step = Task.Run(step).ContinueWith(
-                static ended => ended.GetAwaiter().GetResult(), CancellationToken.None, TaskContinuationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
+            _step = Task.Run(step)
+                .ContinueWith(
+                    static ended => ended.GetAwaiter().GetResult(),
+                    CancellationToken.None,
+                    TaskContinuationOptions.RunContinuationsAsynchronously,
+                    TaskScheduler.Default
+                );
         }
 
         // Marks an exception as observed, because no caller may be waiting any more.
@@ -357,8 +366,16 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     }
 
     /// <summary>Names configuration sections without keys, because their names may be misspelt or a file may be missing.</summary>
-    private string EmptySections() => string.Concat(_sections.Where(static section => section.IsEmpty).Select(static section => section.Path).Distinct()
-        .Select(static path => path.Length == 0 ? ", and the configuration has no keys" : $", and the configuration section {path} has no keys"));
+    private string EmptySections() =>
+        string.Concat(
+            _sections
+                .Where(static section => section.IsEmpty)
+                .Select(static section => section.Path)
+                .Distinct()
+                .Select(static path =>
+                    path.Length == 0 ? ", and the configuration has no keys" : $", and the configuration section {path} has no keys"
+                )
+        );
 
     private void CloseGate() => _node.Cache.Gate.Close(WaitForCacheAsync);
 

@@ -81,14 +81,19 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
         {
             await node.StartWithHostAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         }
-        catch (OperationCanceledException) when (services.GetService<IHostApplicationLifetime>()?.ApplicationStopping.IsCancellationRequested == true)
+        catch (OperationCanceledException)
+            when (services.GetService<IHostApplicationLifetime>()?.ApplicationStopping.IsCancellationRequested == true)
         {
             // The application was stopped while the node was joining. This is not a failure: the host continues with its stop.
         }
     }
 
     /// <summary>Resolves the application's cache to see whether it uses this node. The registrations do not show that, because a decorator hides the inner cache.</summary>
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "If another cache cannot be created, the application gets that exception where it uses the cache.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031:Do not catch general exception types",
+        Justification = "If another cache cannot be created, the application gets that exception where it uses the cache."
+    )]
     private async Task<bool> IsCacheUsedAsync()
     {
         var scope = services.CreateAsyncScope();
@@ -98,9 +103,7 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
             {
                 scope.ServiceProvider.GetService<IDistributedCache>();
             }
-            catch (Exception)
-            {
-            }
+            catch (Exception) { }
         }
 
         return node.IsCacheMade;

@@ -25,11 +25,20 @@ internal static class AdvertisedAddress
     /// <param name="cancellationToken">Ends the search.</param>
     /// <returns>The address, and whether it is a guess: neither an option nor a route to a seed determined it.</returns>
     public static Task<(PeerAddress Address, bool IsGuess)> FindAsync(
-        PeerAddress? advertise, PeerAddress bound, IEnumerable<PeerAddress> seeds, CancellationToken cancellationToken) =>
-        FindAsync(advertise, bound, seeds, FindRoute, RouteTimeout, cancellationToken);
+        PeerAddress? advertise,
+        PeerAddress bound,
+        IEnumerable<PeerAddress> seeds,
+        CancellationToken cancellationToken
+    ) => FindAsync(advertise, bound, seeds, FindRoute, RouteTimeout, cancellationToken);
 
     internal static async Task<(PeerAddress Address, bool IsGuess)> FindAsync(
-        PeerAddress? advertise, PeerAddress bound, IEnumerable<PeerAddress> seeds, Func<PeerAddress, IPAddress?> findRoute, TimeSpan limit, CancellationToken cancellationToken)
+        PeerAddress? advertise,
+        PeerAddress bound,
+        IEnumerable<PeerAddress> seeds,
+        Func<PeerAddress, IPAddress?> findRoute,
+        TimeSpan limit,
+        CancellationToken cancellationToken
+    )
     {
         if (advertise is { } configured)
         {
@@ -48,7 +57,11 @@ internal static class AdvertisedAddress
         return Choose(bound, listening, routes);
     }
 
-    private static (PeerAddress Address, bool IsGuess) Choose(PeerAddress bound, IPAddress listening, (PeerAddress Seed, Task<IPAddress?> Local)[] routes)
+    private static (PeerAddress Address, bool IsGuess) Choose(
+        PeerAddress bound,
+        IPAddress listening,
+        (PeerAddress Seed, Task<IPAddress?> Local)[] routes
+    )
     {
         // Use a loopback address only if no seed has another route: then all nodes are on this machine. A single seed with a loopback route may be this host's own name.
         IPAddress? loopback = null;
@@ -84,21 +97,26 @@ internal static class AdvertisedAddress
     /// Finds an address of an active network interface, for a node without a route to a seed. Prefers interfaces with a gateway, which lead to other machines, unlike
     /// the bridge of a container runtime.
     /// </summary>
-    private static IPAddress? FindInterface(IPAddress listening) => NetworkInterface.GetAllNetworkInterfaces()
-        .Where(network => network.OperationalStatus == OperationalStatus.Up && network.NetworkInterfaceType != NetworkInterfaceType.Loopback)
-        .Select(network => network.GetIPProperties())
-        .OrderBy(properties => properties.GatewayAddresses.Count == 0)
-        .SelectMany(properties => properties.UnicastAddresses)
-        .Select(unicast => unicast.Address)
-        .Where(address => IsServed(address, listening))
-        .OrderBy(address => address.IsIPv6LinkLocal)
-        .ThenBy(address => address.AddressFamily != AddressFamily.InterNetwork)
-        .FirstOrDefault();
+    private static IPAddress? FindInterface(IPAddress listening) =>
+        NetworkInterface
+            .GetAllNetworkInterfaces()
+            .Where(network =>
+                network.OperationalStatus == OperationalStatus.Up && network.NetworkInterfaceType != NetworkInterfaceType.Loopback
+            )
+            .Select(network => network.GetIPProperties())
+            .OrderBy(properties => properties.GatewayAddresses.Count == 0)
+            .SelectMany(properties => properties.UnicastAddresses)
+            .Select(unicast => unicast.Address)
+            .Where(address => IsServed(address, listening))
+            .OrderBy(address => address.IsIPv6LinkLocal)
+            .ThenBy(address => address.AddressFamily != AddressFamily.InterNetwork)
+            .FirstOrDefault();
 
     /// <summary>Resolves names on threads of their own, because a lookup blocks. Addresses need no lookup.</summary>
-    private static Task<IPAddress?> BeginToFind(PeerAddress seed, Func<PeerAddress, IPAddress?> findRoute) => IPAddress.TryParse(seed.Host, out _)
-        ? Task.FromResult(findRoute(seed))
-        : Task.Factory.StartNew(() => findRoute(seed), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+    private static Task<IPAddress?> BeginToFind(PeerAddress seed, Func<PeerAddress, IPAddress?> findRoute) =>
+        IPAddress.TryParse(seed.Host, out _)
+            ? Task.FromResult(findRoute(seed))
+            : Task.Factory.StartNew(() => findRoute(seed), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
     /// <summary>Finds the local address of the route to a seed; null if there is none. Connecting a UDP socket sends nothing; it only selects the route.</summary>
     private static IPAddress? FindRoute(PeerAddress seed)

@@ -20,11 +20,22 @@ internal static class NodeMembership
 
     /// <summary>The membership protocol of a node that has opened its port.</summary>
     public static async Task<GossipLoop> CreateAsync(
-        DistCacheOptions options, PeerAddress bound, IPeerTransport transport, TimeProvider time, ILogger logger, CancellationToken cancellationToken)
+        DistCacheOptions options,
+        PeerAddress bound,
+        IPeerTransport transport,
+        TimeProvider time,
+        ILogger logger,
+        CancellationToken cancellationToken
+    )
     {
         var cluster = options.Cluster;
-        var seeds = cluster.Seeds.Where(entry => !CombinedSeedSource.IsList(entry)).Select(static entry => PeerAddressRange.Parse(entry).Addresses.First()).ToArray();
-        PeerAddress? configured = cluster.Advertise is { } text ? Advertised(PeerAddressRange.Parse(text), PeerAddressRange.Parse(cluster.Listen!), bound.Port) : null;
+        var seeds = cluster
+            .Seeds.Where(entry => !CombinedSeedSource.IsList(entry))
+            .Select(static entry => PeerAddressRange.Parse(entry).Addresses.First())
+            .ToArray();
+        PeerAddress? configured = cluster.Advertise is { } text
+            ? Advertised(PeerAddressRange.Parse(text), PeerAddressRange.Parse(cluster.Listen!), bound.Port)
+            : null;
         var (advertised, isGuess) = await AdvertisedAddress.FindAsync(configured, bound, seeds, cancellationToken).ConfigureAwait(false);
         var settings = new MembershipSettings(
             NodeName.Parse(cluster.NodeName ?? advertised.ToString()),
@@ -32,7 +43,8 @@ internal static class NodeMembership
             cluster.Zone,
             options.Replication.ReplicaCount,
             cluster.Profile,
-            cluster.JoinTimeout)
+            cluster.JoinTimeout
+        )
         {
             IsNamedByAddress = cluster.NodeName is null,
             OwnAddress = cluster.Advertise is null && AdvertisedAddress.IsWildcard(bound, out _) ? new OwnAddress(bound, isGuess) : null,

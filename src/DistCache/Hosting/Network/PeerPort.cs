@@ -13,7 +13,10 @@ internal static class PeerPort
     /// <exception cref="PortTakenException">Other processes have all ports, so a later attempt may succeed.</exception>
     /// <exception cref="IOException">No port can be opened, for another reason.</exception>
     public static async Task<PeerAddress> OpenAsync(
-        PeerAddressRange range, Func<PeerAddress, CancellationToken, Task<PeerAddress>> listen, CancellationToken cancellationToken)
+        PeerAddressRange range,
+        Func<PeerAddress, CancellationToken, Task<PeerAddress>> listen,
+        CancellationToken cancellationToken
+    )
     {
         var isAnyTaken = false;
         IOException? denied = null;
@@ -72,9 +75,12 @@ internal static class PeerPort
     }
 
     private static bool IsCausedBy(Exception? exception, SocketError error) =>
-        exception is not null && (exception is SocketException socket ? socket.SocketErrorCode == error : IsCausedBy(exception.InnerException, error));
+        exception is not null
+        && (exception is SocketException socket ? socket.SocketErrorCode == error : IsCausedBy(exception.InnerException, error));
 }
 
 /// <summary>All ports of <see cref="ClusterOptions.Listen"/> are in use. The processes that have them may end.</summary>
-internal sealed class PortTakenException(PeerAddressRange range) : IOException(
-    $"DistCache cannot listen on {range} (Cluster.Listen): {(range.Count == 1 ? "the address is" : "all its ports are")} already in use.");
+internal sealed class PortTakenException(PeerAddressRange range)
+    : IOException(
+        $"DistCache cannot listen on {range} (Cluster.Listen): {(range.Count == 1 ? "the address is" : "all its ports are")} already in use."
+    );

@@ -45,7 +45,10 @@ internal sealed class SeedHashes(IReadOnlyCollection<string> seeds, TimeProvider
 
     private async Task ResolveOnceAsync()
     {
-        var resolved = await CombinedSeedSource.Parse(seeds, NullLogger.Instance).ResolveAsync(CancellationToken.None).ConfigureAwait(false);
+        var resolved = await CombinedSeedSource
+            .Parse(seeds, NullLogger.Instance)
+            .ResolveAsync(CancellationToken.None)
+            .ConfigureAwait(false);
         _current = Hash([.. seeds, .. resolved.Addresses.Select(static address => address.ToString())]);
     }
 

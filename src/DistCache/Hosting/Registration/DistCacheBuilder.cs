@@ -26,8 +26,13 @@ public sealed class DistCacheBuilder : IServiceCollection
     public DistCacheBuilder InvalidateLocalCopies()
     {
         Services.AddMemoryCache();
-        Services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, LocalCacheInvalidator>(static provider => new LocalCacheInvalidator(
-            provider.GetRequiredService<DistCacheCluster>(), provider.GetRequiredService<IMemoryCache>(), TimeProvider.System)));
+        Services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IHostedService, LocalCacheInvalidator>(static provider => new LocalCacheInvalidator(
+                provider.GetRequiredService<DistCacheCluster>(),
+                provider.GetRequiredService<IMemoryCache>(),
+                TimeProvider.System
+            ))
+        );
         return this;
     }
 

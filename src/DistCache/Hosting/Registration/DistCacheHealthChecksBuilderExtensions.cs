@@ -16,11 +16,21 @@ public static class DistCacheHealthChecksBuilderExtensions
     /// <param name="tags">Tags to select the check, such as "ready".</param>
     /// <returns><paramref name="builder"/>.</returns>
     public static IHealthChecksBuilder AddDistCache(
-        this IHealthChecksBuilder builder, string name = "distcache", HealthStatus? failureStatus = null, IEnumerable<string>? tags = null)
+        this IHealthChecksBuilder builder,
+        string name = "distcache",
+        HealthStatus? failureStatus = null,
+        IEnumerable<string>? tags = null
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrEmpty(name);
-        return builder.Add(new HealthCheckRegistration(
-            name, static services => ActivatorUtilities.CreateInstance<NodeHealthCheck>(services), failureStatus, tags));
+        return builder.Add(
+            new HealthCheckRegistration(
+                name,
+                static services => ActivatorUtilities.CreateInstance<NodeHealthCheck>(services),
+                failureStatus,
+                tags
+            )
+        );
     }
 }

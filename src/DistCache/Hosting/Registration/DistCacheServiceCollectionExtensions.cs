@@ -39,7 +39,9 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton<SourceService>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, SourceService.WebHostStop>());
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, NodeService>());
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, SourceService>(static provider => provider.GetRequiredService<SourceService>()));
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IHostedService, SourceService>(static provider => provider.GetRequiredService<SourceService>())
+        );
 
         // The last registration of IDistributedCache wins, so a second call moves this one to the end.
         var earlier = services.FirstOrDefault(static service => service.ImplementationFactory == CacheFactory);
@@ -87,7 +89,11 @@ public static class DistCacheServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrEmpty(serviceKey);
         ArgumentException.ThrowIfNullOrEmpty(keyPrefix);
-        foreach (var other in services.Select(static service => service.IsKeyedService ? null : service.ImplementationInstance).OfType<CachePrefix>())
+        foreach (
+            var other in services
+                .Select(static service => service.IsKeyedService ? null : service.ImplementationInstance)
+                .OfType<CachePrefix>()
+        )
         {
             if (other.ServiceKey == serviceKey)
             {
@@ -96,16 +102,23 @@ public static class DistCacheServiceCollectionExtensions
 
             if (other.Value.StartsWith(keyPrefix, StringComparison.Ordinal) || keyPrefix.StartsWith(other.Value, StringComparison.Ordinal))
             {
-                throw new ArgumentException($"The prefixes \"{keyPrefix}\" and \"{other.Value}\" begin with each other, so the caches would share entries.", nameof(keyPrefix));
+                throw new ArgumentException(
+                    $"The prefixes \"{keyPrefix}\" and \"{other.Value}\" begin with each other, so the caches would share entries.",
+                    nameof(keyPrefix)
+                );
             }
         }
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
-        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) => provider.GetRequiredService<NodeLife>().Use().ApplicationCache.WithPrefix(keyPrefix));
+        services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) =>
+            provider.GetRequiredService<NodeLife>().Use().ApplicationCache.WithPrefix(keyPrefix)
+        );
         services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => ItemsRegistration.Create(provider, keyPrefix));
 
         // A cache that the application has registered without a service key stays the one that it uses.
-        return services.Any(static service => service.ImplementationFactory == CacheFactory) ? new DistCacheBuilder(services) : services.AddDistCache();
+        return services.Any(static service => service.ImplementationFactory == CacheFactory)
+            ? new DistCacheBuilder(services)
+            : services.AddDistCache();
     }
 
     /// <summary>
@@ -117,7 +130,9 @@ public static class DistCacheServiceCollectionExtensions
     public static IServiceCollection AddDistCacheHybridCache(this IServiceCollection services, Action<HybridOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddNodeWithObjects(configure).AddSingleton<HybridCache>(static provider => HybridRegistration.Create(provider, serviceKey: null));
+        services
+            .AddNodeWithObjects(configure)
+            .AddSingleton<HybridCache>(static provider => HybridRegistration.Create(provider, serviceKey: null));
         return services;
     }
 
@@ -131,10 +146,15 @@ public static class DistCacheServiceCollectionExtensions
         ArgumentException.ThrowIfNullOrEmpty(serviceKey);
         if (serviceKey.Contains(HybridRegistration.End, StringComparison.Ordinal))
         {
-            throw new ArgumentException($"The service key \"{serviceKey}\" contains a colon, so its objects could be those of another cache.", nameof(serviceKey));
+            throw new ArgumentException(
+                $"The service key \"{serviceKey}\" contains a colon, so its objects could be those of another cache.",
+                nameof(serviceKey)
+            );
         }
 
-        services.AddNodeWithObjects(configure: null).AddKeyedSingleton<HybridCache>(serviceKey, (provider, _) => HybridRegistration.Create(provider, serviceKey));
+        services
+            .AddNodeWithObjects(configure: null)
+            .AddKeyedSingleton<HybridCache>(serviceKey, (provider, _) => HybridRegistration.Create(provider, serviceKey));
         return services;
     }
 
@@ -156,7 +176,8 @@ public static class DistCacheServiceCollectionExtensions
         Func<IServiceProvider, TKey, CancellationToken, ValueTask<TValue?>> load,
         Func<IServiceProvider, TKey, TValue, CacheVersion, CancellationToken, ValueTask>? save = null,
         Func<IServiceProvider, TKey, CacheVersion, CancellationToken, ValueTask>? delete = null,
-        Action<SourceOptions>? configure = null)
+        Action<SourceOptions>? configure = null
+    )
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
@@ -184,8 +205,10 @@ public static class DistCacheServiceCollectionExtensions
     /// <param name="configure">Sets how the source works.</param>
     /// <exception cref="ArgumentException">An argument or an option is wrong, or there is a source with this name or these types already.</exception>
     public static IServiceCollection AddSourcedCache<
-        TKey, TValue, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TSource>(
-        this IServiceCollection services, string name, Action<SourceOptions>? configure = null)
+        TKey,
+        TValue,
+        [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TSource
+    >(this IServiceCollection services, string name, Action<SourceOptions>? configure = null)
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
         where TSource : class, ICacheSource<TKey, TValue>

@@ -27,7 +27,8 @@ internal static class HybridRegistration
             SerializersOf(provider),
             serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}",
             provider.GetRequiredService<LossWarning>(),
-            HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger));
+            HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger)
+        );
     }
 
     /// <summary>The cache of a source. Its writes fail where they are not acknowledged, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
@@ -41,6 +42,10 @@ internal static class HybridRegistration
 
     public static SerializerTable SerializersOf(IServiceProvider provider) => provider.GetRequiredService<SerializerTable>();
 
-    public static SerializerTable CreateSerializers(IServiceProvider provider) => new(
-        provider.GetService, type => provider.GetKeyedService<JsonSerializerOptions>(type), provider.GetServices<IHybridCacheSerializerFactory>());
+    public static SerializerTable CreateSerializers(IServiceProvider provider) =>
+        new(
+            provider.GetService,
+            type => provider.GetKeyedService<JsonSerializerOptions>(type),
+            provider.GetServices<IHybridCacheSerializerFactory>()
+        );
 }

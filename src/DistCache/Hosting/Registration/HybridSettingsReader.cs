@@ -17,15 +17,17 @@ internal static class HybridSettingsReader
     /// <exception cref="OptionsValidationException">A time or a limit is not positive.</exception>
     public static HybridSettings Read(IServiceProvider provider, string name, HybridOptions own, ILogger logger)
     {
-        var options = name == Options.DefaultName
-            ? provider.GetRequiredService<IOptions<HybridCacheOptions>>().Value
-            : provider.GetRequiredService<IOptionsMonitor<HybridCacheOptions>>().Get(name);
+        var options =
+            name == Options.DefaultName
+                ? provider.GetRequiredService<IOptions<HybridCacheOptions>>().Value
+                : provider.GetRequiredService<IOptionsMonitor<HybridCacheOptions>>().Get(name);
         Validate(options, name);
         WarnOfUnused(options, own, logger);
 
         var (defaults, probe, entry) = (new HybridCacheOptions(), new ProbeFactory(provider).Create(name), options.DefaultEntryOptions);
         var limitsKeys = options.MaximumKeyLength != defaults.MaximumKeyLength || probe.MaximumKeyLength == defaults.MaximumKeyLength;
-        var limitsPayloads = options.MaximumPayloadBytes != defaults.MaximumPayloadBytes || probe.MaximumPayloadBytes == defaults.MaximumPayloadBytes;
+        var limitsPayloads =
+            options.MaximumPayloadBytes != defaults.MaximumPayloadBytes || probe.MaximumPayloadBytes == defaults.MaximumPayloadBytes;
         return new HybridSettings(IsSet(own) ? own.Expiration : entry?.Expiration ?? own.Expiration)
         {
             LocalExpiration = entry?.LocalCacheExpiration,
@@ -40,7 +42,11 @@ internal static class HybridSettingsReader
     private static void Validate(HybridCacheOptions options, string name)
     {
         List<string> failures = [];
-        Check(options.DefaultEntryOptions?.Expiration <= TimeSpan.Zero, "DefaultEntryOptions.Expiration", options.DefaultEntryOptions?.Expiration);
+        Check(
+            options.DefaultEntryOptions?.Expiration <= TimeSpan.Zero,
+            "DefaultEntryOptions.Expiration",
+            options.DefaultEntryOptions?.Expiration
+        );
         Check(options.MaximumKeyLength <= 0, nameof(options.MaximumKeyLength), options.MaximumKeyLength);
         Check(options.MaximumPayloadBytes <= 0, nameof(options.MaximumPayloadBytes), options.MaximumPayloadBytes);
         if (failures.Count > 0)
@@ -52,7 +58,11 @@ internal static class HybridSettingsReader
         {
             if (isWrong)
             {
-                failures.Add(FormattableString.Invariant($"HybridCacheOptions.{option} is {value}, so no object could be cached. Set a positive value, or leave it unset."));
+                failures.Add(
+                    FormattableString.Invariant(
+                        $"HybridCacheOptions.{option} is {value}, so no object could be cached. Set a positive value, or leave it unset."
+                    )
+                );
             }
         }
     }
@@ -66,7 +76,11 @@ internal static class HybridSettingsReader
 
         if (options.DistributedCacheServiceKey is not null)
         {
-            Log.HybridOptionUnused(logger, nameof(options.DistributedCacheServiceKey), "the objects are stored in the cluster of DistCache");
+            Log.HybridOptionUnused(
+                logger,
+                nameof(options.DistributedCacheServiceKey),
+                "the objects are stored in the cluster of DistCache"
+            );
         }
 
         if (options.ReportTagMetrics)
@@ -79,8 +93,11 @@ internal static class HybridSettingsReader
     /// Configures options that begin with other limits than Microsoft's defaults. If one ends with the default, the application has
     /// set it to just that value.
     /// </summary>
-    private sealed class ProbeFactory(IServiceProvider provider) : OptionsFactory<HybridCacheOptions>(
-        provider.GetServices<IConfigureOptions<HybridCacheOptions>>(), provider.GetServices<IPostConfigureOptions<HybridCacheOptions>>())
+    private sealed class ProbeFactory(IServiceProvider provider)
+        : OptionsFactory<HybridCacheOptions>(
+            provider.GetServices<IConfigureOptions<HybridCacheOptions>>(),
+            provider.GetServices<IPostConfigureOptions<HybridCacheOptions>>()
+        )
     {
         protected override HybridCacheOptions CreateInstance(string name)
         {

@@ -7,6 +7,12 @@ namespace DistCache.Hosting;
 /// <summary>Creates an <see cref="IDistCache"/> from the services of the application.</summary>
 internal static class ItemsRegistration
 {
-    public static IDistCache Create(IServiceProvider provider, string keyPrefix) => provider.GetRequiredService<NodeLife>().Use().Items.WithPrefix(
-        keyPrefix, new TypedValues(provider.GetRequiredService<SerializerTable>, provider.GetRequiredService<LossWarning>()));
+    public static IDistCache Create(IServiceProvider provider, string keyPrefix) =>
+        provider
+            .GetRequiredService<NodeLife>()
+            .Use()
+            .Items.WithPrefix(
+                keyPrefix,
+                new TypedValues(provider.GetRequiredService<SerializerTable>, provider.GetRequiredService<LossWarning>())
+            );
 }

@@ -14,8 +14,11 @@ internal static class OutputCacheRegistration
 {
     public static IServiceCollection Add(IServiceCollection services)
     {
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IStartupFilter, ValueStarts.StartupFilter>(
-            static provider => new ValueStarts.StartupFilter(provider.GetRequiredService<Node>().Hybrid)));
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IStartupFilter, ValueStarts.StartupFilter>(static provider => new ValueStarts.StartupFilter(
+                provider.GetRequiredService<Node>().Hybrid
+            ))
+        );
 
         // AddOutputCache adds a store only if there is none.
         return services.AddHttpContextAccessor().RemoveAll<IOutputCacheStore>().AddSingleton<IOutputCacheStore>(CreateStore);

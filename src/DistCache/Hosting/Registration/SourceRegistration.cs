@@ -21,7 +21,8 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         Func<IServiceProvider, TKey, CancellationToken, ValueTask<TValue?>> load,
         Func<IServiceProvider, TKey, TValue, CacheVersion, CancellationToken, ValueTask>? save,
         Func<IServiceProvider, TKey, CacheVersion, CancellationToken, ValueTask>? delete,
-        SourceOptions options)
+        SourceOptions options
+    )
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
@@ -31,22 +32,39 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             throw new ArgumentException($"The name \"{name}\" contains a colon, which ends it in the keys.", nameof(name));
         }
 
-        foreach (var other in services.Select(static service => service.IsKeyedService ? null : service.ImplementationInstance).OfType<SourceRegistration>())
+        foreach (
+            var other in services
+                .Select(static service => service.IsKeyedService ? null : service.ImplementationInstance)
+                .OfType<SourceRegistration>()
+        )
         {
             if (other.Name == name || other.Cache == typeof(SourcedCache<TKey, TValue>))
             {
-                throw new ArgumentException($"There is a source with the name \"{other.Name}\" and the type {other.Cache} already. Each needs a name and a type of its own.", nameof(name));
+                throw new ArgumentException(
+                    $"There is a source with the name \"{other.Name}\" and the type {other.Cache} already. Each needs a name and a type of its own.",
+                    nameof(name)
+                );
             }
         }
 
         services.AddSingleton(new SourceRegistration(name, typeof(SourcedCache<TKey, TValue>)));
-        services.AddSingleton(provider => Create(provider, name, new SourceCalls<TKey, TValue>(provider.GetRequiredService<IServiceScopeFactory>(), load, save, delete), options));
+        services.AddSingleton(provider =>
+            Create(
+                provider,
+                name,
+                new SourceCalls<TKey, TValue>(provider.GetRequiredService<IServiceScopeFactory>(), load, save, delete),
+                options
+            )
+        );
         services.AddSingleton<ISource>(static provider => provider.GetRequiredService<SourcedCache<TKey, TValue>>());
     }
 
     /// <summary>Adds a source whose calls go to a service of each call's scope.</summary>
     public static void Add<TKey, TValue, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TSource>(
-        IServiceCollection services, string name, SourceOptions options)
+        IServiceCollection services,
+        string name,
+        SourceOptions options
+    )
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
         where TSource : class, ICacheSource<TKey, TValue>
@@ -58,7 +76,8 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             static (scope, key, token) => scope.GetRequiredService<TSource>().LoadAsync(key, token),
             isWritable ? static (scope, key, value, version, token) => Writable(scope).SaveAsync(key, value, version, token) : null,
             isWritable ? static (scope, key, version, token) => Writable(scope).DeleteAsync(key, version, token) : null,
-            options);
+            options
+        );
         if (!typeof(TSource).IsAbstract)
         {
             services.TryAddScoped<TSource>();
@@ -68,7 +87,12 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             (IWritableCacheSource<TKey, TValue>)scope.GetRequiredService<TSource>();
     }
 
-    private static SourcedCache<TKey, TValue> Create<TKey, TValue>(IServiceProvider provider, string name, SourceCalls<TKey, TValue> calls, SourceOptions options)
+    private static SourcedCache<TKey, TValue> Create<TKey, TValue>(
+        IServiceProvider provider,
+        string name,
+        SourceCalls<TKey, TValue> calls,
+        SourceOptions options
+    )
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
@@ -89,8 +113,19 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             options,
             TimeProvider.System,
             node.Logger,
-            (save, forget) => new SourceWriter(
-                name, records, records.IsAbsentAsync, save, forget, () => node.AbandonedWrites.Self, options, TimeProvider.System, node.Logger));
+            (save, forget) =>
+                new SourceWriter(
+                    name,
+                    records,
+                    records.IsAbsentAsync,
+                    save,
+                    forget,
+                    () => node.AbandonedWrites.Self,
+                    options,
+                    TimeProvider.System,
+                    node.Logger
+                )
+        );
         node.Sources.Enqueue(cache);
         return cache;
     }
@@ -98,13 +133,23 @@ internal sealed record SourceRegistration(string Name, Type Cache)
     private static void Validate(SourceOptions options)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(options.Expiration, TimeSpan.FromMilliseconds(1), nameof(SourceOptions.Expiration));
-        ArgumentOutOfRangeException.ThrowIfLessThan(options.SaveTimeout, TimeSpan.FromMilliseconds(ShortestSaveMilliseconds), nameof(SourceOptions.SaveTimeout));
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(options.SaveTimeout, TimeSpan.FromMinutes(LongestSaveMinutes), nameof(SourceOptions.SaveTimeout));
+        ArgumentOutOfRangeException.ThrowIfLessThan(
+            options.SaveTimeout,
+            TimeSpan.FromMilliseconds(ShortestSaveMilliseconds),
+            nameof(SourceOptions.SaveTimeout)
+        );
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            options.SaveTimeout,
+            TimeSpan.FromMinutes(LongestSaveMinutes),
+            nameof(SourceOptions.SaveTimeout)
+        );
         ArgumentOutOfRangeException.ThrowIfNegative(options.MaximumPending, nameof(SourceOptions.MaximumPending));
         if (options.MayBeLost.Any(string.IsNullOrWhiteSpace))
         {
             throw new ArgumentException(
-                "MayBeLost has an empty name. Write each member as Member or Type.Member.", nameof(SourceOptions.MayBeLost));
+                "MayBeLost has an empty name. Write each member as Member or Type.Member.",
+                nameof(SourceOptions.MayBeLost)
+            );
         }
 
         if (!Enum.IsDefined(options.Write))

@@ -88,6 +88,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     {
         public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-        public Task StopAsync(CancellationToken cancellationToken) => sources._hasLifecycle ? Task.CompletedTask : sources.StoppingAsync(cancellationToken);
+        public Task StopAsync(CancellationToken cancellationToken) =>
+            sources._hasLifecycle ? Task.CompletedTask : sources.StoppingAsync(cancellationToken);
     }
 }

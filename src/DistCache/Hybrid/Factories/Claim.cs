@@ -67,7 +67,12 @@ internal sealed class Claim
     /// <param name="held">The present entry.</param>
     /// <param name="keepsObject">The entry has an object that may still be needed.</param>
     /// <returns>The claim, or why there is none: <see cref="ChangeOutcome.NotExpected"/> if the entry is another one by now.</returns>
-    public static async ValueTask<(Claim? Claim, ChangeOutcome Outcome)> TakeAsync(HybridStore store, byte[] key, HybridEntry? held, bool keepsObject)
+    public static async ValueTask<(Claim? Claim, ChangeOutcome Outcome)> TakeAsync(
+        HybridStore store,
+        byte[] key,
+        HybridEntry? held,
+        bool keepsObject
+    )
     {
         var claim = new Claim(store, key, held, keepsObject);
         var (value, milliseconds) = claim.Present();
@@ -131,7 +136,9 @@ internal sealed class Claim
 
     /// <summary>Other nodes would wait for a claim that no factory runs under, until its lease ends.</summary>
     private void ReleaseInBackground() =>
-        _store.Retry(_lease, async () => (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost);
+        _store.Retry(_lease, async () =>
+            (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost
+        );
 
     private ValueTask<bool> TryReleaseAsync()
     {
@@ -175,7 +182,11 @@ internal sealed class Claim
                 return true;
             }
 
-            if (attempt == Attempts || reply.Outcome is not (ChangeOutcome.NotExpected or ChangeOutcome.Unknown) || !await TryFindAsync().ConfigureAwait(false))
+            if (
+                attempt == Attempts
+                || reply.Outcome is not (ChangeOutcome.NotExpected or ChangeOutcome.Unknown)
+                || !await TryFindAsync().ConfigureAwait(false)
+            )
             {
                 return false;
             }

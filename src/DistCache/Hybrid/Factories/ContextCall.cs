@@ -14,12 +14,17 @@ namespace DistCache.Hybrid;
 /// which would bring back what was removed meanwhile. It knows that the factory has run by a context in the state that it passes.
 /// So the cache gives the factory a copy of that state, takes the options from the copy, and stores the object itself.
 /// </remarks>
-[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The inherited overload uses these fields. If they are gone, a warning says so.")]
+[UnconditionalSuppressMessage(
+    "Trimming",
+    "IL2070",
+    Justification = "The inherited overload uses these fields. If they are gone, a warning says so."
+)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The same.")]
 internal sealed class ContextCall
 {
     /// <summary>The flags that the inherited overload adds.</summary>
-    public const HybridCacheEntryFlags Writes = HybridCacheEntryFlags.DisableLocalCacheWrite | HybridCacheEntryFlags.DisableDistributedCacheWrite;
+    public const HybridCacheEntryFlags Writes =
+        HybridCacheEntryFlags.DisableLocalCacheWrite | HybridCacheEntryFlags.DisableDistributedCacheWrite;
 
     private readonly FieldInfo? _options;
     private readonly FieldInfo? _context;
@@ -33,8 +38,12 @@ internal sealed class ContextCall
         _expiration = _context?.FieldType.GetProperty(nameof(HybridCacheEntryOptions.Expiration));
         _localExpiration = _context?.FieldType.GetProperty(nameof(HybridCacheEntryOptions.LocalCacheExpiration));
         _flags = _context?.FieldType.GetProperty(nameof(HybridCacheEntryOptions.Flags));
-        IsUnderstood = state.IsClass && _options?.FieldType == typeof(HybridCacheEntryOptions)
-            && _expiration is not null && _localExpiration is not null && _flags is not null;
+        IsUnderstood =
+            state.IsClass
+            && _options?.FieldType == typeof(HybridCacheEntryOptions)
+            && _expiration is not null
+            && _localExpiration is not null
+            && _flags is not null;
     }
 
     /// <summary>False if the state has another form than in version 11.0.</summary>
@@ -50,18 +59,22 @@ internal sealed class ContextCall
     public HybridCacheEntryOptions? OptionsOf(object state) => (HybridCacheEntryOptions?)_options!.GetValue(state);
 
     /// <summary>The options as the factory has left them in its context.</summary>
-    public HybridCacheEntryOptions? RevisedOptionsOf(object state) => _context!.GetValue(state) is not { } context ? OptionsOf(state) : new()
-    {
-        Expiration = (TimeSpan?)_expiration!.GetValue(context),
-        LocalCacheExpiration = (TimeSpan?)_localExpiration!.GetValue(context),
-        Flags = (HybridCacheEntryFlags?)_flags!.GetValue(context),
-    };
+    public HybridCacheEntryOptions? RevisedOptionsOf(object state) =>
+        _context!.GetValue(state) is not { } context
+            ? OptionsOf(state)
+            : new()
+            {
+                Expiration = (TimeSpan?)_expiration!.GetValue(context),
+                LocalCacheExpiration = (TimeSpan?)_localExpiration!.GetValue(context),
+                Flags = (HybridCacheEntryFlags?)_flags!.GetValue(context),
+            };
 
     [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "MemberwiseClone")]
     private static extern object Clone(object original);
 
     private static class Known<TState>
     {
-        public static readonly ContextCall? Call = typeof(TState).DeclaringType == typeof(HybridCache) ? new ContextCall(typeof(TState)) : null;
+        public static readonly ContextCall? Call =
+            typeof(TState).DeclaringType == typeof(HybridCache) ? new ContextCall(typeof(TState)) : null;
     }
 }

@@ -22,9 +22,16 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
         }
         catch (Exception exception) when (!running.IsCompleted)
         {
-            _ = running.ContinueWith(static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+            _ = running.ContinueWith(
+                static failed => failed.Exception,
+                CancellationToken.None,
+                TaskContinuationOptions.OnlyOnFaulted,
+                TaskScheduler.Default
+            );
             await late.CancelAsync().ConfigureAwait(false);
-            throw exception is TimeoutException ? new TimeoutException($"The factory has not returned within {timeout} (Hybrid.FactoryTimeout).") : exception;
+            throw exception is TimeoutException
+                ? new TimeoutException($"The factory has not returned within {timeout} (Hybrid.FactoryTimeout).")
+                : exception;
         }
     }
 }

@@ -17,10 +17,17 @@ namespace DistCache.Hybrid;
 /// <param name="Tags">The hashes of its tags.</param>
 /// <param name="Settings">The options of the call.</param>
 internal sealed record FactoryRequest<T>(
-    CacheScope Scope, string Key, byte[] EntryKey, IHybridCacheSerializer<T> Serializer, ReadOnlyMemory<byte> Tags, EntrySettings Settings)
+    CacheScope Scope,
+    string Key,
+    byte[] EntryKey,
+    IHybridCacheSerializer<T> Serializer,
+    ReadOnlyMemory<byte> Tags,
+    EntrySettings Settings
+)
 {
     /// <summary>All callers may get the same object: a value without references, a string, or a sealed type with <c>[ImmutableObject(true)]</c>.</summary>
-    public static readonly bool IsShared = !RuntimeHelpers.IsReferenceOrContainsReferences<T>() || IsImmutable(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
+    public static readonly bool IsShared =
+        !RuntimeHelpers.IsReferenceOrContainsReferences<T>() || IsImmutable(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
 
     /// <summary>The key of the entry as text.</summary>
     public string Name => Scope.Prefix + Key;
@@ -32,15 +39,31 @@ internal sealed record FactoryRequest<T>(
     public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Scope, Serializer, entry, out value);
 
     /// <inheritdoc cref="TryRead(in HybridEntry, out T)"/>
-    public static bool TryRead(CacheScope scope, IHybridCacheSerializer<T> serializer, in HybridEntry entry, [MaybeNullWhen(false)] out T value)
+    public static bool TryRead(
+        CacheScope scope,
+        IHybridCacheSerializer<T> serializer,
+        in HybridEntry entry,
+        [MaybeNullWhen(false)] out T value
+    )
     {
         value = default;
         return entry.HasObject
-            && (entry.IsNull || ((entry.IsChecked || scope.Losses.AdmitsUnchecked(typeof(T))) && TryRead(scope.Store, serializer, entry.Payload, out value)));
+            && (
+                entry.IsNull
+                || (
+                    (entry.IsChecked || scope.Losses.AdmitsUnchecked(typeof(T)))
+                    && TryRead(scope.Store, serializer, entry.Payload, out value)
+                )
+            );
     }
 
     /// <summary>Reads a serialized object. False if the serializer throws.</summary>
-    public static bool TryRead(HybridStore store, IHybridCacheSerializer<T> serializer, ReadOnlyMemory<byte> payload, [MaybeNullWhen(false)] out T value)
+    public static bool TryRead(
+        HybridStore store,
+        IHybridCacheSerializer<T> serializer,
+        ReadOnlyMemory<byte> payload,
+        [MaybeNullWhen(false)] out T value
+    )
     {
         try
         {
@@ -142,7 +165,8 @@ internal sealed record FactoryRequest<T>(
     }
 
     private static bool IsImmutable(Type type) =>
-        type == typeof(string) || ((type.IsValueType || type.IsSealed) && type.GetCustomAttribute<ImmutableObjectAttribute>() is { Immutable: true });
+        type == typeof(string)
+        || ((type.IsValueType || type.IsSealed) && type.GetCustomAttribute<ImmutableObjectAttribute>() is { Immutable: true });
 }
 
 /// <summary>An object that is ready to be stored.</summary>

@@ -35,7 +35,8 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
 
     /// <summary>The key was set or removed, or one of its tags, since the factory started: the next caller needs a newer object.</summary>
     public bool IsOutdated =>
-        _isOverwritten || (Volatile.Read(ref _startedAt) is not 0 and var startedAt && Scope.Store.IsRemoved(startedAt, tags.Span, Scope.Everything));
+        _isOverwritten
+        || (Volatile.Read(ref _startedAt) is not 0 and var startedAt && Scope.Store.IsRemoved(startedAt, tags.Span, Scope.Everything));
 
     /// <summary>Later callers do not join this flight.</summary>
     public void Close() => _isClosed = true;
@@ -126,7 +127,7 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
     /// <summary>Adds a caller. False if all earlier ones have left.</summary>
     public bool TryJoin()
     {
-        for (var callers = Volatile.Read(ref _callers); callers > 0;)
+        for (var callers = Volatile.Read(ref _callers); callers > 0; )
         {
             var seen = Interlocked.CompareExchange(ref _callers, callers + 1, callers);
             if (seen == callers)

@@ -40,8 +40,10 @@ internal sealed class FlightTable
         {
             var present = Of(flight.Key);
             var rest = Array.FindAll(present, other => other != flight);
-            if (rest.Length == present.Length
-                || (rest.Length == 0 ? _flights.TryRemove(new(flight.Key, present)) : _flights.TryUpdate(flight.Key, rest, present)))
+            if (
+                rest.Length == present.Length
+                || (rest.Length == 0 ? _flights.TryRemove(new(flight.Key, present)) : _flights.TryUpdate(flight.Key, rest, present))
+            )
             {
                 return;
             }

@@ -10,7 +10,13 @@ namespace DistCache.Hybrid;
 /// <param name="factory">The first caller's factory.</param>
 /// <param name="firstCaller">The first caller's token.</param>
 /// <param name="abandoned">Cancelled when all callers have left.</param>
-internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, Factory<T> factory, CancellationToken firstCaller, CancellationToken abandoned)
+internal sealed class ObjectMaker<T>(
+    Flight flight,
+    FactoryRequest<T> request,
+    Factory<T> factory,
+    CancellationToken firstCaller,
+    CancellationToken abandoned
+)
 {
     private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
@@ -28,7 +34,8 @@ internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, F
         if (!request.Settings.StoresResult)
         {
             // A factory with a context may still allow the write.
-            return await MakeAsync(factory.Revise is null ? null : Claim.Borrow(_store, request.EntryKey, held, number: 0), held).ConfigureAwait(false);
+            return await MakeAsync(factory.Revise is null ? null : Claim.Borrow(_store, request.EntryKey, held, number: 0), held)
+                .ConfigureAwait(false);
         }
 
         var (began, poll, readsCluster) = (_store.Time.GetTimestamp(), FirstPoll, request.Settings.ReadsCluster);
@@ -46,7 +53,9 @@ internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, F
             }
             else
             {
-                var (claim, outcome) = await Claim.TakeAsync(_store, request.EntryKey, held, HasUnremovedObject(held)).ConfigureAwait(false);
+                var (claim, outcome) = await Claim
+                    .TakeAsync(_store, request.EntryKey, held, HasUnremovedObject(held))
+                    .ConfigureAwait(false);
                 if (claim is not null || outcome != ChangeOutcome.NotExpected)
                 {
                     _storesWithoutClaim = outcome == ChangeOutcome.NotUpgraded;
@@ -73,8 +82,7 @@ internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, F
     public async Task<Made<T>> RefreshAsync(HybridEntry held)
     {
         var (claim, _) = await Claim.TakeAsync(_store, request.EntryKey, held, keepsObject: true).ConfigureAwait(false);
-        return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false)
-            : new Made<T>(default!, Serialized: null); // No caller joins a refresh that has no claim.
+        return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false) : new Made<T>(default!, Serialized: null); // No caller joins a refresh that has no claim.
     }
 
     /// <summary>
@@ -86,16 +94,22 @@ internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, F
     {
         if (!request.Settings.ReadsCluster)
         {
-            return _scope.IsFresh(held) ? held.Origin : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim : 0;
+            return _scope.IsFresh(held) ? held.Origin
+                : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim
+                : 0;
         }
 
-        return IsOfOtherFlags(held) ? held.Claim : held.IsPlaceholder && _scope.IsFresh(held) ? held.Origin : 0;
+        return IsOfOtherFlags(held) ? held.Claim
+            : held.IsPlaceholder && _scope.IsFresh(held) ? held.Origin
+            : 0;
     }
 
     /// <summary>The entry is claimed by a flight of this process whose callers have other flags.</summary>
     private bool IsOfOtherFlags(HybridEntry held) =>
         held.Claim != 0
-        && Array.Exists(_scope.Flights.Of(request.Key), other => other.ClaimNumber == held.Claim && other.Flags != flight.Flags && other.HasCallers);
+        && Array.Exists(_scope.Flights.Of(request.Key), other =>
+            other.ClaimNumber == held.Claim && other.Flags != flight.Flags && other.HasCallers
+        );
 
     /// <summary>Runs the factory.</summary>
     /// <param name="claim">This node's right to store what it returns; null for none.</param>
@@ -126,7 +140,8 @@ internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, F
         await stop.CancelAsync().ConfigureAwait(false);
         await renewal.ConfigureAwait(false);
         return failure is null
-            ? await StoreAsync(factory.Revise is { } revise ? request with { Settings = revise() } : request, value, startedAt, claim, held).ConfigureAwait(false)
+            ? await StoreAsync(factory.Revise is { } revise ? request with { Settings = revise() } : request, value, startedAt, claim, held)
+                .ConfigureAwait(false)
             : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
     }
 
@@ -144,12 +159,15 @@ internal sealed class ObjectMaker<T>(Flight flight, FactoryRequest<T> request, F
     {
         var settings = final.Settings;
         var needsBytes = settings.WritesCluster || settings.WritesLocally || !FactoryRequest<T>.IsShared;
-        var packed = needsBytes ? final.TryPack(value, startedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0) : null;
+        var packed = needsBytes
+            ? final.TryPack(value, startedAt, origin: flight.IsRefresh ? held!.Value.Origin : claim?.Number ?? 0)
+            : null;
         var isStored = false;
         if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
         {
             // Another placeholder would end the objects that other processes keep under the present one.
-            var hasPlaceholder = settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
+            var hasPlaceholder =
+                settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
             packed = hasPlaceholder ? packed with { Stored = held!.Value } : packed;
             isStored = hasPlaceholder || await TryStoreAsync(packed.Bytes, final.Remaining, claim).ConfigureAwait(false);
         }

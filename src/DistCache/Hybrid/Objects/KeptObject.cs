@@ -68,8 +68,14 @@ internal readonly record struct Deadline(long Timestamp, DateTimeOffset Time)
     {
         var now = time.GetUtcNow();
         return new Deadline(
-            Entries.Expiration.AddSaturated(time.GetTimestamp(), (long)Math.Min(milliseconds / 1000 * time.TimestampFrequency, long.MaxValue / 2)),
-            milliseconds < (DateTimeOffset.MaxValue - now).TotalMilliseconds - 1 ? now.AddMilliseconds(milliseconds) : DateTimeOffset.MaxValue);
+            Entries.Expiration.AddSaturated(
+                time.GetTimestamp(),
+                (long)Math.Min(milliseconds / 1000 * time.TimestampFrequency, long.MaxValue / 2)
+            ),
+            milliseconds < (DateTimeOffset.MaxValue - now).TotalMilliseconds - 1
+                ? now.AddMilliseconds(milliseconds)
+                : DateTimeOffset.MaxValue
+        );
     }
 
     public Deadline OrEarlier(Deadline other) => new(Math.Min(Timestamp, other.Timestamp), Time < other.Time ? Time : other.Time);

@@ -73,7 +73,7 @@ internal sealed class ObjectMemory(long sizeLimit)
             UncountLocked(earlier);
         }
 
-        for (var chances = SecondChances; _bytes + added.Bytes > sizeLimit && _order.First is { } oldest;)
+        for (var chances = SecondChances; _bytes + added.Bytes > sizeLimit && _order.First is { } oldest; )
         {
             if (oldest.Value.IsUsed && chances-- > 0)
             {

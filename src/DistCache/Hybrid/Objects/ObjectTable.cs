@@ -29,7 +29,8 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     public KeptObject? Peek(string key) => _objects.TryGetValue(key, out var kept) ? kept : null;
 
     /// <inheritdoc cref="Peek(string)"/>
-    public KeptObject? Peek(ReadOnlySpan<char> key) => _objects.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(key, out var kept) ? kept : null;
+    public KeptObject? Peek(ReadOnlySpan<char> key) =>
+        _objects.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(key, out var kept) ? kept : null;
 
     /// <summary>Whether a caller may have the object without a look at its entry. True counts as a use.</summary>
     /// <param name="kept">The object.</param>
@@ -75,7 +76,15 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         MarkUsed(kept);
         if (entry.Ticket != default && trustMilliseconds > 0)
         {
-            store.Objects.Replace(kept, kept with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(kept.End, trustMilliseconds), Place = null });
+            store.Objects.Replace(
+                kept,
+                kept with
+                {
+                    Ticket = entry.Ticket,
+                    TrustEnd = TrustEndOf(kept.End, trustMilliseconds),
+                    Place = null,
+                }
+            );
         }
 
         return true;
@@ -91,10 +100,18 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     public void KeepRead<T>(string key, T value, in HybridEntry entry, long lifetime, double trustMilliseconds, KeptObject? before)
     {
         var bytes = BytesOf(key, entry);
-        if (lifetime > 0 && store.Objects.MayKeepCopy(bytes) && (FactoryRequest<T>.IsShared || before is not null || store.Objects.Admits(bytes)))
+        if (
+            lifetime > 0
+            && store.Objects.MayKeepCopy(bytes)
+            && (FactoryRequest<T>.IsShared || before is not null || store.Objects.Admits(bytes))
+        )
         {
             var end = Deadline.In(Math.Min(lifetime, entry.FreshFor), store.Time);
-            var kept = Describe(key, value, entry, entry, entry.Payload, end) with { Ticket = entry.Ticket, TrustEnd = TrustEndOf(end, trustMilliseconds) };
+            var kept = Describe(key, value, entry, entry, entry.Payload, end) with
+            {
+                Ticket = entry.Ticket,
+                TrustEnd = TrustEndOf(end, trustMilliseconds),
+            };
             store.Objects.Replace(before, kept);
         }
         else if (before is not null)
@@ -132,15 +149,20 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     public void Forget(string key)
     {
         // A confirmation may replace the object in between.
-        while (Peek(key) is { } kept && !store.Objects.Remove(kept))
-        {
-        }
+        while (Peek(key) is { } kept && !store.Objects.Remove(kept)) { }
     }
 
     /// <summary>The key is there twice: as text, and in UTF-8 in the ticket.</summary>
-    private static long BytesOf(string key, in HybridEntry entry) => ObjectBytes + (3L * key.Length) + entry.Tags.Length + entry.Payload.Length;
+    private static long BytesOf(string key, in HybridEntry entry) =>
+        ObjectBytes + (3L * key.Length) + entry.Tags.Length + entry.Payload.Length;
 
-    private static ulong HashOf(in HybridEntry entry) => StableHash.Compute(entry.Payload.Span, entry.IsNull ? 1UL : entry.IsPlaceholder ? 2UL : 0UL);
+    private static ulong HashOf(in HybridEntry entry) =>
+        StableHash.Compute(
+            entry.Payload.Span,
+            entry.IsNull ? 1UL
+                : entry.IsPlaceholder ? 2UL
+                : 0UL
+        );
 
     private static bool MarkUsed(KeptObject kept)
     {
@@ -153,7 +175,14 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         return true;
     }
 
-    private KeptObject<T> Describe<T>(string key, T value, in HybridEntry serialized, in HybridEntry stored, ReadOnlyMemory<byte> payload, Deadline end) =>
+    private KeptObject<T> Describe<T>(
+        string key,
+        T value,
+        in HybridEntry serialized,
+        in HybridEntry stored,
+        ReadOnlyMemory<byte> payload,
+        Deadline end
+    ) =>
         new(_objects, key, BytesOf(key, serialized))
         {
             Value = FactoryRequest<T>.IsShared ? value : default,

@@ -34,7 +34,13 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     private bool _isStopped;
 
     public GossipLoop(
-        MembershipSettings settings, IPeerTransport transport, TimeProvider time, Random random, ISeedSource seeds, ILogger logger)
+        MembershipSettings settings,
+        IPeerTransport transport,
+        TimeProvider time,
+        Random random,
+        ISeedSource seeds,
+        ILogger logger
+    )
     {
         _transport = transport;
         _time = time;
@@ -100,8 +106,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 
             await Task.WhenAny(over, Delay(TimeSpan.FromMilliseconds(_timing.ProbeTimeout))).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-        }
-        while (!over.IsCompleted);
+        } while (!over.IsCompleted);
 
         Step(_swim.EndJoin);
     }
@@ -128,7 +133,8 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     }
 
     /// <summary>Exchanges all member records with the node at this address, see <see cref="PushPullCoalescer"/>. Does nothing after this node has left.</summary>
-    public ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken) => _exchanges.ExchangeAsync(address, cancellationToken);
+    public ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken) =>
+        _exchanges.ExchangeAsync(address, cancellationToken);
 
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken)
     {
@@ -155,7 +161,11 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     }
 
     /// <summary>Stops the loop at once. To the others this looks like a crash, unless <see cref="LeftAsync"/> was called before.</summary>
-    [SuppressMessage("Performance", "CA1849:Call async methods when in an async method", Justification = "CancelAsync would run the callbacks on another thread, which the simulation cannot replay.")]
+    [SuppressMessage(
+        "Performance",
+        "CA1849:Call async methods when in an async method",
+        Justification = "CancelAsync would run the callbacks on another thread, which the simulation cannot replay."
+    )]
     public ValueTask DisposeAsync()
     {
         _transport.Broken -= Broke;
@@ -171,7 +181,11 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         return default;
     }
 
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "An exception on the timer's thread would end the process.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031:Do not catch general exception types",
+        Justification = "An exception on the timer's thread would end the process."
+    )]
     private void Tick()
     {
         try
@@ -247,7 +261,10 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
             hasMet = _swim.HasMet;
             hasJoined = _swim.HasJoined || !_swim.IsTakingPart;
             var due = _isStarted ? _swim.NextDue(now) : long.MaxValue;
-            _timer.Change(due == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(due - now.Elapsed), Timeout.InfiniteTimeSpan);
+            _timer.Change(
+                due == long.MaxValue ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(due - now.Elapsed),
+                Timeout.InfiniteTimeSpan
+            );
         }
 
         _log.Write(actions, self);
@@ -335,15 +352,18 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 
         SwimRequest? check = null;
         Step(_ => check = _swim.CheckName(members));
-        if (check is not { Request: ProbeRequest { Target: var namesake } }
-            || !Prober.IsAnswerOf(namesake, await RequestAsync(check).ConfigureAwait(false)))
+        if (
+            check is not { Request: ProbeRequest { Target: var namesake } }
+            || !Prober.IsAnswerOf(namesake, await RequestAsync(check).ConfigureAwait(false))
+        )
         {
             return null;
         }
 
         return new PeerFault(
             FaultKind.Refused,
-            $"The node at {check.To} has the name {namesake.Name}, which is also that of this node at {View.Self.Address}. Give each node its own Cluster.NodeName.");
+            $"The node at {check.To} has the name {namesake.Name}, which is also that of this node at {View.Self.Address}. Give each node its own Cluster.NodeName."
+        );
     }
 
     private async Task ExchangeOnceAsync(PeerAddress address)
@@ -379,13 +399,19 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     }
 
     /// <summary>Sends a request. Every failure becomes a <see cref="PeerFault"/>.</summary>
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "A peer's fault, or a transport's, must not stop the loop.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031:Do not catch general exception types",
+        Justification = "A peer's fault, or a transport's, must not stop the loop."
+    )]
     private async Task<PeerReply> RequestAsync(SwimRequest send)
     {
         try
         {
             _stopping.Token.ThrowIfCancellationRequested();
-            return await _transport.SendAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds), _stopping.Token).ConfigureAwait(false);
+            return await _transport
+                .SendAsync(send.To, send.Request, TimeSpan.FromMilliseconds(send.TimeoutMilliseconds), _stopping.Token)
+                .ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is OperationCanceledException || _isStopped)
         {
@@ -409,9 +435,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         {
             await task.ConfigureAwait(false);
         }
-        catch (OperationCanceledException) when (_isStopped)
-        {
-        }
+        catch (OperationCanceledException) when (_isStopped) { }
         catch (Exception exception)
         {
             _log.LoopFailed(exception);

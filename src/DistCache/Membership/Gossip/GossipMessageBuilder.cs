@@ -42,7 +42,11 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
     /// <summary>A message did not arrive: its updates are sent again, unless there are newer ones.</summary>
     public void GiveBack(IReadOnlyList<Broadcast> told)
     {
-        foreach (var broadcast in told.Where(broadcast => broadcast.Attempts < SwimTiming.RetransmitLimit(memberTable.LiveCount) * MaximumAttemptsFactor))
+        foreach (
+            var broadcast in told.Where(broadcast =>
+                broadcast.Attempts < SwimTiming.RetransmitLimit(memberTable.LiveCount) * MaximumAttemptsFactor
+            )
+        )
         {
             broadcast.Told--;
             broadcast.Entry.Broadcast ??= broadcast;
@@ -51,10 +55,16 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
 
     /// <summary>The records of all members, this node's first.</summary>
     public IReadOnlyList<MemberRecord> ComposeAll(long now) =>
-        [.. memberTable.Entries.Where(entry => entry != memberTable.Self).Prepend(memberTable.Self).Select(entry => memberTable.Tell(entry, now))];
+        [
+            .. memberTable
+                .Entries.Where(entry => entry != memberTable.Self)
+                .Prepend(memberTable.Self)
+                .Select(entry => memberTable.Tell(entry, now)),
+        ];
 
     /// <summary>A full exchange (push/pull).</summary>
-    public SwimRequest ExchangeWith(PeerAddress address, long now) => new(SendKind.Exchange, address, new ExchangeRequest(ComposeAll(now)), 2 * timing.ProbeInterval);
+    public SwimRequest ExchangeWith(PeerAddress address, long now) =>
+        new(SendKind.Exchange, address, new ExchangeRequest(ComposeAll(now)), 2 * timing.ProbeInterval);
 
     private List<MemberRecord> Compose(NodeIdentity to, long now, out Broadcast[] told)
     {
@@ -67,9 +77,14 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
             records.Add(memberTable.Tell(receiver, now));
         }
 
-        var updates = memberTable.Entries.Where(entry => entry.Broadcast is not null && entry != receiver).Select(static entry => entry.Broadcast!);
+        var updates = memberTable
+            .Entries.Where(entry => entry.Broadcast is not null && entry != receiver)
+            .Select(static entry => entry.Broadcast!);
         told = [.. updates.OrderBy(static update => update.Told).Take(MaximumRecords - records.Count)];
-        records.AddRange(told.Where(update => update.Entry != memberTable.Self).Select(update => memberTable.Settling.Tell(update.Record, update.Entry, now)));
+        records.AddRange(
+            told.Where(update => update.Entry != memberTable.Self)
+                .Select(update => memberTable.Settling.Tell(update.Record, update.Entry, now))
+        );
         return records;
     }
 

@@ -13,7 +13,8 @@ internal static class MemberRecordValidator
             return RecordRejection.IncarnationTooFarAhead;
         }
 
-        var isWellFormed = record.Identity.Name != default
+        var isWellFormed =
+            record.Identity.Name != default
             && record.State is >= MemberState.Alive and <= MemberState.Left
             && record.Address is { Host.Length: > 0 and <= PeerAddress.MaximumHostLength, Port: > 0 and <= 65_535 }
             && record.Zone.Length <= MemberRecord.MaximumZoneLength

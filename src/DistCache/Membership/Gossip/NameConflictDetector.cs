@@ -24,11 +24,14 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
     /// another one of that name has the same address.
     /// </summary>
     /// <param name="records">The members of the cluster that this node is about to join.</param>
-    public MemberRecord? FindNamesake(IReadOnlyList<MemberRecord> records) => isNamedByAddress || memberTable.HasMet
-        ? null
-        : records.FirstOrDefault(record => record.Identity.Name == memberTable.Self.Name
-            && record.Address != memberTable.Self.Record.Address
-            && record.State is not (MemberState.Dead or MemberState.Left));
+    public MemberRecord? FindNamesake(IReadOnlyList<MemberRecord> records) =>
+        isNamedByAddress || memberTable.HasMet
+            ? null
+            : records.FirstOrDefault(record =>
+                record.Identity.Name == memberTable.Self.Name
+                && record.Address != memberTable.Self.Record.Address
+                && record.State is not (MemberState.Dead or MemberState.Left)
+            );
 
     /// <summary>A member probed <paramref name="target"/> at this node's address. A higher incarnation of this node's name there can only be from an earlier run.</summary>
     public void Addressed(NodeIdentity target, SwimTime now)
@@ -74,7 +77,12 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
 
         var self = memberTable.Self.Record;
         var isThere = Prober.IsAnswerOf(namesake.Identity, reply);
-        if (isThere && namesake.Address == self.Address && isNamedByAddress && NodeName.TryParse($"{self.Address}/{self.Identity.Incarnation}", out var name))
+        if (
+            isThere
+            && namesake.Address == self.Address
+            && isNamedByAddress
+            && NodeName.TryParse($"{self.Address}/{self.Identity.Incarnation}", out var name)
+        )
         {
             memberTable.YieldName(name, now.Elapsed);
         }
@@ -95,7 +103,8 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
         _asked = namesake;
         IReadOnlyList<MemberRecord> records = [memberTable.Tell(memberTable.Self, now.Elapsed)];
         actions.Sends.Add(
-            new SwimRequest(SendKind.NameCheck, namesake.Address, new ProbeRequest(namesake.Identity, records), 2 * timing.ProbeTimeout));
+            new SwimRequest(SendKind.NameCheck, namesake.Address, new ProbeRequest(namesake.Identity, records), 2 * timing.ProbeTimeout)
+        );
     }
 
     /// <summary>If two processes started in the same millisecond, the one with the higher address keeps the name.</summary>

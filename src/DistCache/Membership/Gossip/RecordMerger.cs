@@ -3,7 +3,12 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>Merges the member records of a message. Limits their number, and ignores what a dead member reports about third ones.</summary>
-internal sealed class RecordMerger(MemberTable memberTable, GossipMessageBuilder messageBuilder, NameConflictDetector nameConflicts, SwimActions actions)
+internal sealed class RecordMerger(
+    MemberTable memberTable,
+    GossipMessageBuilder messageBuilder,
+    NameConflictDetector nameConflicts,
+    SwimActions actions
+)
 {
     /// <summary>The maximum number of records in a full exchange: twice what a node stores, because a newer release may store more.</summary>
     public const int MaximumExchangeRecords = 2 * SwimTiming.MaximumMembers;
@@ -59,7 +64,11 @@ internal sealed class RecordMerger(MemberTable memberTable, GossipMessageBuilder
             return;
         }
 
-        if (speaker.Address == sent?.To && memberTable.Find(speaker.Identity.Name) is { } member && member.Record.Address == speaker.Address)
+        if (
+            speaker.Address == sent?.To
+            && memberTable.Find(speaker.Identity.Name) is { } member
+            && member.Record.Address == speaker.Address
+        )
         {
             Reachability.Answered(member);
         }
@@ -71,17 +80,18 @@ internal sealed class RecordMerger(MemberTable memberTable, GossipMessageBuilder
         }
     }
 
-    private static IReadOnlyList<MemberRecord> RecordsOf(object message) => message switch
-    {
-        ProbeRequest probe => probe.Updates,
-        IndirectProbeRequest probe => probe.Updates,
-        GossipRequest gossip => gossip.Updates,
-        ExchangeRequest exchange => exchange.Members,
-        ProbeReply probe => probe.Updates,
-        IndirectProbeReply probe => probe.Updates,
-        ExchangeReply exchange => exchange.Members,
-        _ => [],
-    };
+    private static IReadOnlyList<MemberRecord> RecordsOf(object message) =>
+        message switch
+        {
+            ProbeRequest probe => probe.Updates,
+            IndirectProbeRequest probe => probe.Updates,
+            GossipRequest gossip => gossip.Updates,
+            ExchangeRequest exchange => exchange.Members,
+            ProbeReply probe => probe.Updates,
+            IndirectProbeReply probe => probe.Updates,
+            ExchangeReply exchange => exchange.Members,
+            _ => [],
+        };
 
     /// <summary>True if the record reports this node as dead, although its sender merged this node's newer record before it replied.</summary>
     private static bool IsDeadBefore(MemberRecord record, MemberRecord told) =>
@@ -144,10 +154,14 @@ internal sealed class RecordMerger(MemberTable memberTable, GossipMessageBuilder
         }
 
         var told = new List<(MemberEntry, MemberRecord)>();
-        foreach (var record in records.Where(static record => record.State is MemberState.Alive or MemberState.Suspect || record.IsDeadInPlace))
+        foreach (
+            var record in records.Where(static record => record.State is MemberState.Alive or MemberState.Suspect || record.IsDeadInPlace)
+        )
         {
-            if (memberTable.Find(record.Identity.Name) is { State: MemberState.Alive or MemberState.Suspect or MemberState.Dead } entry
-                && (entry.State != MemberState.Dead || record.IsDeadInPlace))
+            if (
+                memberTable.Find(record.Identity.Name) is { State: MemberState.Alive or MemberState.Suspect or MemberState.Dead } entry
+                && (entry.State != MemberState.Dead || record.IsDeadInPlace)
+            )
             {
                 told.Add((entry, record));
             }

@@ -37,7 +37,13 @@ internal sealed class Probe(NodeIdentity target, PeerAddress address, long helpe
 /// at a time.
 /// </summary>
 internal sealed class Prober(
-    MemberTable memberTable, GossipMessageBuilder messageBuilder, SwimTiming timing, LocalHealthMultiplier health, SwimActions actions, Random random)
+    MemberTable memberTable,
+    GossipMessageBuilder messageBuilder,
+    SwimTiming timing,
+    LocalHealthMultiplier health,
+    SwimActions actions,
+    Random random
+)
 {
     /// <summary>The maximum number of unclear members that are probed at once. After a partition heals, all members may be unclear.</summary>
     private const int MaximumUnclearProbes = 32;
@@ -45,14 +51,17 @@ internal sealed class Prober(
     private readonly ProbeOrder _order = new(random);
     private readonly Dictionary<NodeName, Probe> _running = [];
 
-    public long NextDue => _running.Count == 0
-        ? long.MaxValue
-        : _running.Values.Min(probe => probe.AreHelpersAsked ? probe.EndsAt : probe.HelpersAt);
+    public long NextDue =>
+        _running.Count == 0 ? long.MaxValue : _running.Values.Min(probe => probe.AreHelpersAsked ? probe.EndsAt : probe.HelpersAt);
 
     /// <summary>Probes the next member of the round, unless it has recently responded to another request.</summary>
     public void StartNext(long now)
     {
-        if (_order.Next(memberTable.LiveOthers.Select(entry => entry.Name)) is { } name && memberTable.Find(name) is { } entry && !IsFresh(entry, now))
+        if (
+            _order.Next(memberTable.LiveOthers.Select(entry => entry.Name)) is { } name
+            && memberTable.Find(name) is { } entry
+            && !IsFresh(entry, now)
+        )
         {
             Start(entry, now);
         }
@@ -232,11 +241,21 @@ internal sealed class Prober(
         var records = messageBuilder.Compose(helper.Record.Identity, now);
         var request = new IndirectProbeRequest(probe.Target, probe.Address, records);
         actions.Sends.Add(
-            new SwimRequest(SendKind.IndirectProbe, helper.Record.Address, request, Math.Max(1, probe.EndsAt - now), Probe: probe, Helper: helper.Name));
+            new SwimRequest(
+                SendKind.IndirectProbe,
+                helper.Record.Address,
+                request,
+                Math.Max(1, probe.EndsAt - now),
+                Probe: probe,
+                Helper: helper.Name
+            )
+        );
     }
 
-    private IEnumerable<MemberEntry> Witnesses(Probe probe, long now) => memberTable.LiveOthers.Where(entry =>
-        entry.State == MemberState.Alive && entry.Name != probe.Target.Name && entry.RefusedAt <= now - (2 * timing.ProbeInterval));
+    private IEnumerable<MemberEntry> Witnesses(Probe probe, long now) =>
+        memberTable.LiveOthers.Where(entry =>
+            entry.State == MemberState.Alive && entry.Name != probe.Target.Name && entry.RefusedAt <= now - (2 * timing.ProbeInterval)
+        );
 
     private void Judge(Probe probe, long now)
     {

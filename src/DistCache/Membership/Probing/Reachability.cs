@@ -52,7 +52,8 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
     public static bool HoldsBack(MemberEntry entry, MemberRecord record, long now)
     {
         // A member that has left is not probed, so it could never show that it is back.
-        var isHeldBack = entry.State != MemberState.Left
+        var isHeldBack =
+            entry.State != MemberState.Left
             && entry.Misses >= Misses
             && record.Address == entry.Record.Address
             && record.State is not (MemberState.Leaving or MemberState.Left);

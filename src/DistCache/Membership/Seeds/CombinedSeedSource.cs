@@ -18,16 +18,20 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     /// <c>file:path</c> a file and <c>https://…</c> a page with addresses. Each may have a range of ports, <c>first-last</c>.
     /// </summary>
     /// <exception cref="FormatException">An entry is none of these.</exception>
-    public static ISeedSource Parse(IEnumerable<string> entries, ILogger logger) => new CombinedSeedSource([.. entries.Select(entry => SourceOf(entry, logger))]);
+    public static ISeedSource Parse(IEnumerable<string> entries, ILogger logger) =>
+        new CombinedSeedSource([.. entries.Select(entry => SourceOf(entry, logger))]);
 
     public bool HasChanged => sources.Any(source => source.HasChanged);
 
     /// <summary>Whether the entry is no address, but says where addresses are.</summary>
-    public static bool IsList(string entry) => entry.StartsWith(FilePrefix, StringComparison.Ordinal) || entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase);
+    public static bool IsList(string entry) =>
+        entry.StartsWith(FilePrefix, StringComparison.Ordinal) || entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase);
 
     /// <summary>The entry as messages show it: the address of a page without its password, and without its query, which may be a token.</summary>
     public static string WithoutSecrets(string entry) =>
-        entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase) ? HttpPrefix + entry[HttpPrefix.Length..].Split('?')[0].Split('@')[^1] : entry;
+        entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase)
+            ? HttpPrefix + entry[HttpPrefix.Length..].Split('?')[0].Split('@')[^1]
+            : entry;
 
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
@@ -39,10 +43,14 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     {
         if (IsList(entry))
         {
-            return entry.StartsWith(FilePrefix, StringComparison.Ordinal) ? PolledSeedSource.OfFile(entry[FilePrefix.Length..], logger) : PolledSeedSource.OfPage(new Uri(entry), logger);
+            return entry.StartsWith(FilePrefix, StringComparison.Ordinal)
+                ? PolledSeedSource.OfFile(entry[FilePrefix.Length..], logger)
+                : PolledSeedSource.OfPage(new Uri(entry), logger);
         }
 
         var address = PeerAddressRange.Parse(entry);
-        return IPAddress.TryParse(address.Host, out _) ? new StaticSeedSource([address]) : PolledSeedSource.OfName(address, Dns.GetHostAddressesAsync, logger);
+        return IPAddress.TryParse(address.Host, out _)
+            ? new StaticSeedSource([address])
+            : PolledSeedSource.OfName(address, Dns.GetHostAddressesAsync, logger);
     }
 }

@@ -17,7 +17,12 @@ namespace DistCache.Membership;
 /// <param name="keepsLast">While the source fails, its last seeds count.</param>
 /// <param name="hasChanged">See <see cref="ISeedSource.HasChanged"/>.</param>
 internal sealed class PolledSeedSource(
-    string name, Func<CancellationToken, Task<(ISeedSource Seeds, string? Problem)>> read, ILogger logger, bool keepsLast = false, Func<bool>? hasChanged = null) : ISeedSource
+    string name,
+    Func<CancellationToken, Task<(ISeedSource Seeds, string? Problem)>> read,
+    ILogger logger,
+    bool keepsLast = false,
+    Func<bool>? hasChanged = null
+) : ISeedSource
 {
     /// <summary>A node that is alone dials all addresses of a page at once. A cluster has at most 256 members.</summary>
     private const int MaximumPageAddresses = 1_024;
@@ -25,7 +30,9 @@ internal sealed class PolledSeedSource(
     /// <summary>Limits how long a slow source can delay the addresses of the others.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
 
-    private static readonly Lazy<HttpClient> SharedClient = new(static () => new() { MaxResponseContentBufferSize = SeedLines.MaximumBytes });
+    private static readonly Lazy<HttpClient> SharedClient = new(static () =>
+        new() { MaxResponseContentBufferSize = SeedLines.MaximumBytes }
+    );
 
     private volatile ISeedSource _last = StaticSeedSource.None;
     private bool _isFailing;
@@ -33,14 +40,20 @@ internal sealed class PolledSeedSource(
     public bool HasChanged => hasChanged?.Invoke() ?? false;
 
     /// <summary>A DNS name of any number of nodes, such as a headless service of Kubernetes.</summary>
-    public static PolledSeedSource OfName(PeerAddressRange name, Func<string, CancellationToken, Task<IPAddress[]>> resolve, ILogger logger) => new(
-        name.ToString(),
-        async token =>
-        {
-            var addresses = await resolve(name.Host, token).ConfigureAwait(false);
-            return (new StaticSeedSource(addresses.Distinct().Select(address => name with { Host = address.ToString() })), null);
-        },
-        logger);
+    public static PolledSeedSource OfName(
+        PeerAddressRange name,
+        Func<string, CancellationToken, Task<IPAddress[]>> resolve,
+        ILogger logger
+    ) =>
+        new(
+            name.ToString(),
+            async token =>
+            {
+                var addresses = await resolve(name.Host, token).ConfigureAwait(false);
+                return (new StaticSeedSource(addresses.Distinct().Select(address => name with { Host = address.ToString() })), null);
+            },
+            logger
+        );
 
     /// <summary>A file with an address on each line. Each tick checks its time and length, because file notifications are unreliable for mounted files.</summary>
     public static PolledSeedSource OfFile(string path, ILogger logger)
@@ -63,20 +76,29 @@ internal sealed class PolledSeedSource(
     }
 
     /// <summary>A central list with an address on each line.</summary>
-    public static PolledSeedSource OfPage(Uri address, ILogger logger, HttpClient? client = null) => new(
-        CombinedSeedSource.WithoutSecrets(address.OriginalString),
-        async token =>
-        {
-            var text = await (client ?? SharedClient.Value).GetStringAsync(address, token).ConfigureAwait(false);
-            var (addresses, problem) = SeedLines.Parse(text.Split('\n'), MaximumPageAddresses);
-            return addresses.Count > 0 ? (new StaticSeedSource(addresses), problem) : throw new InvalidDataException(problem ?? "The page has no address.");
-        },
-        logger,
-        keepsLast: true);
+    public static PolledSeedSource OfPage(Uri address, ILogger logger, HttpClient? client = null) =>
+        new(
+            CombinedSeedSource.WithoutSecrets(address.OriginalString),
+            async token =>
+            {
+                var text = await (client ?? SharedClient.Value).GetStringAsync(address, token).ConfigureAwait(false);
+                var (addresses, problem) = SeedLines.Parse(text.Split('\n'), MaximumPageAddresses);
+                return addresses.Count > 0
+                    ? (new StaticSeedSource(addresses), problem)
+                    : throw new InvalidDataException(problem ?? "The page has no address.");
+            },
+            logger,
+            keepsLast: true
+        );
 
     /// <summary>A function of the application.</summary>
     public static PolledSeedSource OfFunction(Func<CancellationToken, ValueTask<IEnumerable<string>>> find, ILogger logger) =>
-        new("Cluster.FindSeeds", async token => (CombinedSeedSource.Parse(await find(token).ConfigureAwait(false), logger), null), logger, keepsLast: true);
+        new(
+            "Cluster.FindSeeds",
+            async token => (CombinedSeedSource.Parse(await find(token).ConfigureAwait(false), logger), null),
+            logger,
+            keepsLast: true
+        );
 
     public async ValueTask<SeedList> ResolveAsync(CancellationToken cancellationToken)
     {
@@ -92,10 +114,17 @@ internal sealed class PolledSeedSource(
             Log.SeedSourceWorks(logger, name, list.Ranges.Count);
         }
 
-        return list with { IsComplete = list.IsComplete && problem is null };
+        return list with
+        {
+            IsComplete = list.IsComplete && problem is null,
+        };
     }
 
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "It may be the application's code, and the node goes on without it.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031:Do not catch general exception types",
+        Justification = "It may be the application's code, and the node goes on without it."
+    )]
     private async Task<(ISeedSource Seeds, string? Problem)> TryReadAsync(CancellationToken cancellationToken)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -105,7 +134,11 @@ internal sealed class PolledSeedSource(
             // On Linux a DNS lookup that has begun ignores its cancellation. It ends later, and its exception then counts as observed.
             var reading = read(timeout.Token);
             _ = reading.ContinueWith(
-                static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+                static ended => ended.Exception,
+                CancellationToken.None,
+                TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously,
+                TaskScheduler.Default
+            );
             var (seeds, problem) = await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
             _last = seeds;
             return (seeds, problem);
@@ -116,7 +149,10 @@ internal sealed class PolledSeedSource(
 
             // Why a certificate is not trusted stands only in the inner exception.
             var cause = exception.InnerException as AuthenticationException ?? exception;
-            return (keepsLast ? _last : StaticSeedSource.None, cause is OperationCanceledException ? $"It did not respond within {Timeout.TotalSeconds} s." : cause.Message);
+            return (
+                keepsLast ? _last : StaticSeedSource.None,
+                cause is OperationCanceledException ? $"It did not respond within {Timeout.TotalSeconds} s." : cause.Message
+            );
         }
     }
 

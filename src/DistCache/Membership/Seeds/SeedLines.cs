@@ -27,7 +27,8 @@ internal static class SeedLines
                 count += address.Count;
                 if (count > maximumAddresses)
                 {
-                    problem = $"The list has more than {maximumAddresses} addresses. Those from line {i + 1} on are not used; a few seeds are enough.";
+                    problem =
+                        $"The list has more than {maximumAddresses} addresses. Those from line {i + 1} on are not used; a few seeds are enough.";
                     break;
                 }
 
@@ -35,7 +36,8 @@ internal static class SeedLines
             }
             else
             {
-                problem ??= $"Line {i + 1} is \"{LogText(text)}\"; expected an address as host:port or host:first-last. The other lines are used.";
+                problem ??=
+                    $"Line {i + 1} is \"{LogText(text)}\"; expected an address as host:port or host:first-last. The other lines are used.";
             }
         }
 

@@ -24,7 +24,9 @@ internal sealed class SeedSelector(MemberTable memberTable, Random random)
         var unknown = WithoutLiveMembers(seeds);
         random.Shuffle(unknown);
         var chosen = unknown.Take(memberTable.LiveOthers.Any() ? MaximumDials : unknown.Length).ToHashSet();
-        var dead = WithoutLiveMembers(memberTable.Entries.Where(entry => entry.State == MemberState.Dead).Select(entry => entry.Record.Address));
+        var dead = WithoutLiveMembers(
+            memberTable.Entries.Where(entry => entry.State == MemberState.Dead).Select(entry => entry.Record.Address)
+        );
         if (dead.Length > 0)
         {
             chosen.Add(dead[random.Next(dead.Length)]);

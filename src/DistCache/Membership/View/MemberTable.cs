@@ -125,7 +125,8 @@ internal sealed class MemberTable
         }
     }
 
-    public void Mark(MemberEntry entry, MemberState state, string why, long now) => Become(entry, entry.Record with { State = state }, why, now);
+    public void Mark(MemberEntry entry, MemberState state, string why, long now) =>
+        Become(entry, entry.Record with { State = state }, why, now);
 
     /// <summary>
     /// Takes an incarnation above <paramref name="incarnation"/>, because that one was an earlier run of this node or lost a name conflict, or because this node has
@@ -135,7 +136,16 @@ internal sealed class MemberTable
     {
         Namesake = null;
         var identity = new NodeIdentity(Self.Name, Math.Max(Self.Record.Identity.Incarnation, incarnation) + 1);
-        Become(Self, Self.Record with { Identity = identity, Refutation = 0 }, why ?? $"other members know incarnation {incarnation} of it", now);
+        Become(
+            Self,
+            Self.Record with
+            {
+                Identity = identity,
+                Refutation = 0,
+            },
+            why ?? $"other members know incarnation {incarnation} of it",
+            now
+        );
     }
 
     /// <summary>
@@ -145,7 +155,16 @@ internal sealed class MemberTable
     public void StartOver(SwimTime now)
     {
         ForgetOthers();
-        Become(Self, Self.Record with { Identity = new NodeIdentity(Self.Name, now.Clock), Refutation = 0 }, "its clock was set right", now.Elapsed);
+        Become(
+            Self,
+            Self.Record with
+            {
+                Identity = new NodeIdentity(Self.Name, now.Clock),
+                Refutation = 0,
+            },
+            "its clock was set right",
+            now.Elapsed
+        );
     }
 
     /// <summary>Changes this node's name and advertised address.</summary>
@@ -162,14 +181,23 @@ internal sealed class MemberTable
     {
         Namesake = null;
         Rename(name, Self.Record.Address);
-        _actions.Changes.Add(new MemberChange(Self.Record.Identity, Self.State, Self.State, "another node responds at the address that it advertises and has the name of that address"));
+        _actions.Changes.Add(
+            new MemberChange(
+                Self.Record.Identity,
+                Self.State,
+                Self.State,
+                "another node responds at the address that it advertises and has the name of that address"
+            )
+        );
         Reachability.HoldSelfBack(now);
         Reachability.Report(Self, sharer: null);
     }
 
     /// <summary>Another member that advertises the same address and may be alive there.</summary>
-    public MemberEntry? SharerOf(MemberEntry entry) => _entries.Values.FirstOrDefault(
-        other => other != entry && other.Record.Address == entry.Record.Address && (other.IsLive || other.Misses > 0));
+    public MemberEntry? SharerOf(MemberEntry entry) =>
+        _entries.Values.FirstOrDefault(other =>
+            other != entry && other.Record.Address == entry.Record.Address && (other.IsLive || other.Misses > 0)
+        );
 
     /// <summary>Forgets all other members. This node works alone from now on.</summary>
     public void Abandon()
@@ -203,7 +231,13 @@ internal sealed class MemberTable
         return byIncarnation != 0 ? byIncarnation : left.Refutation.CompareTo(right.Refutation);
     }
 
-    private static MemberRecord Clean(MemberRecord record) => record with { Accuser = default, UnsettledMilliseconds = 0, WaitedMilliseconds = 0 };
+    private static MemberRecord Clean(MemberRecord record) =>
+        record with
+        {
+            Accuser = default,
+            UnsettledMilliseconds = 0,
+            WaitedMilliseconds = 0,
+        };
 
     private void AddMember(MemberRecord record, NodeName source, SwimTime now)
     {
@@ -300,7 +334,12 @@ internal sealed class MemberTable
         var comparison = record.Identity.Incarnation.CompareTo(Self.Record.Identity.Incarnation);
         if (comparison < 0 || (comparison == 0 && IsOwnRecord(record)))
         {
-            if (comparison == 0 && record.Refutation == Self.Record.Refutation && record.State > Self.State && record.State != MemberState.Left)
+            if (
+                comparison == 0
+                && record.Refutation == Self.Record.Refutation
+                && record.State > Self.State
+                && record.State != MemberState.Left
+            )
             {
                 RefuteSelf(record, now.Elapsed);
             }
@@ -319,8 +358,7 @@ internal sealed class MemberTable
         }
     }
 
-    private bool IsOwnRecord(MemberRecord record) =>
-        record.Address == Self.Record.Address && record.Refutation <= Self.Record.Refutation;
+    private bool IsOwnRecord(MemberRecord record) => record.Address == Self.Record.Address && record.Refutation <= Self.Record.Refutation;
 
     private void RefuteSelf(MemberRecord accusation, long now)
     {
@@ -388,12 +426,14 @@ internal sealed class MemberTable
     }
 
     /// <summary>A member that the slot map still includes must not be removed, even if it is dead.</summary>
-    private bool IsReapable(MemberEntry entry, long now) => !entry.IsSettled && entry.State switch
-    {
-        MemberState.Dead => Math.Max(entry.Since, entry.HeldBackAt) <= now - SwimTiming.DeadRetention,
-        MemberState.Left => entry.Since <= now - SwimTiming.LeftRetention,
-        _ => false,
-    };
+    private bool IsReapable(MemberEntry entry, long now) =>
+        !entry.IsSettled
+        && entry.State switch
+        {
+            MemberState.Dead => Math.Max(entry.Since, entry.HeldBackAt) <= now - SwimTiming.DeadRetention,
+            MemberState.Left => entry.Since <= now - SwimTiming.LeftRetention,
+            _ => false,
+        };
 
     private void ForgetOthers()
     {

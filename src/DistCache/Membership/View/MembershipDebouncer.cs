@@ -58,14 +58,20 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
         // The first call discards the time of earlier changes: this node did not see when those members came.
         _lastChange = _hasAdopted ? _lastChange : long.MinValue;
         _hasAdopted = true;
-        var longest = told.Select(static member => member.Record.UnsettledMilliseconds).Where(unsettled => unsettled <= LongestWait).DefaultIfEmpty().Max();
+        var longest = told.Select(static member => member.Record.UnsettledMilliseconds)
+            .Where(unsettled => unsettled <= LongestWait)
+            .DefaultIfEmpty()
+            .Max();
         _lastChange = longest > 0 ? Math.Max(_lastChange, now + longest - timing.SettleWindow) : _lastChange;
         foreach (var (entry, record) in told)
         {
             // A live member waits to be added to the slot map, a dead one to be removed from it.
             var isWaiting = record.UnsettledMilliseconds > 0 && record.UnsettledMilliseconds <= LongestWait;
             entry.IsSettled = isWaiting == (record.State == MemberState.Dead);
-            entry.UnsettledSince = entry.IsSettled == entry.IsLive ? null : Math.Min(now - record.WaitedMilliseconds, Math.Min(_lastChange, entry.UnsettledSince ?? now));
+            entry.UnsettledSince =
+                entry.IsSettled == entry.IsLive
+                    ? null
+                    : Math.Min(now - record.WaitedMilliseconds, Math.Min(_lastChange, entry.UnsettledSince ?? now));
             MergeQuarantine(entry, record.UnsettledMilliseconds, now);
         }
 
@@ -198,7 +204,5 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
     /// to a window. During that time a write may find no owner that agrees.
     /// </remarks>
     private long Due(MemberEntry entry) =>
-        Math.Min(
-            Math.Max(entry.UnsettledSince!.Value, _lastChange) + timing.SettleWindow,
-            entry.UnsettledSince.Value + LongestWait);
+        Math.Min(Math.Max(entry.UnsettledSince!.Value, _lastChange) + timing.SettleWindow, entry.UnsettledSince.Value + LongestWait);
 }

@@ -30,7 +30,11 @@ internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
         }
     }
 
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "An exception of one subscriber must not keep the view from the others, or stop the loop.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031:Do not catch general exception types",
+        Justification = "An exception of one subscriber must not keep the view from the others, or stop the loop."
+    )]
     public void Raise()
     {
         while (!_waiting.IsEmpty && !Interlocked.Exchange(ref _isRaising, true))

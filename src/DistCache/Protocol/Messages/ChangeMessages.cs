@@ -29,7 +29,8 @@ internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHa
 /// <param name="By">What to add; negative to subtract.</param>
 /// <param name="WhenCreated">The expiration if there is no entry yet, which counts as 0.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
-internal sealed record IncrementRequest(ReadOnlyMemory<byte> Key, long By, RemainingTime WhenCreated, ulong SlotMapHash) : ChangeRequest(Key, SlotMapHash);
+internal sealed record IncrementRequest(ReadOnlyMemory<byte> Key, long By, RemainingTime WhenCreated, ulong SlotMapHash)
+    : ChangeRequest(Key, SlotMapHash);
 
 /// <summary>Stores or removes an entry if the present one has the expected version.</summary>
 /// <param name="Key">The entry's key.</param>
@@ -48,7 +49,8 @@ internal sealed record CompareAndSetRequest(
     bool KeepsExpiration,
     RemainingTime Remaining,
     ReadOnlyMemory<byte> Value,
-    ulong SlotMapHash) : ChangeRequest(Key, SlotMapHash)
+    ulong SlotMapHash
+) : ChangeRequest(Key, SlotMapHash)
 {
     /// <summary>The condition also holds if the present entry is a lock with this id as its value. Empty for none.</summary>
     public ReadOnlyMemory<byte> LockId { get; init; }

@@ -67,7 +67,13 @@ internal enum SlotRole : byte
 /// <param name="Remaining">The time until the entry expires.</param>
 /// <param name="Value">The value of a hit. Valid until <see cref="Release"/>.</param>
 internal sealed record ReadReply(
-    ReadOutcome Outcome, SlotRole Role, ulong SlotMapHash, EntryVersion Version, RemainingTime Remaining, ReadOnlyMemory<byte> Value) : PeerReply
+    ReadOutcome Outcome,
+    SlotRole Role,
+    ulong SlotMapHash,
+    EntryVersion Version,
+    RemainingTime Remaining,
+    ReadOnlyMemory<byte> Value
+) : PeerReply
 {
     /// <summary>The pooled array that contains <see cref="Value"/>, if there is one.</summary>
     public byte[]? Rented { get; init; }
@@ -103,7 +109,8 @@ internal sealed record WriteRequest(
     ReadOnlyMemory<byte> Value,
     WriteAck Ack,
     ulong SlotMapHash,
-    bool SkipsPrimary) : PeerRequest
+    bool SkipsPrimary
+) : PeerRequest
 {
     public override PeerChannel Channel => Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 

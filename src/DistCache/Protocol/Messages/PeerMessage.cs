@@ -102,4 +102,9 @@ internal sealed record PeerFault(FaultKind Kind, string Reason) : PeerReply
 
 /// <summary>An entry in a message: for replication, slot migration or repair.</summary>
 internal sealed record EntryRecord(
-    ReadOnlyMemory<byte> Key, EntryVersion Version, RemainingTime Remaining, EntryFlags Flags, ReadOnlyMemory<byte> Value);
+    ReadOnlyMemory<byte> Key,
+    EntryVersion Version,
+    RemainingTime Remaining,
+    EntryFlags Flags,
+    ReadOnlyMemory<byte> Value
+);

@@ -5,7 +5,8 @@ namespace DistCache.Protocol;
 /// <param name="Number">The sender numbers its messages from 1 on. Each goes to all members, so a gap is a loss.</param>
 /// <param name="ChannelName">The channel's name.</param>
 /// <param name="Message">What was published.</param>
-internal sealed record PublishRequest(NodeIdentity Sender, long Number, ReadOnlyMemory<byte> ChannelName, ReadOnlyMemory<byte> Message) : PeerRequest
+internal sealed record PublishRequest(NodeIdentity Sender, long Number, ReadOnlyMemory<byte> ChannelName, ReadOnlyMemory<byte> Message)
+    : PeerRequest
 {
     public override PeerChannel Channel => Message.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
@@ -18,7 +19,11 @@ internal sealed record PublishRequest(NodeIdentity Sender, long Number, ReadOnly
 /// <param name="Keys">Keys that were written or removed.</param>
 /// <param name="Prefixes">Prefixes that were cleared.</param>
 internal sealed record KeysChangedRequest(
-    NodeIdentity Sender, long Number, IReadOnlyList<ReadOnlyMemory<byte>> Keys, IReadOnlyList<ReadOnlyMemory<byte>> Prefixes) : PeerRequest
+    NodeIdentity Sender,
+    long Number,
+    IReadOnlyList<ReadOnlyMemory<byte>> Keys,
+    IReadOnlyList<ReadOnlyMemory<byte>> Prefixes
+) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }

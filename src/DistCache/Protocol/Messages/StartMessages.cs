@@ -32,7 +32,8 @@ internal sealed record StartStateRequest : PeerRequest
 /// <param name="SavedName">The name that the sender had when it wrote its files; its present one without files.</param>
 /// <param name="AgeMilliseconds">How long ago that was, by the sender's own clock, so that wrong clocks do not matter.</param>
 /// <param name="SavedMembers">The members that were alive then; empty without files.</param>
-internal sealed record StartStateReply(StartPhase Phase, NodeName SavedName, long AgeMilliseconds, IReadOnlyList<NodeName> SavedMembers) : PeerReply
+internal sealed record StartStateReply(StartPhase Phase, NodeName SavedName, long AgeMilliseconds, IReadOnlyList<NodeName> SavedMembers)
+    : PeerReply
 {
     /// <summary>The sender does not know yet what its files say.</summary>
     public bool IsChecking => Phase == StartPhase.Deciding && SavedMembers.Count == 0;

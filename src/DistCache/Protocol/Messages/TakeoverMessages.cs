@@ -20,7 +20,12 @@ internal sealed record SlotInventoryRequest(ulong SlotMapHash) : PeerRequest
 /// <param name="IsWhole">The sender has imported all slots that it owns.</param>
 /// <param name="TombstoneLifetime">The shortest tombstone lifetime in the cluster, as far as the sender knows; zero if the sender's release does not send it.</param>
 internal sealed record SlotInventoryReply(
-    ulong SlotMapHash, SlotSet Held, IReadOnlyList<DepartedMember> Missing, bool IsWhole, TimeSpan TombstoneLifetime = default) : PeerReply
+    ulong SlotMapHash,
+    SlotSet Held,
+    IReadOnlyList<DepartedMember> Missing,
+    bool IsWhole,
+    TimeSpan TombstoneLifetime = default
+) : PeerReply
 {
     /// <summary>The dead members that may have the only copies of some slots.</summary>
     public IReadOnlyList<SilentOwner> Silent { get; init; } = [];

@@ -15,7 +15,15 @@ namespace DistCache.Replication;
 /// </list>
 /// </summary>
 internal sealed class ChangeCoordinator(
-    RoutingManager routingManager, ChangeLeader leader, WriteCoordinator writes, RunningWrites runningWrites, PeerClient peerClient, HybridClock clock, TimeProvider time, ReplicationOptions options)
+    RoutingManager routingManager,
+    ChangeLeader leader,
+    WriteCoordinator writes,
+    RunningWrites runningWrites,
+    PeerClient peerClient,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options
+)
 {
     /// <summary>The first member that is known not to support changes; null if there is none.</summary>
     public Member? FindOutdatedMember()
@@ -23,7 +31,9 @@ internal sealed class ChangeCoordinator(
         var routing = routingManager.Current;
         return peerClient.AllUnderstand(PeerFeatures.Changes, routing)
             ? null
-            : routing.LiveMembers.FirstOrDefault(member => !routing.IsSelf(member) && peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false);
+            : routing.LiveMembers.FirstOrDefault(member =>
+                !routing.IsSelf(member) && peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false
+            );
     }
 
     /// <summary>Whether a miss of this key may prove nothing, so that only its leader can say that there is no entry.</summary>
@@ -34,7 +44,9 @@ internal sealed class ChangeCoordinator(
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
-        var change = writes.Order.MustWait(request.Key.Span) ? RunInTurnAsync(request, cancellationToken) : RunAsync(request, cancellationToken);
+        var change = writes.Order.MustWait(request.Key.Span)
+            ? RunInTurnAsync(request, cancellationToken)
+            : RunAsync(request, cancellationToken);
         return change.IsCompleted || !cancellationToken.CanBeCanceled ? change : WaitAsync(request, change, cancellationToken);
     }
 
@@ -63,7 +75,8 @@ internal sealed class ChangeCoordinator(
         writes.Near?.Forget(request.Key.Span);
         try
         {
-            var reply = runningWrites.IsClosed ? new ChangeReply(ChangeOutcome.Refused, 0)
+            var reply =
+                runningWrites.IsClosed ? new ChangeReply(ChangeOutcome.Refused, 0)
                 : FindOutdatedMember() is not null ? new ChangeReply(ChangeOutcome.NotUpgraded, 0)
                 : await AskLeaderAsync(request, cancellationToken).ConfigureAwait(false);
             outcome = reply.Outcome;
@@ -103,7 +116,12 @@ internal sealed class ChangeCoordinator(
                 return new ChangeReply(ChangeOutcome.Refused, routing.SlotMap.Hash);
             }
 
-            var sent = request with { SlotMapHash = routing.SlotMap.Hash, Id = id, Deadline = HybridClock.Add(id.Clock, left + request.ExtraTime) };
+            var sent = request with
+            {
+                SlotMapHash = routing.SlotMap.Hash,
+                Id = id,
+                Deadline = HybridClock.Add(id.Clock, left + request.ExtraTime),
+            };
             var reply = await AskAsync(target, routing, sent, left).ConfigureAwait(false);
             switch (reply)
             {

@@ -10,7 +10,13 @@ namespace DistCache.Replication;
 /// <param name="Expiration">When it expires, by this node's clock.</param>
 /// <param name="Value">Its value.</param>
 /// <param name="IsWhole">False if the value is longer than any number and was left out.</param>
-internal readonly record struct ChangeState(EntryVersion Version, bool Exists, Expiration Expiration, ReadOnlyMemory<byte> Value, bool IsWhole = true)
+internal readonly record struct ChangeState(
+    EntryVersion Version,
+    bool Exists,
+    Expiration Expiration,
+    ReadOnlyMemory<byte> Value,
+    bool IsWhole = true
+)
 {
     /// <summary>The longest decimal text of a 64-bit integer.</summary>
     public const int LongestNumber = 20;
@@ -24,14 +30,25 @@ internal static class ChangeFunction
     /// <param name="version">The version of the new entry.</param>
     /// <param name="now">This node's time in milliseconds since 1970.</param>
     /// <returns>The next state, which is <paramref name="held"/> unless the outcome is <see cref="ChangeOutcome.Changed"/>; and the sum of an increment.</returns>
-    public static (ChangeState Next, ChangeOutcome Outcome, long Number) Apply(ChangeRequest request, in ChangeState held, EntryVersion version, long now) => request switch
-    {
-        IncrementRequest increment => Increment(increment, held, version, now),
-        CompareAndSetRequest set => CompareAndSet(set, held, version, now),
-        _ => throw new ArgumentException($"{request.GetType().Name} is no change.", nameof(request)),
-    };
+    public static (ChangeState Next, ChangeOutcome Outcome, long Number) Apply(
+        ChangeRequest request,
+        in ChangeState held,
+        EntryVersion version,
+        long now
+    ) =>
+        request switch
+        {
+            IncrementRequest increment => Increment(increment, held, version, now),
+            CompareAndSetRequest set => CompareAndSet(set, held, version, now),
+            _ => throw new ArgumentException($"{request.GetType().Name} is no change.", nameof(request)),
+        };
 
-    private static (ChangeState, ChangeOutcome, long) Increment(IncrementRequest request, in ChangeState held, EntryVersion version, long now)
+    private static (ChangeState, ChangeOutcome, long) Increment(
+        IncrementRequest request,
+        in ChangeState held,
+        EntryVersion version,
+        long now
+    )
     {
         long number = 0;
         if (held.Exists && !(held.IsWhole && TryParse(held.Value.Span, out number)))
@@ -60,7 +77,12 @@ internal static class ChangeFunction
             && text.SequenceEqual(written[..length]);
     }
 
-    private static (ChangeState, ChangeOutcome, long) CompareAndSet(CompareAndSetRequest request, in ChangeState held, EntryVersion version, long now)
+    private static (ChangeState, ChangeOutcome, long) CompareAndSet(
+        CompareAndSetRequest request,
+        in ChangeState held,
+        EntryVersion version,
+        long now
+    )
     {
         var isExpected = request.Condition switch
         {

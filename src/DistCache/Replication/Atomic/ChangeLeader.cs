@@ -17,7 +17,11 @@ internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSourc
 /// Leads changes of the keys that this node owns, one batch for each key at a time: see <see cref="ChangeRound"/>. Those that arrive meanwhile are the next batch,
 /// so a hot counter costs no more copies than a cold one.
 /// </summary>
-internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf, RoutingManager routingManager, RunningWrites runningWrites)
+internal sealed class ChangeLeader(
+    Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf,
+    RoutingManager routingManager,
+    RunningWrites runningWrites
+)
 {
     private readonly Lock _lock = new();
     private readonly RecentVersions<Task<ChangeReply>> _recent = new();
@@ -87,7 +91,8 @@ internal sealed class ChangeLeader(Func<IReadOnlyList<PendingChange>, ChangeRoun
 
             foreach (var change in done)
             {
-                _ = round.Exception is { } failure ? change.TrySetException(failure.InnerExceptions)
+                _ =
+                    round.Exception is { } failure ? change.TrySetException(failure.InnerExceptions)
                     : round.IsCanceled ? change.TrySetCanceled()
                     : change.TrySetResult(change.Reply!);
             }

@@ -30,7 +30,8 @@ internal sealed class ChangeRound(
     RunningWrites runningWrites,
     HybridClock clock,
     TimeProvider time,
-    ReplicationOptions options)
+    ReplicationOptions options
+)
 {
     /// <summary>A bound for a loop that ends by time: each attempt after a refusal takes at least one answer of another node.</summary>
     private const int MaximumAttempts = 100;
@@ -102,7 +103,12 @@ internal sealed class ChangeRound(
             _spare = spare;
             if (next.Version == _held.Version)
             {
-                if (!_isBehind && batch.Any(change => change.Request is CompareAndSetRequest { Condition: ChangeCondition.Version } set && set.Expected > _held.Version))
+                if (
+                    !_isBehind
+                    && batch.Any(change =>
+                        change.Request is CompareAndSetRequest { Condition: ChangeCondition.Version } set && set.Expected > _held.Version
+                    )
+                )
                 {
                     _isBehind = true;
                     continue;
@@ -124,7 +130,8 @@ internal sealed class ChangeRound(
 
     /// <summary>Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.</summary>
     private async ValueTask<bool> HasTooFewMembersAsync(RoutingSnapshot routing) =>
-        options.MinimumMembers > 1 && await replicaWrites.Answering.CountAsync(routing, routing.Owners).ConfigureAwait(false) < options.MinimumMembers;
+        options.MinimumMembers > 1
+        && await replicaWrites.Answering.CountAsync(routing, routing.Owners).ConfigureAwait(false) < options.MinimumMembers;
 
     /// <summary>The entry in this node's memory. Of a value that is too long for a number only the version matters.</summary>
     private ChangeState ReadLocal()
@@ -146,15 +153,26 @@ internal sealed class ChangeRound(
     /// </summary>
     private int CopiesNeeded(RoutingSnapshot routing)
     {
-        var alive = routing.LiveMembers.Count(member => routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack));
-        return Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority, routing.SlotMap.ReplicaCount), alive);
+        var alive = routing.LiveMembers.Count(member =>
+            routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack)
+        );
+        return Math.Min(
+            WriteCoordinator.CopiesNeeded(
+                options.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority,
+                routing.SlotMap.ReplicaCount
+            ),
+            alive
+        );
     }
 
     /// <summary>Finds the present entry; false if a member that may have a later one does not answer.</summary>
     private async ValueTask<bool> TryReadAsync(RoutingSnapshot routing, SlotRole role)
     {
         Take(ReadLocal());
-        _doubt = options.MinimumMembers > 1 || batch.Any(static change => IsRelease(change.Request)) ? routingManager.Silent.DoubtOf(_slot, routing) : null;
+        _doubt =
+            options.MinimumMembers > 1 || batch.Any(static change => IsRelease(change.Request))
+                ? routingManager.Silent.DoubtOf(_slot, routing)
+                : null;
         if (role == SlotRole.Primary && !_isBehind && (_doubt is null || !routing.Others.Any(IsFormerOwner)))
         {
             return _ahead.Count == 0 || (await AskAsync(routing, _ahead).ConfigureAwait(false)).Count == _ahead.Count;
@@ -166,13 +184,18 @@ internal sealed class ChangeRound(
         var earlier = owners.Take(position).Select(owner => routing[owner]).ToArray();
 
         // Also a member that has not answered lately: only the membership can say that it leads no changes any more.
-        var members = routing.LiveMembers.Where(member => !routing.IsSelf(member) && (member.State == MemberState.Alive || peerClient.IsUsable(member) || holders.Contains(member.Address)));
+        var members = routing.LiveMembers.Where(member =>
+            !routing.IsSelf(member)
+            && (member.State == MemberState.Alive || peerClient.IsUsable(member) || holders.Contains(member.Address))
+        );
         var answered = await AskAsync(routing, [.. members]).ConfigureAwait(false);
         _doubt = answered.Exists(answer => IsFormerOwner(answer.Member)) ? null : _doubt;
         _first = Array.Find(earlier, owner => answered.Exists(answer => answer.Member == owner));
-        if (holders.Any(holder => !answered.Exists(answer => answer.Member.Address == holder))
+        if (
+            holders.Any(holder => !answered.Exists(answer => answer.Member.Address == holder))
             || earlier.Any(owner => owner.State == MemberState.Alive && !answered.Exists(answer => answer.Member == owner))
-            || answered.Exists(answer => answer.SlotMapHash != routing.SlotMap.Hash))
+            || answered.Exists(answer => answer.SlotMapHash != routing.SlotMap.Hash)
+        )
         {
             // By another slot map, another node may lead the key at the same time.
             return false;
@@ -188,11 +211,18 @@ internal sealed class ChangeRound(
     private bool IsFormerOwner(Member member) => _doubt?.Owners.Contains(member.Record.Identity) == true;
 
     /// <summary>Asks members for their entries, takes the highest version into account, and returns who answered.</summary>
-    private async ValueTask<List<(Member Member, SlotRole Role, ulong SlotMapHash)>> AskAsync(RoutingSnapshot routing, IReadOnlyList<Member> members)
+    private async ValueTask<List<(Member Member, SlotRole Role, ulong SlotMapHash)>> AskAsync(
+        RoutingSnapshot routing,
+        IReadOnlyList<Member> members
+    )
     {
         var request = new ReadRequest(_key, routing.SlotMap.Hash, Renew: false, WithValue: true, AsHolder: true);
-        var replies = await Task.WhenAll(members.Select(member =>
-            peerClient.SendAsync(member, request, routing, options.Timeout / 4, CancellationToken.None).AsTask())).ConfigureAwait(false);
+        var replies = await Task.WhenAll(
+                members.Select(member =>
+                    peerClient.SendAsync(member, request, routing, options.Timeout / 4, CancellationToken.None).AsTask()
+                )
+            )
+            .ConfigureAwait(false);
         List<(Member, SlotRole, ulong)> answered = [];
         for (var i = 0; i < replies.Length; i++)
         {
@@ -201,7 +231,14 @@ internal sealed class ChangeRound(
                 answered.Add((members[i], read.Role, read.SlotMapHash));
                 if (read.Version > _held.Version && !_undone.Contains(read.Version) && replicaWrites.Overtaken.TryInclude(read.Version))
                 {
-                    Take(new ChangeState(read.Version, read.Outcome == ReadOutcome.Hit, read.Remaining.ToExpiration(Now), read.Value.ToArray()));
+                    Take(
+                        new ChangeState(
+                            read.Version,
+                            read.Outcome == ReadOutcome.Hit,
+                            read.Remaining.ToExpiration(Now),
+                            read.Value.ToArray()
+                        )
+                    );
                 }
             }
 
@@ -251,14 +288,18 @@ internal sealed class ChangeRound(
     /// Whether the change must wait for silent owners. A release that finds no lock always does: it would leave its own lock with them, or its
     /// tombstone would erase another holder's when they return.
     /// </summary>
-    private bool IsInDoubt(ChangeRequest request, in ChangeState held) => _doubt is not null && held.Version.Clock <= _doubt.Since
+    private bool IsInDoubt(ChangeRequest request, in ChangeState held) =>
+        _doubt is not null
+        && held.Version.Clock <= _doubt.Since
         && (IsRelease(request) ? !held.Exists : options.MinimumMembers > 1 && request.NeedsPresentEntry);
 
     private static bool IsRelease(ChangeRequest request) => request is CompareAndSetRequest { LockId.IsEmpty: false };
 
     /// <summary>The clock in the version of a lock is its fencing token.</summary>
     private static bool TakesLock(ChangeRequest request, in ChangeState held) =>
-        !held.Exists && EntryKey.IsPinned(request.Key.Span) && request is CompareAndSetRequest { Condition: ChangeCondition.Nothing, Remove: false };
+        !held.Exists
+        && EntryKey.IsPinned(request.Key.Span)
+        && request is CompareAndSetRequest { Condition: ChangeCondition.Nothing, Remove: false };
 
     /// <summary>
     /// The deadline bounds the version, not the moment of storing. So this node may be paused at any point, and its wall clock may be wrong:
@@ -267,7 +308,8 @@ internal sealed class ChangeRound(
     private bool IsInTime(PendingChange change, EntryVersion version)
     {
         var request = change.Request;
-        return version.Clock <= (request.Deadline != 0 ? request.Deadline : HybridClock.Add(request.Id.Clock, options.Timeout + request.ExtraTime));
+        return version.Clock
+            <= (request.Deadline != 0 ? request.Deadline : HybridClock.Add(request.Id.Clock, options.Timeout + request.ExtraTime));
     }
 
     private bool IsAnyInTime(EntryVersion version)
@@ -307,8 +349,16 @@ internal sealed class ChangeRound(
 
     private EntryRecord RecordOf(in ChangeState state, long now, out Expiration expiration)
     {
-        expiration = state.Exists ? state.Expiration : new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0).ToExpiration(now);
-        return new EntryRecord(_key, state.Version, expiration.ToRemaining(now, now), state.Exists ? EntryFlags.None : EntryFlags.Tombstone, state.Value);
+        expiration = state.Exists
+            ? state.Expiration
+            : new RemainingTime((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0).ToExpiration(now);
+        return new EntryRecord(
+            _key,
+            state.Version,
+            expiration.ToRemaining(now, now),
+            state.Exists ? EntryFlags.None : EntryFlags.Tombstone,
+            state.Value
+        );
     }
 
     /// <summary>Stores the new entry and its copies. False if it must be computed again.</summary>

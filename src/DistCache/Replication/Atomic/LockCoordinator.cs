@@ -10,7 +10,12 @@ namespace DistCache.Replication;
 /// it. So a call that was cancelled or got no answer can release its lock without knowing whether it has one.
 /// </summary>
 internal sealed class LockCoordinator(
-    RoutingManager routingManager, ChangeCoordinator changes, RunningWrites runningWrites, BackgroundTasks tasks, HybridClock clock)
+    RoutingManager routingManager,
+    ChangeCoordinator changes,
+    RunningWrites runningWrites,
+    BackgroundTasks tasks,
+    HybridClock clock
+)
 {
     /// <summary>The request that takes a lock if it is free, with a new id.</summary>
     public CompareAndSetRequest NewAcquire(byte[] key, TimeSpan lease)
@@ -61,10 +66,10 @@ internal sealed class LockCoordinator(
     private static CompareAndSetRequest ReleaseOf(CompareAndSetRequest acquire, ChangeCondition condition, EntryVersion version) =>
         new(acquire.Key, condition, version, Remove: true, KeepsExpiration: false, default, default, 0) { LockId = acquire.Value };
 
-    private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire) => tasks.Retry(
-        nameof(LockCoordinator),
-        within: TimeSpan.FromMilliseconds(acquire.Remaining.Absolute),
-        async () => IsFinal(await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false)));
+    private void ReleaseInBackground(CompareAndSetRequest release, CompareAndSetRequest acquire) =>
+        tasks.Retry(nameof(LockCoordinator), within: TimeSpan.FromMilliseconds(acquire.Remaining.Absolute), async () =>
+            IsFinal(await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false))
+        );
 
     private bool IsFinal(ChangeReply reply) =>
         runningWrites.IsClosed || reply.Outcome is not (ChangeOutcome.Unknown or ChangeOutcome.Refused or ChangeOutcome.TooFewMembers);

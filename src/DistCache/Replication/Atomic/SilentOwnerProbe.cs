@@ -14,7 +14,13 @@ namespace DistCache.Replication;
 /// </list>
 /// </summary>
 internal sealed class SilentOwnerProbe(
-    RoutingManager routingManager, SlotSync sync, PeerClient peerClient, BackgroundTasks tasks, ReplicationOptions options, ILogger logger)
+    RoutingManager routingManager,
+    SlotSync sync,
+    PeerClient peerClient,
+    BackgroundTasks tasks,
+    ReplicationOptions options,
+    ILogger logger
+)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -40,8 +46,14 @@ internal sealed class SilentOwnerProbe(
             }
 
             var replies = await Task.WhenAll(unheard.Select(member => sync.AskAsync(member, routing).AsTask())).ConfigureAwait(false);
-            unheard = [.. unheard.Where((member, i) =>
-                replies[i]?.SlotMapHash != routing.SlotMap.Hash && DepartedMembers.IsPresent(member.Record.Identity, routingManager.Current.View))];
+            unheard =
+            [
+                .. unheard.Where(
+                    (member, i) =>
+                        replies[i]?.SlotMapHash != routing.SlotMap.Hash
+                        && DepartedMembers.IsPresent(member.Record.Identity, routingManager.Current.View)
+                ),
+            ];
             if (unheard.Length == 0 && routingManager.Current.Import == routing.Import)
             {
                 _silent.HasHeardAll(routing);
@@ -53,7 +65,9 @@ internal sealed class SilentOwnerProbe(
 
     private async Task ProbeAsync(SilentOwner owner)
     {
-        var reply = await peerClient.SendAsync(owner.Address, new TouchRequest([]) { IsGreeting = true }, Interval / 2, tasks.Stopping).ConfigureAwait(false);
+        var reply = await peerClient
+            .SendAsync(owner.Address, new TouchRequest([]) { IsGreeting = true }, Interval / 2, tasks.Stopping)
+            .ConfigureAwait(false);
         if (reply is PeerFault { Kind: FaultKind.NotListening or FaultKind.Self })
         {
             _silent.HasEnded(owner.Identity);

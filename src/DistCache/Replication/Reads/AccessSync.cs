@@ -50,7 +50,13 @@ internal sealed class AccessSync
     private List<EntryUse> _gathered = [];
 
     public AccessSync(
-        RoutingManager routingManager, EntryStore store, PeerClient peerClient, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
+        RoutingManager routingManager,
+        EntryStore store,
+        PeerClient peerClient,
+        BackgroundTasks tasks,
+        TimeProvider time,
+        ReplicationOptions options
+    )
     {
         (_routingManager, _store, _peerClient, _tasks, _time, _timeout) = (routingManager, store, peerClient, tasks, time, options.Timeout);
         _rounds = new UseRounds(time, SendOnce);
@@ -140,7 +146,8 @@ internal sealed class AccessSync
     }
 
     /// <summary>The use of a near copy is told also where there are no replicas.</summary>
-    private bool HasOtherHolders(ReadOnlySpan<byte> key) => _routingManager.Current is { IsAlone: false } routing
+    private bool HasOtherHolders(ReadOnlySpan<byte> key) =>
+        _routingManager.Current is { IsAlone: false } routing
         && (routing.SlotMap.OwnerCount > 1 || routing.HasTemporaryReplicas || routing.SlotMap.Owners(Slot.Of(key))[0] != routing.SelfIndex);
 
     /// <summary>Applies a use to this node's own entry, if it has one. The journal gets only uses that matter for expiration.</summary>
@@ -230,7 +237,8 @@ internal sealed class AccessSync
                     _store,
                     RoutingSnapshot.SlotsOf(owner, routing.SlotMap, routing.OwnSlots()),
                     (_, info) => info.Expiration.Window > 0 && !info.IsTombstone && info.LastAccess >= since,
-                    static (key, info) => new(key, info.Version, info.LastAccess));
+                    static (key, info) => new(key, info.Version, info.LastAccess)
+                );
                 foreach (var (uses, _) in pages)
                 {
                     if (uses.Count > 0 && !await TryTellAsync(owner, uses, since, routing).ConfigureAwait(false))
@@ -248,7 +256,10 @@ internal sealed class AccessSync
     /// <summary>If the member does not confirm the uses, it later gets all from <paramref name="since"/> on.</summary>
     private async Task<bool> TryTellAsync(Member holder, List<EntryUse> uses, long since, RoutingSnapshot routing)
     {
-        if (_peerClient.IsUsable(holder) && await _peerClient.SendAsync(holder, RequestFor(uses), routing, _timeout, CancellationToken.None).ConfigureAwait(false) is Ack)
+        if (
+            _peerClient.IsUsable(holder)
+            && await _peerClient.SendAsync(holder, RequestFor(uses), routing, _timeout, CancellationToken.None).ConfigureAwait(false) is Ack
+        )
         {
             return true;
         }

@@ -11,7 +11,14 @@ namespace DistCache.Replication;
 /// use. That waits for no other node, and is as good as a new read: its answer is as certain,
 /// and the owners keep the entry as one that is in use.
 /// </summary>
-internal sealed class EntryReader(RoutingManager routingManager, ReadCoordinator reads, AccessSync accesses, PauseDetector pauseDetector, InFlightWrites ownWrites, TimeProvider time)
+internal sealed class EntryReader(
+    RoutingManager routingManager,
+    ReadCoordinator reads,
+    AccessSync accesses,
+    PauseDetector pauseDetector,
+    InFlightWrites ownWrites,
+    TimeProvider time
+)
 {
     /// <summary>Reads an entry after the writes of it that this process has begun. Null if there is none.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
@@ -38,7 +45,9 @@ internal sealed class EntryReader(RoutingManager routingManager, ReadCoordinator
         }
 
         var reply = await reads.ReadAsync(key.Span, slot, renew: true, withValue: true, cancellationToken).ConfigureAwait(false);
-        return ReadCoordinator.ToArray(reply) is { } value ? new ReadEntry(value, reply!.Version, reply.Remaining, TicketOf(key, slot, reply.Version)) : null;
+        return ReadCoordinator.ToArray(reply) is { } value
+            ? new ReadEntry(value, reply!.Version, reply.Remaining, TicketOf(key, slot, reply.Version))
+            : null;
     }
 
     /// <summary>The version of the key's tombstone; null if the key has an entry, or if no removal of it is remembered.</summary>
@@ -117,7 +126,9 @@ internal sealed class EntryReader(RoutingManager routingManager, ReadCoordinator
     private EntryTicket TicketOf(ReadOnlyMemory<byte> key, Slot slot, EntryVersion version) =>
         reads.Near is { } near
         && near.Read(key.Span, slot, [], out var info, out _, out var ticket) is not LookupOutcome.Miss
-        && info.Version == version ? Complete(ticket, key, version) : default;
+        && info.Version == version
+            ? Complete(ticket, key, version)
+            : default;
 
     /// <summary>A ticket that is never current stays the default value.</summary>
     private static EntryTicket Complete(in EntryTicket ticket, ReadOnlyMemory<byte> key, EntryVersion version) =>

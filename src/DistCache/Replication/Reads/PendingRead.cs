@@ -60,7 +60,13 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     }
 
     /// <summary>Asks the primary. Completes with its reply; or with null after the hedge delay, and then <see cref="Late"/> has the reply.</summary>
-    public ValueTask<PeerReply?> AskAsync(Member primary, ulong slotMapHash, PeerClient peerClient, TimeSpan timeout, CancellationToken cancellationToken)
+    public ValueTask<PeerReply?> AskAsync(
+        Member primary,
+        ulong slotMapHash,
+        PeerClient peerClient,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         (_request.SlotMapHash, _request.Holder) = (slotMapHash, Ticket.Holder);
 
@@ -107,8 +113,12 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
 
     ValueTaskSourceStatus IValueTaskSource<PeerReply?>.GetStatus(short token) => _core.GetStatus(token);
 
-    void IValueTaskSource<PeerReply?>.OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _core.OnCompleted(continuation, state, token, flags);
+    void IValueTaskSource<PeerReply?>.OnCompleted(
+        Action<object?> continuation,
+        object? state,
+        short token,
+        ValueTaskSourceOnCompletedFlags flags
+    ) => _core.OnCompleted(continuation, state, token, flags);
 
     protected override void OnEnded(PeerReply? reply, Exception? error)
     {

@@ -28,7 +28,8 @@ internal sealed class QuorumRead(
     ReadRepair repair,
     TimeProvider time,
     ReplicationOptions options,
-    CancellationToken cancellationToken)
+    CancellationToken cancellationToken
+)
 {
     /// <summary>How often a read is tried again because the nodes that it asked use another slot map.</summary>
     private const int MaximumRetries = 2;
@@ -94,11 +95,13 @@ internal sealed class QuorumRead(
 
     /// <summary>A hit counts whatever slot map its sender uses; a miss counts only under the same slot map.</summary>
     private static bool Counts(ReadReply reply, ulong slotMapHash) =>
-        reply.Outcome is ReadOutcome.Hit or ReadOutcome.Tombstone || (reply.Outcome == ReadOutcome.Miss && reply.SlotMapHash == slotMapHash);
+        reply.Outcome is ReadOutcome.Hit or ReadOutcome.Tombstone
+        || (reply.Outcome == ReadOutcome.Miss && reply.SlotMapHash == slotMapHash);
 
     private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.SlotMap.Owners(pending.Slot).Length / 2) + 1 : 1;
 
-    private TimeSpan TimeLeft => options.Timeout + (pending.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero) - time.GetElapsedTime(_startedAt);
+    private TimeSpan TimeLeft =>
+        options.Timeout + (pending.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero) - time.GetElapsedTime(_startedAt);
 
     /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
     private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeout / 2 ? left : options.Timeout / 2;
@@ -122,18 +125,30 @@ internal sealed class QuorumRead(
     private async ValueTask AskOwnersAsync()
     {
         var request = pending.Request with { SlotMapHash = routing.SlotMap.Hash };
-        var owners = new Queue<Member>(routing.SlotMap.Owners(pending.Slot).ToArray().Select(index => routing[index])
-            .Where(owner => routing.IsSelf(owner) || RoutingManager.CanHoldData(owner))
-            .Where(owner => !_asked.Exists(asked => asked.Owner == owner) && (_hasRestarted || !_silent.Contains(owner.Record.Identity)))
-            .OrderByDescending(owner => peerClient.IsReachable(owner, routing)));
+        var owners = new Queue<Member>(
+            routing
+                .SlotMap.Owners(pending.Slot)
+                .ToArray()
+                .Select(index => routing[index])
+                .Where(owner => routing.IsSelf(owner) || RoutingManager.CanHoldData(owner))
+                .Where(owner =>
+                    !_asked.Exists(asked => asked.Owner == owner) && (_hasRestarted || !_silent.Contains(owner.Record.Identity))
+                )
+                .OrderByDescending(owner => peerClient.IsReachable(owner, routing))
+        );
         var atOnce = AnswersWanted + _asked.Count(static asked => !asked.Reply.IsCompleted);
         while (owners.Count + _asked.Count > 0)
         {
             while (_asked.Count < atOnce && owners.TryDequeue(out var owner))
             {
-                _asked.Add((owner, routing.IsSelf(owner)
-                    ? Task.FromResult(askSelf(request))
-                    : peerClient.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()));
+                _asked.Add(
+                    (
+                        owner,
+                        routing.IsSelf(owner)
+                            ? Task.FromResult(askSelf(request))
+                            : peerClient.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()
+                    )
+                );
             }
 
             var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
@@ -207,14 +222,15 @@ internal sealed class QuorumRead(
         }
     }
 
-    private bool IsSettled() => options.ReadFrom switch
-    {
-        _ when _best is null or { Role: SlotRole.NonOwner or SlotRole.Importing } => false,
-        ReadFrom.Majority => _heard.Count >= AnswersWanted,
-        _ when _best.Role == SlotRole.Primary => Counts(_best, routing.SlotMap.Hash),
-        ReadFrom.Nearest => _best.Outcome != ReadOutcome.Miss,
-        _ => _best.Outcome != ReadOutcome.Miss && HasMetEveryAcknowledgedWrite,
-    };
+    private bool IsSettled() =>
+        options.ReadFrom switch
+        {
+            _ when _best is null or { Role: SlotRole.NonOwner or SlotRole.Importing } => false,
+            ReadFrom.Majority => _heard.Count >= AnswersWanted,
+            _ when _best.Role == SlotRole.Primary => Counts(_best, routing.SlotMap.Hash),
+            ReadFrom.Nearest => _best.Outcome != ReadOutcome.Miss,
+            _ => _best.Outcome != ReadOutcome.Miss && HasMetEveryAcknowledgedWrite,
+        };
 
     /// <summary>
     /// The owners that have answered and those that must store a write for its acknowledgement are more than all owners together, so at
@@ -226,7 +242,8 @@ internal sealed class QuorumRead(
     /// slow.
     /// </remarks>
     private bool HasMetEveryAcknowledgedWrite =>
-        _heard.Count + Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount) > routing.SlotMap.OwnerCount;
+        _heard.Count + Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount)
+        > routing.SlotMap.OwnerCount;
 
     /// <summary>
     /// Asks all live members, because no owner in the slot map has answered. A member may have the entry because it owns the slot under
@@ -235,15 +252,23 @@ internal sealed class QuorumRead(
     /// </summary>
     private async ValueTask<ReadReply?> AskEverybodyAsync()
     {
-        var usable = routing.LiveMembers.Where(member => peerClient.IsReachable(member, routing)).Select(static member => member.Address).ToArray();
+        var usable = routing
+            .LiveMembers.Where(member => peerClient.IsReachable(member, routing))
+            .Select(static member => member.Address)
+            .ToArray();
         await AskHoldersAsync(usable).ConfigureAwait(false);
         if (_best?.Outcome == ReadOutcome.Miss)
         {
-            var silent = routing.View.Members.Where(member => _silent.Contains(member.Record.Identity)).Select(static member => member.Address);
+            var silent = routing
+                .View.Members.Where(member => _silent.Contains(member.Record.Identity))
+                .Select(static member => member.Address);
             await AskHoldersAsync(_best.Holders.Except(usable).Except(silent)).ConfigureAwait(false);
         }
 
-        if (_best is { Outcome: ReadOutcome.Miss } && (_best.Role == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.SlotMapHash != routing.SlotMap.Hash))
+        if (
+            _best is { Outcome: ReadOutcome.Miss }
+            && (_best.Role == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.SlotMapHash != routing.SlotMap.Hash)
+        )
         {
             _best.Release();
             _best = null;
@@ -255,9 +280,11 @@ internal sealed class QuorumRead(
     private async ValueTask AskHoldersAsync(IEnumerable<PeerAddress> holders)
     {
         var asHolder = pending.Request with { SlotMapHash = routing.SlotMap.Hash, AsHolder = true };
-        var asked = holders.Select(holder => holder == routing.View.Self.Address
-            ? Task.FromResult(askSelf(asHolder))
-            : peerClient.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask());
+        var asked = holders.Select(holder =>
+            holder == routing.View.Self.Address
+                ? Task.FromResult(askSelf(asHolder))
+                : peerClient.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask()
+        );
         foreach (var reply in await Task.WhenAll(asked).ConfigureAwait(false))
         {
             Consider(reply);
@@ -265,7 +292,8 @@ internal sealed class QuorumRead(
     }
 
     private bool IsUsable(PeerAddress address) =>
-        routing.LiveMembers.FirstOrDefault(member => member.Address == address) is not { } member || peerClient.IsReachable(member, routing);
+        routing.LiveMembers.FirstOrDefault(member => member.Address == address) is not { } member
+        || peerClient.IsReachable(member, routing);
 
     /// <summary>
     /// Prefers, in this order: an answer with a version; the higher version; the stronger role; a hit over a tombstone of the same version.
@@ -273,7 +301,8 @@ internal sealed class QuorumRead(
     /// </summary>
     private static ReadReply Better(ReadReply best, ReadReply other)
     {
-        var otherWins = other.Version != best.Version ? other.Version > best.Version
+        var otherWins =
+            other.Version != best.Version ? other.Version > best.Version
             : other.Role != best.Role ? other.Role > best.Role
             : other.Outcome == ReadOutcome.Hit;
         var (winner, loser) = otherWins ? (other, best) : (best, other);

@@ -19,8 +19,17 @@ namespace DistCache.Replication;
 /// No node forwards a request. If no owner answers, <paramref name="unanswered"/> gets the reason, and gives the result (null is a miss) or throws.
 /// </summary>
 internal sealed class ReadCoordinator(
-    RoutingManager routingManager, EntryStore store, PeerClient peerClient, ReadRepair repair, AccessSync accesses, PauseDetector pauseDetector, NearCopyDirectory nearDirectory, TimeProvider time, ReplicationOptions options,
-    Func<string, ReadReply?> unanswered)
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    ReadRepair repair,
+    AccessSync accesses,
+    PauseDetector pauseDetector,
+    NearCopyDirectory nearDirectory,
+    TimeProvider time,
+    ReplicationOptions options,
+    Func<string, ReadReply?> unanswered
+)
 {
     /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
     private const int FirstRentBytes = 4_096;
@@ -72,12 +81,13 @@ internal sealed class ReadCoordinator(
         }
 
         // After this node has stopped, the other nodes no longer tell it what they write.
-        return !_isClosed && role switch
-        {
-            SlotRole.Primary => options.ReadFrom != ReadFrom.Majority,
-            SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
-            _ => false,
-        };
+        return !_isClosed
+            && role switch
+            {
+                SlotRole.Primary => options.ReadFrom != ReadFrom.Majority,
+                SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
+                _ => false,
+            };
     }
 
     /// <summary>
@@ -96,7 +106,14 @@ internal sealed class ReadCoordinator(
     }
 
     /// <summary>Reads the copy that this node keeps of another node's entry; a miss if it has none that is certainly up to date.</summary>
-    public LookupOutcome ReadNear(ReadOnlySpan<byte> key, Slot slot, Span<byte> destination, out EntryInfo info, out int valueLength, out EntryTicket ticket)
+    public LookupOutcome ReadNear(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        Span<byte> destination,
+        out EntryInfo info,
+        out int valueLength,
+        out EntryTicket ticket
+    )
     {
         (info, valueLength, ticket) = (default, 0, default);
         if (Near is not { } near || options.ReadFrom == ReadFrom.Majority)
@@ -115,8 +132,13 @@ internal sealed class ReadCoordinator(
 
     /// <summary>Reads a key that this node does not answer itself. Null if no owner could be reached and that counts as a miss.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
-    public ValueTask<ReadReply?> ReadAsync(ReadOnlySpan<byte> key, Slot slot, bool renew, bool withValue, CancellationToken cancellationToken) =>
-        RunAsync(Begin(key, slot, renew, withValue), cancellationToken);
+    public ValueTask<ReadReply?> ReadAsync(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        bool renew,
+        bool withValue,
+        CancellationToken cancellationToken
+    ) => RunAsync(Begin(key, slot, renew, withValue), cancellationToken);
 
     /// <summary>Prepares a read for <see cref="RunAsync"/>, which must follow.</summary>
     public PendingRead Begin(ReadOnlySpan<byte> key, Slot slot, bool renew, bool withValue)
@@ -144,7 +166,8 @@ internal sealed class ReadCoordinator(
             if (options.ReadFrom != ReadFrom.Majority && !routing.IsSelf(primary) && peerClient.IsUsable(primary))
             {
                 read.Ticket = read.Request.WithValue && Near is { } near ? near.Begin(read.Request.Key.Span, read.Slot, routing) : default;
-                var reply = await read.AskAsync(primary, routing.SlotMap.Hash, peerClient, options.Timeout / 2, cancellationToken).ConfigureAwait(false);
+                var reply = await read.AskAsync(primary, routing.SlotMap.Hash, peerClient, options.Timeout / 2, cancellationToken)
+                    .ConfigureAwait(false);
                 if (reply is not null && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, options))
                 {
                     // Nearly every remote read ends here: one request and one reply.
@@ -172,17 +195,41 @@ internal sealed class ReadCoordinator(
     private string Silence => _isClosed ? "this node has stopped" : "no owner of the key could be reached";
 
     /// <summary>Evaluates the primary's reply and keeps a near copy, also of one that came after the hedge delay: a busy node needs copies most.</summary>
-    private Task RecordAsync(PeerReply reply, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
+    private Task RecordAsync(
+        PeerReply reply,
+        PendingRead read,
+        Member primary,
+        RoutingSnapshot routing,
+        CancellationToken cancellationToken
+    )
     {
-        if (read.Ticket.Holder != 0 && reply is ReadReply { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } hit && hit.SlotMapHash == routing.SlotMap.Hash)
+        if (
+            read.Ticket.Holder != 0
+            && reply is ReadReply { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } hit
+            && hit.SlotMapHash == routing.SlotMap.Hash
+        )
         {
             Near!.Keep(read.Ticket, read.Request.Key.Span, hit, age: time.GetElapsedTime(read.StartedAt));
         }
 
-        return peerClient.RecordOutcomeAsync(primary, reply, routing, read.IsFollowing ? PeerChannel.Bulk : PeerChannel.Data, read.StartedAt, options.Timeout / 2, cancellationToken);
+        return peerClient.RecordOutcomeAsync(
+            primary,
+            reply,
+            routing,
+            read.IsFollowing ? PeerChannel.Bulk : PeerChannel.Data,
+            read.StartedAt,
+            options.Timeout / 2,
+            cancellationToken
+        );
     }
 
-    private async Task<PeerReply> RecordAsync(Task<PeerReply> late, PendingRead read, Member primary, RoutingSnapshot routing, CancellationToken cancellationToken)
+    private async Task<PeerReply> RecordAsync(
+        Task<PeerReply> late,
+        PendingRead read,
+        Member primary,
+        RoutingSnapshot routing,
+        CancellationToken cancellationToken
+    )
     {
         var reply = await late.ConfigureAwait(false);
         await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
@@ -235,9 +282,22 @@ internal sealed class ReadCoordinator(
         }
 
         var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall;
-        var outcome = isHit ? ReadOutcome.Hit : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone : ReadOutcome.Miss;
-        var remaining = !isHit ? default : info.Expiration == Expiration.None ? RemainingTime.Unlimited : info.ToRemaining(Now);
-        return new ReadReply(outcome, role, routing.SlotMap.Hash, info.Version, remaining, buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0))
+        var outcome =
+            isHit ? ReadOutcome.Hit
+            : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone
+            : ReadOutcome.Miss;
+        var remaining =
+            !isHit ? default
+            : info.Expiration == Expiration.None ? RemainingTime.Unlimited
+            : info.ToRemaining(Now);
+        return new ReadReply(
+            outcome,
+            role,
+            routing.SlotMap.Hash,
+            info.Version,
+            remaining,
+            buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0)
+        )
         {
             Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
             Rented = buffer,
@@ -245,7 +305,8 @@ internal sealed class ReadCoordinator(
     }
 
     /// <summary>The answer of a node that does not own the slot in its slot map.</summary>
-    public static ReadReply NotMine(RoutingSnapshot routing) => new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.SlotMap.Hash, default, default, default);
+    public static ReadReply NotMine(RoutingSnapshot routing) =>
+        new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.SlotMap.Hash, default, default, default);
 
     /// <summary>
     /// This node's role for the slot, after a check for a pause. The routing is read after that check: the thread that notices a pause,

@@ -9,7 +9,13 @@ namespace DistCache.Replication;
 /// Sends the newest version to owners that answered a read with an older one. <see cref="HintedHandoff"/> or <see cref="AntiEntropy"/>
 /// would bring it too, but later. The read does not wait for it.
 /// </summary>
-internal sealed class ReadRepair(RoutingManager routingManager, ReplicaWriteHandler replicaWrites, PeerClient peerClient, StableTimestamp stable, ReplicationOptions options)
+internal sealed class ReadRepair(
+    RoutingManager routingManager,
+    ReplicaWriteHandler replicaWrites,
+    PeerClient peerClient,
+    StableTimestamp stable,
+    ReplicationOptions options
+)
 {
     /// <param name="routing">The routing that the read used.</param>
     /// <param name="key">The key; copied.</param>
@@ -42,7 +48,15 @@ internal sealed class ReadRepair(RoutingManager routingManager, ReplicaWriteHand
                 continue;
             }
 
-            _ = peerClient.SendAsync(owner, new ReplicateRequest(entry, routing.SlotMap.Hash, IsTemporary: false), routing, options.Timeout, CancellationToken.None).AsTask();
+            _ = peerClient
+                .SendAsync(
+                    owner,
+                    new ReplicateRequest(entry, routing.SlotMap.Hash, IsTemporary: false),
+                    routing,
+                    options.Timeout,
+                    CancellationToken.None
+                )
+                .AsTask();
         }
     }
 }

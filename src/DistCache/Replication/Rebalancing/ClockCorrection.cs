@@ -16,7 +16,14 @@ namespace DistCache.Replication;
 /// that for <see cref="RoundsToBelieve"/> seconds.
 /// </remarks>
 internal sealed class ClockCorrection(
-    RoutingManager routingManager, SplitBrainResolver splitBrain, EntryStore store, HybridClock clock, Func<bool> isRejected, BackgroundTasks tasks, ILogger logger)
+    RoutingManager routingManager,
+    SplitBrainResolver splitBrain,
+    EntryStore store,
+    HybridClock clock,
+    Func<bool> isRejected,
+    BackgroundTasks tasks,
+    ILogger logger
+)
 {
     private const int RoundsToBelieve = 10;
 
@@ -28,7 +35,8 @@ internal sealed class ClockCorrection(
 
     private void Look()
     {
-        _rounds = clock.IsTooFarAhead(clock.Current) && !DepartedMembers.OthersIn(routingManager.Members).Any() && isRejected() ? _rounds + 1 : 0;
+        _rounds =
+            clock.IsTooFarAhead(clock.Current) && !DepartedMembers.OthersIn(routingManager.Members).Any() && isRejected() ? _rounds + 1 : 0;
         if (_rounds >= RoundsToBelieve)
         {
             _rounds = 0;

@@ -38,10 +38,12 @@ internal sealed class ImportPause(EntryStore store, TimeProvider time)
     /// <summary>Whether this node must not take entries of the slots that it imports now.</summary>
     public bool IsOn(RoutingSnapshot routing)
     {
-        if (routing.SelfIndex < 0
+        if (
+            routing.SelfIndex < 0
             || !routing.Others.Any(static member => member.State == MemberState.Leaving)
             || store.Statistics.Bytes < NearlyFull * store.SizeLimit
-            || (routing.Waiting.IsEmpty && !HoldsManyForeignSlots(routing)))
+            || (routing.Waiting.IsEmpty && !HoldsManyForeignSlots(routing))
+        )
         {
             return false;
         }

@@ -16,7 +16,14 @@ namespace DistCache.Replication;
 /// in a quarantine for minutes: there it is enough that the owners have them.</item>
 /// </list>
 /// </summary>
-internal sealed class SafeShutdownCheck(RoutingManager routingManager, EntryStore store, PeerClient peerClient, HintedHandoff hints, SlotHandoff handoff, ReplicationOptions options)
+internal sealed class SafeShutdownCheck(
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    HintedHandoff hints,
+    SlotHandoff handoff,
+    ReplicationOptions options
+)
 {
     public async Task<bool> IsSafeAsync(CancellationToken cancellationToken)
     {
@@ -26,9 +33,13 @@ internal sealed class SafeShutdownCheck(RoutingManager routingManager, EntryStor
             return false;
         }
 
-        var asked = routing.LiveMembers
-            .Where(member => !routing.IsSelf(member))
-            .Select(member => peerClient.SendAsync(member, new SlotInventoryRequest(routing.SlotMap.Hash), routing, options.Timeout, cancellationToken).AsTask());
+        var asked = routing
+            .LiveMembers.Where(member => !routing.IsSelf(member))
+            .Select(member =>
+                peerClient
+                    .SendAsync(member, new SlotInventoryRequest(routing.SlotMap.Hash), routing, options.Timeout, cancellationToken)
+                    .AsTask()
+            );
         var replies = await Task.WhenAll(asked).ConfigureAwait(false);
         return replies.All(reply => reply is SlotInventoryReply { IsWhole: true } holdings && holdings.SlotMapHash == routing.SlotMap.Hash)
             && ReferenceEquals(routingManager.Current.SlotMap, routing.SlotMap)
@@ -38,7 +49,12 @@ internal sealed class SafeShutdownCheck(RoutingManager routingManager, EntryStor
     private bool IsSafeHere(RoutingSnapshot routing)
     {
         // A node that has died stays in the slot map for a while, but has no copies.
-        if (!routing.Import.IsComplete || !routing.LiveMembers.All(IsAlive) || !routing.Owners.All(IsAlive) || (routing.Owners.Length == 1 && routing.LiveMembers.Length > 1))
+        if (
+            !routing.Import.IsComplete
+            || !routing.LiveMembers.All(IsAlive)
+            || !routing.Owners.All(IsAlive)
+            || (routing.Owners.Length == 1 && routing.LiveMembers.Length > 1)
+        )
         {
             return false;
         }

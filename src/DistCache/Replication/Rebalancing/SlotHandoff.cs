@@ -17,7 +17,14 @@ namespace DistCache.Replication;
 /// New owners import from this node as well. This node compares nevertheless, because a write that is in flight under the old slot map may
 /// arrive here after a new owner has finished its import.
 /// </remarks>
-internal sealed class SlotHandoff(RoutingManager routingManager, EntryStore store, SlotSync sync, StableTimestamp stable, BackgroundTasks tasks, ILogger logger)
+internal sealed class SlotHandoff(
+    RoutingManager routingManager,
+    EntryStore store,
+    SlotSync sync,
+    StableTimestamp stable,
+    BackgroundTasks tasks,
+    ILogger logger
+)
 {
     /// <summary>How often this node checks whether it has entries that it does not own.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -78,7 +85,9 @@ internal sealed class SlotHandoff(RoutingManager routingManager, EntryStore stor
         var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => routingManager.IsCurrent(routing)))
         {
-            var offers = routing.ByHolder(entries, static entry => Slot.Of(entry.Key.Span)).Select(offer => OfferAsync(offer.Key, [.. offer.Value], routing));
+            var offers = routing
+                .ByHolder(entries, static entry => Slot.Of(entry.Key.Span))
+                .Select(offer => OfferAsync(offer.Key, [.. offer.Value], routing));
             var lacking = (await Task.WhenAll(offers).ConfigureAwait(false)).SelectMany(static lacking => lacking).ToHashSet();
             foreach (var entry in entries)
             {
@@ -104,7 +113,8 @@ internal sealed class SlotHandoff(RoutingManager routingManager, EntryStore stor
     private async Task<IReadOnlyList<KeyVersion>> OfferAsync(Member holder, KeyVersion[] entries, RoutingSnapshot routing)
     {
         var isOwner = routing.Knows(holder.Record.Identity);
-        var (lacking, _) = await sync.OfferAsync(holder, isOwner || !routing.IsTemporaryReplica ? entries : [], routing).ConfigureAwait(false);
+        var (lacking, _) = await sync.OfferAsync(holder, isOwner || !routing.IsTemporaryReplica ? entries : [], routing)
+            .ConfigureAwait(false);
         return isOwner ? lacking : [];
     }
 }

@@ -33,7 +33,8 @@ internal sealed class SlotRebalancer(
     BackgroundTasks tasks,
     TimeProvider time,
     ReplicationOptions options,
-    ILogger logger)
+    ILogger logger
+)
 {
     /// <summary>How many members this node imports from at the same time.</summary>
     private const int ConcurrentImports = 4;
@@ -81,7 +82,8 @@ internal sealed class SlotRebalancer(
         var batch = new ScanPage<EntryRecord>(
             static (_, _) => true,
             (key, info, value) => new EntryRecord(key, info.Version, info.ToRemaining(now), info.Flags, value.ToArray()),
-            Math.Min(request.MaximumBytes, LeavingBatchBytes));
+            Math.Min(request.MaximumBytes, LeavingBatchBytes)
+        );
         var cursor = new ScanCursor(request.Cursor);
         var isEnd = store.Visit(request.Slots, ref cursor, batch);
         Interlocked.Add(ref _served, batch.Entries.Count);
@@ -182,7 +184,10 @@ internal sealed class SlotRebalancer(
             var askedAt = time.GetTimestamp();
             var isLeaving = routingManager.Current.View.Find(source.Name) is { State: MemberState.Leaving };
             var request = new TransferRequest(slots, cursor, isLeaving ? LeavingBatchBytes : BatchBytes);
-            if (await peerClient.SendAsync(source, request, routing, options.Timeout * TimeoutFactor, tasks.Stopping).ConfigureAwait(false) is not TransferReply batch)
+            if (
+                await peerClient.SendAsync(source, request, routing, options.Timeout * TimeoutFactor, tasks.Stopping).ConfigureAwait(false)
+                is not TransferReply batch
+            )
             {
                 return false;
             }
@@ -235,11 +240,14 @@ internal sealed class SlotRebalancer(
     private long Lookups => store.Statistics is var statistics ? statistics.Hits + statistics.Misses : 0;
 
     /// <summary>This node runs, and no newer import has replaced this one.</summary>
-    private bool IsCurrent(RoutingSnapshot routing) => !tasks.Stopping.IsCancellationRequested && routingManager.Current.Import == routing.Import;
+    private bool IsCurrent(RoutingSnapshot routing) =>
+        !tasks.Stopping.IsCancellationRequested && routingManager.Current.Import == routing.Import;
 
     /// <summary>The import is current, and the source is still a member with the same incarnation.</summary>
     private bool IsWanted(RoutingSnapshot routing, Member source) =>
-        IsCurrent(routing) && DepartedMembers.IsPresent(source.Record.Identity, routingManager.Current.View) && !departed.IsStale(source.Record.Identity);
+        IsCurrent(routing)
+        && DepartedMembers.IsPresent(source.Record.Identity, routingManager.Current.View)
+        && !departed.IsStale(source.Record.Identity);
 
     private sealed record Source(Member Member)
     {

@@ -18,7 +18,14 @@ namespace DistCache.Replication;
 /// entry back.
 /// </remarks>
 internal sealed class SplitBrainResolver(
-    RoutingManager routingManager, DepartedMembers departed, EntryStore store, SlotSync sync, Action takeNewIncarnation, BackgroundTasks tasks, ILogger logger)
+    RoutingManager routingManager,
+    DepartedMembers departed,
+    EntryStore store,
+    SlotSync sync,
+    Action takeNewIncarnation,
+    BackgroundTasks tasks,
+    ILogger logger
+)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -60,7 +67,10 @@ internal sealed class SplitBrainResolver(
         _isPartitioned = stale.Length > 0;
         var asked = _isPartitioned || routing.IsDataPossiblyStale ? others : [];
         var replies = await Task.WhenAll(asked.Select(member => sync.AskAsync(member, routing).AsTask())).ConfigureAwait(false);
-        var told = asked.Zip(replies).Where(static answer => answer.Second is not null).ToDictionary(static answer => answer.First.Record.Identity, static answer => answer.Second!);
+        var told = asked
+            .Zip(replies)
+            .Where(static answer => answer.Second is not null)
+            .ToDictionary(static answer => answer.First.Record.Identity, static answer => answer.Second!);
         if (departed.FindWinner(told, routingManager.Members) is { } winner)
         {
             ResetAndRejoin(winner.SelectMany(identity => told[identity].Missing));

@@ -32,7 +32,8 @@ internal sealed class AntiEntropy(
     BackgroundTasks tasks,
     TimeProvider time,
     Random random,
-    ILogger logger)
+    ILogger logger
+)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(30);
 
@@ -106,7 +107,10 @@ internal sealed class AntiEntropy(
     {
         foreach (var member in routing.Others)
         {
-            if (await sync.AskAsync(member, routing).ConfigureAwait(false) is not { } holdings || holdings.SlotMapHash != routing.SlotMap.Hash)
+            if (
+                await sync.AskAsync(member, routing).ConfigureAwait(false) is not { } holdings
+                || holdings.SlotMapHash != routing.SlotMap.Hash
+            )
             {
                 return;
             }
@@ -116,7 +120,13 @@ internal sealed class AntiEntropy(
             slots.ExceptWith(strays);
         }
 
-        if (!isNobodyMissing || !departed.IsNone || routing.IsDataPossiblyStale || !routingManager.IsCurrent(routing) || routingManager.Current.LiveMembers.Any(IsNew))
+        if (
+            !isNobodyMissing
+            || !departed.IsNone
+            || routing.IsDataPossiblyStale
+            || !routingManager.IsCurrent(routing)
+            || routingManager.Current.LiveMembers.Any(IsNew)
+        )
         {
             return;
         }
@@ -153,7 +163,9 @@ internal sealed class AntiEntropy(
 
         var agreed = AgreedWith(owner);
         var isComplete = true;
-        var pages = sync.Scan(differing, (key, info) => info.Version.Clock <= upTo && info.Version.Clock > agreed.GetValueOrDefault(Slot.Of(key)));
+        var pages = sync.Scan(differing, (key, info) =>
+            info.Version.Clock <= upTo && info.Version.Clock > agreed.GetValueOrDefault(Slot.Of(key))
+        );
         foreach (var (entries, isLast) in pages)
         {
             var (lacking, bytes) = await sync.OfferAsync(owner, entries, routing).ConfigureAwait(false);

@@ -11,7 +11,13 @@ namespace DistCache.Replication;
 /// While there are hints, this node probes the owner and does not wait for the next read or write. An owner that stays away is left to
 /// <see cref="AntiEntropy"/> and <see cref="SlotRebalancer"/>. A temporary replica in the place of a missing owner gets hints too.
 /// </summary>
-internal sealed class HintedHandoff(RoutingManager routingManager, PeerClient peerClient, SlotSync sync, BackgroundTasks tasks, TimeProvider time)
+internal sealed class HintedHandoff(
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    SlotSync sync,
+    BackgroundTasks tasks,
+    TimeProvider time
+)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
@@ -62,7 +68,12 @@ internal sealed class HintedHandoff(RoutingManager routingManager, PeerClient pe
         if (isNew)
         {
             // Each owner has a task of its own, so that a silent one does not delay the others. No timer runs while there are no hints.
-            _ = tasks.RepeatAsync(nameof(HintedHandoff), Interval, () => ReplayAsync(owner.Name, hints), () => IsReplayed(owner.Name, hints));
+            _ = tasks.RepeatAsync(
+                nameof(HintedHandoff),
+                Interval,
+                () => ReplayAsync(owner.Name, hints),
+                () => IsReplayed(owner.Name, hints)
+            );
         }
     }
 
@@ -94,10 +105,13 @@ internal sealed class HintedHandoff(RoutingManager routingManager, PeerClient pe
             var holder = routing.View.Find(name);
 
             // If another node owns the slot by now, that node imports everything, and this one would never accept the copy.
-            var batch = holder is null ? [] : routing.ByHolder(oldest, static entry => Slot.Of(entry.Key.Span)).GetValueOrDefault(holder) ?? [];
-            lacking = batch.Count > 0 && await IsBackAsync(holder!, routing).ConfigureAwait(false)
-                ? (await sync.OfferAsync(holder!, batch, routing).ConfigureAwait(false)).Lacking
-                : batch;
+            var batch = holder is null
+                ? []
+                : routing.ByHolder(oldest, static entry => Slot.Of(entry.Key.Span)).GetValueOrDefault(holder) ?? [];
+            lacking =
+                batch.Count > 0 && await IsBackAsync(holder!, routing).ConfigureAwait(false)
+                    ? (await sync.OfferAsync(holder!, batch, routing).ConfigureAwait(false)).Lacking
+                    : batch;
             lock (_lock)
             {
                 // Only the replay removes hints, so these are still the first.
@@ -123,10 +137,15 @@ internal sealed class HintedHandoff(RoutingManager routingManager, PeerClient pe
     {
         // A member that was declared dead keeps its hints: it may return before the slot map changes, with the same or a new incarnation.
         var startedAt = time.GetTimestamp();
-        if (RoutingManager.CanHoldData(owner) && !peerClient.IsUsable(owner)
-            && await peerClient.SendAsync(owner.Address, new TouchRequest([]), Interval, tasks.Stopping).ConfigureAwait(false) is Ack reply)
+        if (
+            RoutingManager.CanHoldData(owner)
+            && !peerClient.IsUsable(owner)
+            && await peerClient.SendAsync(owner.Address, new TouchRequest([]), Interval, tasks.Stopping).ConfigureAwait(false) is Ack reply
+        )
         {
-            await peerClient.RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, Interval, tasks.Stopping).ConfigureAwait(false);
+            await peerClient
+                .RecordOutcomeAsync(owner, reply, routing, PeerChannel.Data, startedAt, Interval, tasks.Stopping)
+                .ConfigureAwait(false);
         }
 
         return peerClient.IsUsable(owner);

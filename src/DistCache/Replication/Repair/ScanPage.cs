@@ -8,7 +8,10 @@ namespace DistCache.Replication;
 /// <param name="copy">Copies what is needed of an entry. Both functions may run under a lock of the store.</param>
 /// <param name="maximumBytes">The limit for keys and values; null if no values are copied.</param>
 internal sealed class ScanPage<T>(
-    Func<ReadOnlySpan<byte>, EntryInfo, bool> isWanted, Func<byte[], EntryInfo, StoredValue, T> copy, int? maximumBytes = null) : IScanVisitor
+    Func<ReadOnlySpan<byte>, EntryInfo, bool> isWanted,
+    Func<byte[], EntryInfo, StoredValue, T> copy,
+    int? maximumBytes = null
+) : IScanVisitor
 {
     /// <summary>This many keys of ordinary length easily fit into a message.</summary>
     private const int MaximumEntries = 1_000;
@@ -25,10 +28,14 @@ internal sealed class ScanPage<T>(
 
     /// <summary>Scans the keys of some slots. Each page is read when the caller asks for it, and may be empty.</summary>
     public static IEnumerable<(List<T> Entries, bool IsLast)> Scan(
-        EntryStore store, SlotSet slots, Func<ReadOnlySpan<byte>, EntryInfo, bool> isWanted, Func<byte[], EntryInfo, T> copy)
+        EntryStore store,
+        SlotSet slots,
+        Func<ReadOnlySpan<byte>, EntryInfo, bool> isWanted,
+        Func<byte[], EntryInfo, T> copy
+    )
     {
         var cursor = default(ScanCursor);
-        for (var isLast = slots.IsEmpty; !isLast;)
+        for (var isLast = slots.IsEmpty; !isLast; )
         {
             var page = new ScanPage<T>(isWanted, (key, info, _) => copy(key, info));
             isLast = store.Visit(slots, ref cursor, page);

@@ -17,7 +17,14 @@ namespace DistCache.Replication;
 /// Doing it twice changes nothing.
 /// </summary>
 internal sealed class SlotSync(
-    RoutingManager routingManager, EntryStore store, PeerClient peerClient, DepartedMembers departed, BackgroundTasks tasks, TimeProvider time, ReplicationOptions options)
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    DepartedMembers departed,
+    BackgroundTasks tasks,
+    TimeProvider time,
+    ReplicationOptions options
+)
 {
     private const int FirstRentBytes = 4_096;
 
@@ -30,7 +37,10 @@ internal sealed class SlotSync(
     public async ValueTask<SlotInventoryReply?> AskAsync(Member member, RoutingSnapshot routing)
     {
         var askedAt = time.GetTimestamp();
-        if (await SendAsync(member, new SlotInventoryRequest(routing.SlotMap.Hash), routing).ConfigureAwait(false) is not SlotInventoryReply reply)
+        if (
+            await SendAsync(member, new SlotInventoryRequest(routing.SlotMap.Hash), routing).ConfigureAwait(false)
+            is not SlotInventoryReply reply
+        )
         {
             return null;
         }
@@ -43,13 +53,20 @@ internal sealed class SlotSync(
     {
         var routing = routingManager.Current;
         var (missing, tombstoneLifetime) = departed.Report(routing.View.Self.Record.Identity);
-        return new(routing.SlotMap.Hash, store.HeldSlots(), missing, routing.Import.IsComplete && !routing.IsDataPossiblyStale, tombstoneLifetime);
+        return new(
+            routing.SlotMap.Hash,
+            store.HeldSlots(),
+            missing,
+            routing.Import.IsComplete && !routing.IsDataPossiblyStale,
+            tombstoneLifetime
+        );
     }
 
     /// <summary>Returns the slots whose digests differ; null if the member does not answer or has another slot map.</summary>
     public async ValueTask<SlotSet?> FindDifferingAsync(Member member, SlotSet slots, RoutingSnapshot routing)
     {
-        var reply = await SendAsync(member, new DigestRequest(slots, [.. slots.Select(store.DigestOf)], routing.SlotMap.Hash), routing).ConfigureAwait(false);
+        var reply = await SendAsync(member, new DigestRequest(slots, [.. slots.Select(store.DigestOf)], routing.SlotMap.Hash), routing)
+            .ConfigureAwait(false);
         return reply is DigestReply { IsSameTable: true } digest ? digest.Differing : null;
     }
 
@@ -68,7 +85,11 @@ internal sealed class SlotSync(
     /// Sends a member those of the entries that it lacks. Returns the entries that it still lacks then, and how many bytes of keys and values
     /// were sent.
     /// </summary>
-    public async Task<(IReadOnlyList<KeyVersion> Lacking, long Bytes)> OfferAsync(Member member, IReadOnlyList<KeyVersion> entries, RoutingSnapshot routing)
+    public async Task<(IReadOnlyList<KeyVersion> Lacking, long Bytes)> OfferAsync(
+        Member member,
+        IReadOnlyList<KeyVersion> entries,
+        RoutingSnapshot routing
+    )
     {
         if (entries.Count == 0 || routing.IsDataPossiblyStale)
         {
@@ -76,7 +97,10 @@ internal sealed class SlotSync(
         }
 
         var bytes = entries.Sum(static entry => (long)entry.Key.Length);
-        if (await SendAsync(member, new CompareRequest(entries, routing.SlotMap.Hash), routing).ConfigureAwait(false) is not CompareReply { IsOwner: true } reply)
+        if (
+            await SendAsync(member, new CompareRequest(entries, routing.SlotMap.Hash), routing).ConfigureAwait(false)
+            is not CompareReply { IsOwner: true } reply
+        )
         {
             return (entries, bytes);
         }
@@ -84,10 +108,18 @@ internal sealed class SlotSync(
         // A few at a time: each value takes memory until it is sent.
         List<KeyVersion> lacking = [];
         var isAnswering = true;
-        foreach (var few in reply.Lacking.Distinct().Where(position => position >= 0 && position < entries.Count).Select(position => entries[position]).Chunk(ConcurrentSends))
+        foreach (
+            var few in reply
+                .Lacking.Distinct()
+                .Where(position => position >= 0 && position < entries.Count)
+                .Select(position => entries[position])
+                .Chunk(ConcurrentSends)
+        )
         {
             // If the member no longer answers, each of the remaining entries would wait for it too.
-            var sent = isAnswering ? await Task.WhenAll(few.Select(entry => SendAsync(member, entry, routing))).ConfigureAwait(false) : new int?[few.Length];
+            var sent = isAnswering
+                ? await Task.WhenAll(few.Select(entry => SendAsync(member, entry, routing))).ConfigureAwait(false)
+                : new int?[few.Length];
             isAnswering = isAnswering && peerClient.IsUsable(member);
             bytes += sent.Sum(static length => length ?? 0);
             lacking.AddRange(few.Where((_, i) => sent[i] is null));
@@ -100,14 +132,17 @@ internal sealed class SlotSync(
     public CompareReply Handle(CompareRequest request)
     {
         var routing = routingManager.Current;
-        if (request.SlotMapHash != routing.SlotMap.Hash
-            || (!routing.IsTemporaryReplica && request.Held.Any(held => routing.RoleOf(Slot.Of(held.Key.Span)) == SlotRole.NonOwner)))
+        if (
+            request.SlotMapHash != routing.SlotMap.Hash
+            || (!routing.IsTemporaryReplica && request.Held.Any(held => routing.RoleOf(Slot.Of(held.Key.Span)) == SlotRole.NonOwner))
+        )
         {
             return new CompareReply(IsOwner: false, []);
         }
 
         int[] lacking = [.. Enumerable.Range(0, request.Held.Count).Where(position => IsLacking(request.Held[position]))];
-        var mustWait = lacking.Any(position => routing.Import.IsPending(Slot.Of(request.Held[position].Key.Span))) && ImportPause.IsOn(routing);
+        var mustWait =
+            lacking.Any(position => routing.Import.IsPending(Slot.Of(request.Held[position].Key.Span))) && ImportPause.IsOn(routing);
         return mustWait ? new CompareReply(IsOwner: false, []) : new CompareReply(IsOwner: true, lacking);
     }
 
@@ -158,7 +193,11 @@ internal sealed class SlotSync(
     /// </summary>
     private bool IsOfferedAgain(KeyVersion entry, EntryVersion held, RoutingSnapshot routing) =>
         !store.IsEvictable(entry.Key.Span)
-        && (EntryKey.IsRecord(entry.Key.Span) || routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner || (held != default && held < entry.Version.Previous()));
+        && (
+            EntryKey.IsRecord(entry.Key.Span)
+            || routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner
+            || (held != default && held < entry.Version.Previous())
+        );
 
     private ValueTask<PeerReply> SendAsync(Member member, PeerRequest request, RoutingSnapshot routing) =>
         peerClient.SendAsync(member, request, routing, options.Timeout, tasks.Stopping);

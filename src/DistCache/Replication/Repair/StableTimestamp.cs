@@ -24,7 +24,11 @@ internal sealed class StableTimestamp(HybridClock clock, TimeProvider time, Repl
     {
         var current = clock.Current;
         var byClock = current - Math.Min(current, (ulong)age.TotalMilliseconds << HybridClock.CounterBits);
-        var noted = _last is { } last ? IsOld(last) ? last.Clock : last.Before : 0;
+        var noted = _last is { } last
+            ? IsOld(last)
+                ? last.Clock
+                : last.Before
+            : 0;
 
         // A reading above the present one is from before the clock was reset.
         return noted > current ? byClock : Math.Max(byClock, noted);

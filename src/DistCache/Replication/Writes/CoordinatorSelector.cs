@@ -115,14 +115,22 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     }
 
     private IEnumerable<Member> UnaskedOwners(RoutingSnapshot routing) =>
-        routing.SlotMap.Owners(slot).ToArray().Select(index => routing[index]).Where(owner => RoutingManager.CanHoldData(owner) && !WasAsked(owner, routing));
+        routing
+            .SlotMap.Owners(slot)
+            .ToArray()
+            .Select(index => routing[index])
+            .Where(owner => RoutingManager.CanHoldData(owner) && !WasAsked(owner, routing));
 
     /// <summary>
     /// Takes a few candidates first and then checks which were asked, so that a round is limited even if many do not answer.
     /// </summary>
-    private Member? FindByOtherTables(RoutingSnapshot routing) => routing.WaitingFrom(slot).Where(member => !routing.IsSelf(member)).Take(MaximumGuesses)
-        .Concat(routing.SlotMap.Successors(slot).Select(index => routing[index]).Where(RoutingManager.CanHoldData).Take(MaximumGuesses))
-        .FirstOrDefault(member => !routing.IsSelf(member) && peerClient.IsUsable(member) && !WasAsked(member, routing));
+    private Member? FindByOtherTables(RoutingSnapshot routing) =>
+        routing
+            .WaitingFrom(slot)
+            .Where(member => !routing.IsSelf(member))
+            .Take(MaximumGuesses)
+            .Concat(routing.SlotMap.Successors(slot).Select(index => routing[index]).Where(RoutingManager.CanHoldData).Take(MaximumGuesses))
+            .FirstOrDefault(member => !routing.IsSelf(member) && peerClient.IsUsable(member) && !WasAsked(member, routing));
 
     private bool WasAsked(Member member, RoutingSnapshot routing)
     {

@@ -20,12 +20,24 @@ namespace DistCache.Replication;
 /// </list>
 /// </summary>
 internal sealed class DelegatedWrite(
-    PendingWrite write, RoutingManager routingManager, ReplicaWriteHandler replicaWrites, PeerClient peerClient, HybridClock clock, TimeProvider time, ReplicationOptions options)
+    PendingWrite write,
+    RoutingManager routingManager,
+    ReplicaWriteHandler replicaWrites,
+    PeerClient peerClient,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options
+)
 {
     /// <summary>How many versions a write gets, if owners have higher ones, before another owner is asked to coordinate it.</summary>
     private const int MaximumVersions = 3;
 
-    private readonly CoordinatorSelector _selector = new(Slot.Of(write.Entry.Key.Span), peerClient, time, mayGuess: write.Entry.Value.Length <= PeerLimits.InlineBytes);
+    private readonly CoordinatorSelector _selector = new(
+        Slot.Of(write.Entry.Key.Span),
+        peerClient,
+        time,
+        mayGuess: write.Entry.Value.Length <= PeerLimits.InlineBytes
+    );
     private bool _needsNewVersion = write.NeedsNewVersion;
     private int _rejectedVersions = write.NeedsNewVersion ? 1 : 0;
     private string? _cause = write.Cause;
@@ -42,7 +54,15 @@ internal sealed class DelegatedWrite(
     {
         var entry = write.Entry;
         var request = new WriteRequest(
-            entry.Key, entry.Flags == EntryFlags.Tombstone, entry.Version, entry.Remaining, entry.Value, options.WriteAck, SlotMapHash: 0, SkipsPrimary: false);
+            entry.Key,
+            entry.Flags == EntryFlags.Tombstone,
+            entry.Version,
+            entry.Remaining,
+            entry.Value,
+            options.WriteAck,
+            SlotMapHash: 0,
+            SkipsPrimary: false
+        );
         var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
         var total = WriteCoordinator.TimeoutFor(entry.Value.Length, options);
         if (write.Lost is var (primary, fault))
@@ -58,13 +78,23 @@ internal sealed class DelegatedWrite(
             // The extra time in this sum is for earlier attempts. The next request adds its own extra time to its timeout.
             var left = total + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
             var target = left > TimeSpan.Zero ? _selector.Find(routing) : null;
-            if (target is null && _acknowledged is null && await _selector.TryRestAsync(left, entry.Value.Length, cancellationToken).ConfigureAwait(false))
+            if (
+                target is null
+                && _acknowledged is null
+                && await _selector.TryRestAsync(left, entry.Value.Length, cancellationToken).ConfigureAwait(false)
+            )
             {
                 _needsNewVersion |= isSmall && _selector.ForgetWhoIsAhead();
                 continue;
             }
 
-            if (_acknowledged is null && isSmall && left > TimeSpan.Zero && (target is null || !peerClient.IsReachable(target, routing)) && _selector.ForgetWhoIsAhead())
+            if (
+                _acknowledged is null
+                && isSmall
+                && left > TimeSpan.Zero
+                && (target is null || !peerClient.IsReachable(target, routing))
+                && _selector.ForgetWhoIsAhead()
+            )
             {
                 // No other node can confirm this version or a newer one. Retry with a new version until a coordinator has made enough
                 // copies.
@@ -75,13 +105,27 @@ internal sealed class DelegatedWrite(
             if (target is null)
             {
                 var needed = WriteCoordinator.CopiesNeeded(request.Ack, routing.SlotMap.ReplicaCount);
-                return _acknowledged ?? (_incomplete ?? new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, needed, 0)) with { Cause = _cause };
+                return _acknowledged
+                    ?? (_incomplete ?? new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, needed, 0)) with
+                    {
+                        Cause = _cause,
+                    };
             }
 
-            request = request with { Version = NextVersion(request.Version, routing), SlotMapHash = routing.SlotMap.Hash, SkipsPrimary = _selector.HasWaited };
+            request = request with
+            {
+                Version = NextVersion(request.Version, routing),
+                SlotMapHash = routing.SlotMap.Hash,
+                SkipsPrimary = _selector.HasWaited,
+            };
             var reply = routing.IsSelf(target)
-                ? await replicaWrites.LeadAsync(routing, Slot.Of(entry.Key.Span), request, left + request.ExtraTime).WaitAsync(cancellationToken).ConfigureAwait(false)
-                : await peerClient.SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, total), cancellationToken).ConfigureAwait(false);
+                ? await replicaWrites
+                    .LeadAsync(routing, Slot.Of(entry.Key.Span), request, left + request.ExtraTime)
+                    .WaitAsync(cancellationToken)
+                    .ConfigureAwait(false)
+                : await peerClient
+                    .SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, total), cancellationToken)
+                    .ConfigureAwait(false);
             if (Consider(reply, target, routing) is { } result)
             {
                 return result;
@@ -115,7 +159,8 @@ internal sealed class DelegatedWrite(
     {
         switch (reply)
         {
-            case WriteReply { Outcome: WriteOutcome.Older } when _acknowledged is null && write.IsAwaited && ++_rejectedVersions < MaximumVersions:
+            case WriteReply { Outcome: WriteOutcome.Older }
+                when _acknowledged is null && write.IsAwaited && ++_rejectedVersions < MaximumVersions:
                 // The reply has advanced the clock, so the next version is above the one that the owner has.
                 _needsNewVersion = true;
                 return null;

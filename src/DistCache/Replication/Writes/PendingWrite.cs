@@ -13,8 +13,13 @@ namespace DistCache.Replication;
 /// <param name="routing">The routing in which the owners were found.</param>
 /// <param name="needed">The number of owners that must store it, including the primary.</param>
 /// <param name="token">The caller's token.</param>
-internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord entry, RoutingSnapshot routing, int needed, CancellationToken token)
-    : TaskCompletionSource<WriteReply>
+internal sealed class PendingWrite(
+    WriteCoordinator coordinator,
+    EntryRecord entry,
+    RoutingSnapshot routing,
+    int needed,
+    CancellationToken token
+) : TaskCompletionSource<WriteReply>
 {
     private readonly Lock _lock = new();
     private int _ended;
@@ -66,7 +71,8 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
             coordinator.Record(this, owner, isPrimary, reply);
         }
 
-        bool isLast, isEnough;
+        bool isLast,
+            isEnough;
         lock (_lock)
         {
             switch (reply)
@@ -118,6 +124,7 @@ internal sealed class PendingWrite(WriteCoordinator coordinator, EntryRecord ent
         public override ReplicateRequest Request => write.Request;
 
         // The caller learns of an exception of the transport: it occurs again when the coordinator is asked.
-        protected override void OnEnded(PeerReply? reply, Exception? error) => write.Count(owner, isPrimary, reply ?? PeerClient.FaultOf(error!));
+        protected override void OnEnded(PeerReply? reply, Exception? error) =>
+            write.Count(owner, isPrimary, reply ?? PeerClient.FaultOf(error!));
     }
 }

@@ -13,7 +13,16 @@ namespace DistCache.Replication;
 /// the write: stores the entry, sends it to all other owners, and reports how many copies exist.
 /// </summary>
 internal sealed class ReplicaWriteHandler(
-    RoutingManager routingManager, EntryStore store, PeerClient peerClient, HintedHandoff hints, NearCopyDirectory nearDirectory, RunningWrites runningWrites, HybridClock clock, TimeProvider time, ReplicationOptions options)
+    RoutingManager routingManager,
+    EntryStore store,
+    PeerClient peerClient,
+    HintedHandoff hints,
+    NearCopyDirectory nearDirectory,
+    RunningWrites runningWrites,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options
+)
 {
     /// <summary>The versions of the last changes that this node has stored, each with the version that it was made from.</summary>
     public RecentVersions<EntryVersion> MadeFrom { get; } = new();
@@ -31,7 +40,8 @@ internal sealed class ReplicaWriteHandler(
         var slot = Slot.Of(request.Key.Span);
         return routing.RoleOf(slot) == SlotRole.NonOwner
             ? new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, 0, 0)
-            : await LeadAsync(routing, slot, request, WriteCoordinator.TimeoutFor(request.Value.Length, options) + request.ExtraTime).ConfigureAwait(false);
+            : await LeadAsync(routing, slot, request, WriteCoordinator.TimeoutFor(request.Value.Length, options) + request.ExtraTime)
+                .ConfigureAwait(false);
     }
 
     /// <summary>
@@ -66,7 +76,8 @@ internal sealed class ReplicaWriteHandler(
         var outcome = (isNew ? Apply(entry, out var held) : Take(entry, out held)) switch
         {
             ApplyOutcome.Applied => ReplicateOutcome.Applied,
-            ApplyOutcome.Older when IsIncluded(entry.Version, held, isFromWriter: entry.Version.Origin == sender) => ReplicateOutcome.Applied,
+            ApplyOutcome.Older when IsIncluded(entry.Version, held, isFromWriter: entry.Version.Origin == sender) =>
+                ReplicateOutcome.Applied,
             ApplyOutcome.Older => ReplicateOutcome.Older,
             _ => ReplicateOutcome.Refused,
         };
@@ -78,7 +89,8 @@ internal sealed class ReplicaWriteHandler(
 
     /// <summary>Whether the caller of this write may still wait for it.</summary>
     private bool IsUnderWay(EntryRecord entry) =>
-        (clock.Current - entry.Version.Clock) >> HybridClock.CounterBits < WriteCoordinator.TimeoutFor(entry.Value.Length, options).TotalMilliseconds;
+        (clock.Current - entry.Version.Clock) >> HybridClock.CounterBits
+        < WriteCoordinator.TimeoutFor(entry.Value.Length, options).TotalMilliseconds;
 
     /// <summary>The refusal of a copy that this node must not store; null if it may.</summary>
     private ReplicateReply? Refuse(EntryRecord entry, bool isTemporary)
@@ -135,7 +147,10 @@ internal sealed class ReplicaWriteHandler(
         }
 
         var isStored = outcome == ApplyOutcome.Applied || (outcome == ApplyOutcome.Older && held.Origin == entry.Version.Origin);
-        var result = isStored ? ReplicateOutcome.Applied : outcome == ApplyOutcome.Older ? ReplicateOutcome.Older : ReplicateOutcome.Refused;
+        var result =
+            isStored ? ReplicateOutcome.Applied
+            : outcome == ApplyOutcome.Older ? ReplicateOutcome.Older
+            : ReplicateOutcome.Refused;
         return new ReplicateReply(result, held, routingManager.Current.SlotMap.Hash);
     }
 
@@ -186,8 +201,22 @@ internal sealed class ReplicaWriteHandler(
     {
         // Before anything is awaited: this copies the value, and the caller may cancel and use its buffer again.
         using var writer = WriterOf(
-            new EntryRecord(request.Key, request.Version, request.Remaining, request.Remove ? EntryFlags.Tombstone : EntryFlags.None, request.Value), madeFrom: null, routing, left);
-        if (options.MinimumMembers > 1 && await Answering.CountAsync(routing, routing.LiveMembers).ConfigureAwait(false) is var reachable && reachable < options.MinimumMembers)
+            new EntryRecord(
+                request.Key,
+                request.Version,
+                request.Remaining,
+                request.Remove ? EntryFlags.Tombstone : EntryFlags.None,
+                request.Value
+            ),
+            madeFrom: null,
+            routing,
+            left
+        );
+        if (
+            options.MinimumMembers > 1
+            && await Answering.CountAsync(routing, routing.LiveMembers).ConfigureAwait(false) is var reachable
+            && reachable < options.MinimumMembers
+        )
         {
             return new WriteReply(WriteOutcome.TooFewMembers, routing.SlotMap.Hash, options.MinimumMembers, reachable);
         }
@@ -215,15 +244,24 @@ internal sealed class ReplicaWriteHandler(
         await dropped.ConfigureAwait(false);
         clock.TryMerge(writer.Newer.Clock);
         var stored = writer.Stored + writer.Ahead.Count;
-        if (routingManager.Current.SlotMap is var slotMap
-            && (!ReferenceEquals(slotMap, routing.SlotMap) || (runningWrites.IsClosed && stored < WriteCoordinator.CopiesNeeded(request.Ack, slotMap.ReplicaCount))))
+        if (
+            routingManager.Current.SlotMap is var slotMap
+            && (
+                !ReferenceEquals(slotMap, routing.SlotMap)
+                || (runningWrites.IsClosed && stored < WriteCoordinator.CopiesNeeded(request.Ack, slotMap.ReplicaCount))
+            )
+        )
         {
             // The owners in the new slot map may have finished their import from this node before the write: the copies count only once
             // those owners have them. And a closed node reaches no other node, which says nothing about how many copies there can be.
             return new WriteReply(WriteOutcome.NotMine, slotMap.Hash, 0, 0);
         }
 
-        if (options.MinimumMembers > 1 && await Answering.CountAsync(routing, routing.LiveMembers).ConfigureAwait(false) is var remaining && remaining < options.MinimumMembers)
+        if (
+            options.MinimumMembers > 1
+            && await Answering.CountAsync(routing, routing.LiveMembers).ConfigureAwait(false) is var remaining
+            && remaining < options.MinimumMembers
+        )
         {
             // The partition began during the write.
             return new WriteReply(WriteOutcome.TooFewMembers, routing.SlotMap.Hash, options.MinimumMembers, remaining);
@@ -231,7 +269,8 @@ internal sealed class ReplicaWriteHandler(
 
         // A member that failed during the write is no longer reachable, and not needed either.
         needed = Needed(routing, request.Ack);
-        var outcome = writer.Newer > request.Version ? WriteOutcome.Older
+        var outcome =
+            writer.Newer > request.Version ? WriteOutcome.Older
             : stored >= needed ? WriteOutcome.Acknowledged
             : writer.CannotReachQuorum ? WriteOutcome.TooLarge
             : WriteOutcome.Unavailable;

@@ -30,10 +30,12 @@ internal sealed class ReplicaWriter(
     HintedHandoff hints,
     OvertakenWrites overtaken,
     TimeProvider time,
-    ReplicationOptions options) : IDisposable
+    ReplicationOptions options
+) : IDisposable
 {
     private readonly long _startedAt = time.GetTimestamp();
-    private readonly IEnumerator<Member> _temporaryReplicas = TemporaryReplicas(routing, Slot.Of(entry.Key.Span), peerClient).GetEnumerator();
+    private readonly IEnumerator<Member> _temporaryReplicas = TemporaryReplicas(routing, Slot.Of(entry.Key.Span), peerClient)
+        .GetEnumerator();
     private readonly List<(Copy Copy, Task<PeerReply> Reply)> _sending = [];
     private readonly List<Member> _ahead = [];
     private bool _wasRefused;
@@ -97,7 +99,9 @@ internal sealed class ReplicaWriter(
         }
 
         // Anti-entropy compares owners only, so a temporary replica that is passed over would keep its older copy.
-        foreach (var skipped in routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Where(member => !peerClient.IsReachable(member, routing)))
+        foreach (
+            var skipped in routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Where(member => !peerClient.IsReachable(member, routing))
+        )
         {
             AddHint(skipped);
         }
@@ -139,9 +143,10 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    private bool IsEnough(int needed) => madeFrom is null
-        ? Stored + _ahead.Count >= needed && !_sending.Exists(static sending => sending.Copy.IsAwaited)
-        : Stored >= needed || _ahead.Count > 0;
+    private bool IsEnough(int needed) =>
+        madeFrom is null
+            ? Stored + _ahead.Count >= needed && !_sending.Exists(static sending => sending.Copy.IsAwaited)
+            : Stored >= needed || _ahead.Count > 0;
 
     private async ValueTask TakeReplyAsync()
     {
@@ -203,7 +208,9 @@ internal sealed class ReplicaWriter(
 
         // The node that asked this one to coordinate waits for half of the timeout. A temporary replica must have answered by then too.
         var quarter = WriteCoordinator.TimeoutFor(entry.Value.Length, options) / 4;
-        var sending = peerClient.SendAsync(copy.To, request, routing, TimeLeft < quarter ? TimeLeft : quarter, CancellationToken.None).AsTask();
+        var sending = peerClient
+            .SendAsync(copy.To, request, routing, TimeLeft < quarter ? TimeLeft : quarter, CancellationToken.None)
+            .AsTask();
         _sending.Add((copy, sending));
         if (entry.Value.Length > PeerLimits.InlineBytes)
         {
@@ -223,7 +230,10 @@ internal sealed class ReplicaWriter(
         while (!copy.IsCompleted)
         {
             var rest = Task.Delay(interval, time);
-            if (await peerClient.SendAsync(member, new TouchRequest([]), routing, timeout, CancellationToken.None).ConfigureAwait(false) is not PeerFault)
+            if (
+                await peerClient.SendAsync(member, new TouchRequest([]), routing, timeout, CancellationToken.None).ConfigureAwait(false)
+                is not PeerFault
+            )
             {
                 return;
             }
@@ -264,5 +274,11 @@ internal sealed class ReplicaWriter(
     /// </param>
     /// <param name="IsReplaceable">If the receiver does not store its copy, a temporary replica gets one.</param>
     /// <param name="Replaces">For a change, the plain write that it may replace there.</param>
-    private sealed record Copy(Member To, bool IsTemporary = false, bool IsAwaited = false, bool IsReplaceable = false, EntryVersion? Replaces = null);
+    private sealed record Copy(
+        Member To,
+        bool IsTemporary = false,
+        bool IsAwaited = false,
+        bool IsReplaceable = false,
+        EntryVersion? Replaces = null
+    );
 }

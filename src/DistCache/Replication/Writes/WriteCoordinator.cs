@@ -21,7 +21,16 @@ namespace DistCache.Replication;
 /// No lock is held across a network call, and no replica waits for another.
 /// </summary>
 internal sealed class WriteCoordinator(
-    RoutingManager routingManager, ReplicaWriteHandler replicaWrites, PeerClient peerClient, HintedHandoff hints, NearCopyDirectory nearDirectory, RunningWrites runningWrites, HybridClock clock, TimeProvider time, ReplicationOptions options)
+    RoutingManager routingManager,
+    ReplicaWriteHandler replicaWrites,
+    PeerClient peerClient,
+    HintedHandoff hints,
+    NearCopyDirectory nearDirectory,
+    RunningWrites runningWrites,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options
+)
 {
     /// <summary>The least that a large value may take in all.</summary>
     public static readonly TimeSpan ShortestLimitOfLarge = TimeSpan.FromSeconds(5);
@@ -29,12 +38,13 @@ internal sealed class WriteCoordinator(
     private volatile bool _hasSaved;
 
     /// <summary>The copies that an acknowledgement needs, while all members are reachable.</summary>
-    public static int CopiesNeeded(WriteAck ack, int replicaCount) => ack switch
-    {
-        WriteAck.Primary => 1,
-        WriteAck.All => replicaCount + 1,
-        _ => ((replicaCount + 1) / 2) + 1,
-    };
+    public static int CopiesNeeded(WriteAck ack, int replicaCount) =>
+        ack switch
+        {
+            WriteAck.Primary => 1,
+            WriteAck.All => replicaCount + 1,
+            _ => ((replicaCount + 1) / 2) + 1,
+        };
 
     /// <summary>
     /// The time that the write of a large value may take beyond the timeout. The value goes to the primary, and from there to a replica or
@@ -47,10 +57,13 @@ internal sealed class WriteCoordinator(
     /// may take five seconds, as long as the usual client of Redis waits.
     /// </summary>
     public static TimeSpan TimeoutFor(int valueLength, ReplicationOptions options) =>
-        valueLength > PeerLimits.InlineBytes && ShortestLimitOfLarge - ExtraTimeFor(valueLength) is var timeout && timeout > options.Timeout ? timeout : options.Timeout;
+        valueLength > PeerLimits.InlineBytes && ShortestLimitOfLarge - ExtraTimeFor(valueLength) is var timeout && timeout > options.Timeout
+            ? timeout
+            : options.Timeout;
 
     /// <summary>The longest time that a write takes.</summary>
-    public static TimeSpan LimitFor(int valueLength, ReplicationOptions options) => TimeoutFor(valueLength, options) + ExtraTimeFor(valueLength);
+    public static TimeSpan LimitFor(int valueLength, ReplicationOptions options) =>
+        TimeoutFor(valueLength, options) + ExtraTimeFor(valueLength);
 
     /// <summary>A write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
     public event Action<ReadOnlySpan<byte>, bool>? Written;
@@ -65,7 +78,11 @@ internal sealed class WriteCoordinator(
     public WriteOrder Order { get; } = new();
 
     /// <summary>This node has stopped, and has written its last changes to disk. What it acknowledged alone from then on would be lost.</summary>
-    public bool HasSaved { get => _hasSaved; set => _hasSaved = value; }
+    public bool HasSaved
+    {
+        get => _hasSaved;
+        set => _hasSaved = value;
+    }
 
     /// <summary>
     /// Adds hints for a write made while this node is alone. A dead member may return and finish its catch-up before this node learns of
@@ -90,20 +107,34 @@ internal sealed class WriteCoordinator(
 
     /// <summary>Writes an entry for a caller on this node. If the caller cancels, the write may still succeed.</summary>
     public ValueTask<WriteReply> WriteAsync(
-        ReadOnlySpan<byte> key, bool remove, RemainingTime remaining, in ReadOnlySequence<byte> value, CancellationToken cancellationToken) =>
+        ReadOnlySpan<byte> key,
+        bool remove,
+        RemainingTime remaining,
+        in ReadOnlySequence<byte> value,
+        CancellationToken cancellationToken
+    ) =>
         Order.MustWait(key)
             ? new(WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), cancellationToken).WaitAsync(cancellationToken))
             : WriteNowAsync(key, remove, remaining, value, cancellationToken);
 
     private async Task<WriteReply> WriteInTurnAsync(
-        byte[] key, bool remove, RemainingTime remaining, ReadOnlySequence<byte> value, CancellationToken cancellationToken)
+        byte[] key,
+        bool remove,
+        RemainingTime remaining,
+        ReadOnlySequence<byte> value,
+        CancellationToken cancellationToken
+    )
     {
         var end = InFlight.Begin(key);
         try
         {
-            return await Order.BeginInTurnAsync(key, () => cancellationToken.IsCancellationRequested
-                ? Task.FromCanceled<WriteReply>(cancellationToken)
-                : WriteNowAsync(key, remove, remaining, value, cancellationToken).AsTask()).ConfigureAwait(false);
+            return await Order
+                .BeginInTurnAsync(key, () =>
+                    cancellationToken.IsCancellationRequested
+                        ? Task.FromCanceled<WriteReply>(cancellationToken)
+                        : WriteNowAsync(key, remove, remaining, value, cancellationToken).AsTask()
+                )
+                .ConfigureAwait(false);
         }
         finally
         {
@@ -112,7 +143,12 @@ internal sealed class WriteCoordinator(
     }
 
     private ValueTask<WriteReply> WriteNowAsync(
-        ReadOnlySpan<byte> key, bool remove, RemainingTime remaining, in ReadOnlySequence<byte> value, CancellationToken cancellationToken)
+        ReadOnlySpan<byte> key,
+        bool remove,
+        RemainingTime remaining,
+        in ReadOnlySequence<byte> value,
+        CancellationToken cancellationToken
+    )
     {
         Near?.Forget(key);
         var startedAt = time.GetTimestamp();
@@ -191,7 +227,15 @@ internal sealed class WriteCoordinator(
     /// </summary>
     public void Record(PendingWrite write, Member owner, bool isPrimary, PeerReply reply)
     {
-        _ = peerClient.RecordOutcomeAsync(owner, reply, write.Routing, PeerChannel.Data, write.StartedAt, TimeoutOfCopy(isPrimary), CancellationToken.None);
+        _ = peerClient.RecordOutcomeAsync(
+            owner,
+            reply,
+            write.Routing,
+            PeerChannel.Data,
+            write.StartedAt,
+            TimeoutOfCopy(isPrimary),
+            CancellationToken.None
+        );
         if (reply is ReplicateReply { Outcome: ReplicateOutcome.Older } older)
         {
             // The next version must be above that.
@@ -214,7 +258,9 @@ internal sealed class WriteCoordinator(
         var isAcknowledged = false;
         try
         {
-            var reply = await new DelegatedWrite(write, routingManager, replicaWrites, peerClient, clock, time, options).RunAsync(cancellationToken).ConfigureAwait(false);
+            var reply = await new DelegatedWrite(write, routingManager, replicaWrites, peerClient, clock, time, options)
+                .RunAsync(cancellationToken)
+                .ConfigureAwait(false);
             isAcknowledged = reply.Outcome == WriteOutcome.Acknowledged;
             return reply;
         }
@@ -245,7 +291,13 @@ internal sealed class WriteCoordinator(
     }
 
     private static EntryRecord CopyOf(
-        ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, EntryVersion version, RemainingTime remaining, EntryFlags flags, byte[] rented)
+        ReadOnlySpan<byte> key,
+        in ReadOnlySequence<byte> value,
+        EntryVersion version,
+        RemainingTime remaining,
+        EntryFlags flags,
+        byte[] rented
+    )
     {
         key.CopyTo(rented);
         value.CopyTo(rented.AsSpan(key.Length));

@@ -37,10 +37,11 @@ internal sealed class WriteOrder
     {
         Task<T>? write = null;
         await TakeTurnAsync(StableHash.Compute(key.Span), () =>
-        {
-            write = begin();
-            return Task.CompletedTask;
-        }).ConfigureAwait(false);
+            {
+                write = begin();
+                return Task.CompletedTask;
+            })
+            .ConfigureAwait(false);
         return await write!.ConfigureAwait(false);
     }
 

@@ -27,21 +27,22 @@ internal static class AmbientTransaction
 
     /// <summary>Runs code on another thread, since it may block, with the transaction as the ambient one; with none if it is null.</summary>
     /// <exception cref="TransactionException">The transaction has ended.</exception>
-    public static Task<T> RunAsync<T>(Transaction? transaction, Func<ValueTask<T>> call) => Task.Run(async () =>
-    {
-        using var scope = transaction is null
-            ? new TransactionScope(TransactionScopeOption.Suppress, TransactionScopeAsyncFlowOption.Enabled)
-            : new TransactionScope(transaction, TransactionScopeAsyncFlowOption.Enabled);
-        try
+    public static Task<T> RunAsync<T>(Transaction? transaction, Func<ValueTask<T>> call) =>
+        Task.Run(async () =>
         {
-            return await call().ConfigureAwait(false);
-        }
-        finally
-        {
-            // Also after an exception: the caller decides whether its transaction rolls back.
-            scope.Complete();
-        }
-    });
+            using var scope = transaction is null
+                ? new TransactionScope(TransactionScopeOption.Suppress, TransactionScopeAsyncFlowOption.Enabled)
+                : new TransactionScope(transaction, TransactionScopeAsyncFlowOption.Enabled);
+            try
+            {
+                return await call().ConfigureAwait(false);
+            }
+            finally
+            {
+                // Also after an exception: the caller decides whether its transaction rolls back.
+                scope.Complete();
+            }
+        });
 
     /// <summary>Runs code without an ambient transaction, and on this thread if that has none.</summary>
     public static ValueTask<T> RunOutsideAsync<T>(Func<ValueTask<T>> call) =>

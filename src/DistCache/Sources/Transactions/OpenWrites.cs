@@ -58,7 +58,8 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
         await stored.ConfigureAwait(false);
     }
 
-    private string NextRecordKey() => string.Create(CultureInfo.InvariantCulture, $"\0open/{self():x}/{Interlocked.Increment(ref _lastNumber):x}");
+    private string NextRecordKey() =>
+        string.Create(CultureInfo.InvariantCulture, $"\0open/{self():x}/{Interlocked.Increment(ref _lastNumber):x}");
 
     private async Task<CacheVersion> StoreAsync(string recordKey, byte[] value, CancellationToken cancellationToken)
     {

@@ -31,7 +31,8 @@ internal sealed class TransactionWrites(
     MissedKeys missedKeys,
     TimeSpan timeout,
     TimeProvider time,
-    ILogger logger)
+    ILogger logger
+)
 {
     /// <summary>Stands for all keys of the source. If an application uses this text as a key, the cache only forgets more than needed.</summary>
     public const string AllKeys = "\0all";
@@ -125,10 +126,10 @@ internal sealed class TransactionWrites(
         }
 
         Task WriteInside(CacheVersion version, CancellationToken token) => AmbientTransaction.RunAsync(transaction, async () =>
-        {
-            await write(version, token).ConfigureAwait(false);
-            return true;
-        });
+            {
+                await write(version, token).ConfigureAwait(false);
+                return true;
+            });
     }
 
     /// <summary>Holds a write-behind until the commit. What the cluster would refuse now is refused now, while the caller can roll back.</summary>
@@ -181,7 +182,8 @@ internal sealed class TransactionWrites(
         if (_hasEnded)
         {
             throw new TransactionAbortedException(
-                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{name}\". Begin a new transaction.");
+                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{name}\". Begin a new transaction."
+            );
         }
     }
 
@@ -203,7 +205,10 @@ internal sealed class TransactionWrites(
         if (status != TransactionStatus.Aborted && _changed.Count + _deferred.Count > 0)
         {
             using var limit = new CancellationTokenSource(timeout, time);
-            CommitWait.Wait(TellClusterAsync(isCommitted: status == TransactionStatus.Committed, limit.Token), timeout + BlockingWait.Grace);
+            CommitWait.Wait(
+                TellClusterAsync(isCommitted: status == TransactionStatus.Committed, limit.Token),
+                timeout + BlockingWait.Grace
+            );
 
             // In a starved pool the timer is late. A value that is stored from now on could replace the caller's next write.
             limit.Cancel();
@@ -268,7 +273,9 @@ internal sealed class TransactionWrites(
         List<(Task BackPressure, Exception? Failure)> outcomes = [];
         foreach (var writes in _deferred.Chunk(ManyAtOnce))
         {
-            outcomes.AddRange(await Task.WhenAll(writes.Select(write => TryStoreAsync(write.Key, write.Value, limit))).ConfigureAwait(false));
+            outcomes.AddRange(
+                await Task.WhenAll(writes.Select(write => TryStoreAsync(write.Key, write.Value, limit))).ConfigureAwait(false)
+            );
         }
 
         if (outcomes.Select(static outcome => outcome.Failure).OfType<Exception>().ToArray() is [var first, ..] failures)
@@ -277,14 +284,19 @@ internal sealed class TransactionWrites(
         }
 
         // Last, so that a slow database costs no value its place in the cluster.
-        await Task.WhenAll(outcomes.Select(static outcome => outcome.BackPressure)).WaitAsync(limit)
+        await Task.WhenAll(outcomes.Select(static outcome => outcome.BackPressure))
+            .WaitAsync(limit)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>The failure is null if the cluster has the value.</summary>
-    private async Task<(Task BackPressure, Exception? Failure)> TryStoreAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken limit)
+    private async Task<(Task BackPressure, Exception? Failure)> TryStoreAsync(
+        string key,
+        ReadOnlyMemory<byte>? value,
+        CancellationToken limit
+    )
     {
-        for (Exception? failure = null; ;)
+        for (Exception? failure = null; ; )
         {
             try
             {

@@ -35,7 +35,10 @@ internal sealed class AbandonedWrites(RoutingManager routingManager, EntryStore 
 
         // Not this node: a record of its own that waits for nothing any more was left by a write that failed.
         var routing = routingManager.Current;
-        var writers = routing.LiveMembers.Where(member => !routing.IsSelf(member)).Select(static member => member.Record.Identity.Origin).ToHashSet();
+        var writers = routing
+            .LiveMembers.Where(member => !routing.IsSelf(member))
+            .Select(static member => member.Record.Identity.Origin)
+            .ToHashSet();
         var collector = new Collector(writers, isLeaving, (clock.Current >> HybridClock.CounterBits) - (ulong)oldAge.TotalMilliseconds);
         var cursor = default(ScanCursor);
         store.Visit(store.HeldSlots(), ref cursor, collector);
@@ -48,8 +51,12 @@ internal sealed class AbandonedWrites(RoutingManager routingManager, EntryStore 
 
         public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
         {
-            if (EntryKey.IsRecord(key) && !info.IsTombstone && value.Length >= SourceRecord.HeadBytes
-                && (info.Version.Clock >> HybridClock.CounterBits < oldTime || IsAbandoned(SourceRecord.Read(value.ToArray()))))
+            if (
+                EntryKey.IsRecord(key)
+                && !info.IsTombstone
+                && value.Length >= SourceRecord.HeadBytes
+                && (info.Version.Clock >> HybridClock.CounterBits < oldTime || IsAbandoned(SourceRecord.Read(value.ToArray())))
+            )
             {
                 var text = Encoding.UTF8.GetString(key[EntryKey.RecordMark.Length..]);
                 var end = text.IndexOf(SourceRecord.EndOfName, StringComparison.Ordinal);
@@ -63,6 +70,7 @@ internal sealed class AbandonedWrites(RoutingManager routingManager, EntryStore 
         }
 
         /// <summary>Only its writer knows when an open write ends, so a node that leaves hands that record over.</summary>
-        private bool IsAbandoned(SourceRecord record) => !writers.Contains(record.Writer) || (isLeaving && OpenWrites.KeyOf(record) is null);
+        private bool IsAbandoned(SourceRecord record) =>
+            !writers.Contains(record.Writer) || (isLeaving && OpenWrites.KeyOf(record) is null);
     }
 }

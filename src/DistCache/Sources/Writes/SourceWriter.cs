@@ -37,7 +37,8 @@ internal sealed class SourceWriter(
     SourceOptions options,
     TimeProvider time,
     ILogger logger,
-    int maximumAtOnce = 16)
+    int maximumAtOnce = 16
+)
 {
     /// <summary>How often a write-through tries to replace a record that nodes which write behind keep changing.</summary>
     private const int MaximumRecordAttempts = 16;
@@ -74,8 +75,10 @@ internal sealed class SourceWriter(
     /// Looks for the record of a write-behind that threw. A leader that was cut off may have stored it, and brings it back when it returns,
     /// long after the writer has found nothing to save. <see cref="AbandonedWrites"/> finds the records that come later still.
     /// </summary>
-    private KeyReminders LateRecords => LazyInitializer.EnsureInitialized(
-        ref field, () => new KeyReminders(LookForRecordAsync, FirstLookForRecord, AbandonedWrites.OldAge / 2, time));
+    private KeyReminders LateRecords =>
+        LazyInitializer.EnsureInitialized(ref field, () =>
+            new KeyReminders(LookForRecordAsync, FirstLookForRecord, AbandonedWrites.OldAge / 2, time)
+        );
 
     /// <summary>The last write of the key that the database may not have yet; null if there is none.</summary>
     public async ValueTask<SourceRecord?> FindAsync(string key, CancellationToken cancellationToken) =>
@@ -116,7 +119,9 @@ internal sealed class SourceWriter(
     public async ValueTask WriteThroughAsync(string key, DatabaseWrite write, Func<ValueTask>? update, CancellationToken cancellationToken)
     {
         var held = await records.TryLockAsync(key, options.SaveTimeout, options.SaveTimeout, cancellationToken).ConfigureAwait(false)
-            ?? throw new TimeoutException($"Another write of the same key to \"{name}\" has not ended within {options.SaveTimeout} (SaveTimeout). Nothing was written.");
+            ?? throw new TimeoutException(
+                $"Another write of the same key to \"{name}\" has not ended within {options.SaveTimeout} (SaveTimeout). Nothing was written."
+            );
         await using (held.ConfigureAwait(false))
         {
             try
@@ -148,7 +153,11 @@ internal sealed class SourceWriter(
     /// <param name="cancellationToken">Cancels the waits, and is passed on to the database.</param>
     /// <returns>The version of the key's record, if that holds an older value which the commit replaces.</returns>
     public async ValueTask<CacheVersion?> WriteInTransactionAsync(
-        string key, DatabaseWrite write, bool isRepeated, CancellationToken cancellationToken)
+        string key,
+        DatabaseWrite write,
+        bool isRepeated,
+        CancellationToken cancellationToken
+    )
     {
         if (!isRepeated && await FindAsync(key, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget })
         {
@@ -159,7 +168,8 @@ internal sealed class SourceWriter(
             if (!finished.IsCompleted)
             {
                 throw new TimeoutException(
-                    $"An earlier value of the key has not reached the database of \"{name}\" within {options.SaveTimeout} (SaveTimeout). Nothing was written.");
+                    $"An earlier value of the key has not reached the database of \"{name}\" within {options.SaveTimeout} (SaveTimeout). Nothing was written."
+                );
             }
         }
 
@@ -192,8 +202,10 @@ internal sealed class SourceWriter(
         try
         {
             // A writer whose record holds a pending value forgets the key in any case.
-            if (await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is { } item
-                && SourceRecord.Read(item.Value) is { Task: SourceTask.Forget } record)
+            if (
+                await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is { } item
+                && SourceRecord.Read(item.Value) is { Task: SourceTask.Forget } record
+            )
             {
                 await TakeOverAsync(key, record, item.Version, cancellationToken).ConfigureAwait(false);
             }
@@ -218,7 +230,11 @@ internal sealed class SourceWriter(
     }
 
     private async Task<(CacheVersion Version, bool IsPending)> RecordAndSaveAsync(
-        string key, DatabaseWrite write, CacheLock? held, CancellationToken cancellationToken)
+        string key,
+        DatabaseWrite write,
+        CacheLock? held,
+        CancellationToken cancellationToken
+    )
     {
         var (version, isPending) = await RecordAsync(key, cancellationToken).ConfigureAwait(false);
         try
@@ -257,7 +273,11 @@ internal sealed class SourceWriter(
     {
         try
         {
-            if (!Unfinished.IsStopping && await FindAsync(key, CancellationToken.None).ConfigureAwait(false) is { } record && record.Writer == self())
+            if (
+                !Unfinished.IsStopping
+                && await FindAsync(key, CancellationToken.None).ConfigureAwait(false) is { } record
+                && record.Writer == self()
+            )
             {
                 _ = Unfinished.FinishAsync(key);
             }
@@ -276,8 +296,18 @@ internal sealed class SourceWriter(
         CacheItem? found = null;
         for (var attempt = 0; attempt < MaximumRecordAttempts; attempt++)
         {
-            var record = found is { } item ? SourceRecord.Read(item.Value) with { Writer = self() } : new SourceRecord(SourceTask.Forget, self(), default);
-            if (await records.TrySetAsync(key, record.ToBytes(), found?.Version ?? CacheVersion.None, SourceRecord.Unlimited, cancellationToken).ConfigureAwait(false) is { } version)
+            var record = found is { } item
+                ? SourceRecord.Read(item.Value) with
+                {
+                    Writer = self(),
+                }
+                : new SourceRecord(SourceTask.Forget, self(), default);
+            if (
+                await records
+                    .TrySetAsync(key, record.ToBytes(), found?.Version ?? CacheVersion.None, SourceRecord.Unlimited, cancellationToken)
+                    .ConfigureAwait(false) is
+                { } version
+            )
             {
                 return (version, record.Task != SourceTask.Forget);
             }
@@ -285,7 +315,9 @@ internal sealed class SourceWriter(
             found = await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);
         }
 
-        throw new DistCacheUnavailableException($"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} attempts. Nothing was written.");
+        throw new DistCacheUnavailableException(
+            $"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} attempts. Nothing was written."
+        );
     }
 
     /// <summary>Finishes the recorded write. False if another node does it, or if there is a newer one by now.</summary>
@@ -306,7 +338,9 @@ internal sealed class SourceWriter(
         if (held is null)
         {
             // If the holder is alive after all, the versions order the two saves.
-            return Unfinished.IsStopping && ++finish.LocksMissed >= LockAttemptsAtStop && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
+            return Unfinished.IsStopping
+                && ++finish.LocksMissed >= LockAttemptsAtStop
+                && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
         }
 
         await using (held.ConfigureAwait(false))
@@ -375,7 +409,12 @@ internal sealed class SourceWriter(
     }
 
     private async Task SaveAsync(
-        string key, Func<CancellationToken, Task> write, CacheLock? held, bool hasCaller, CancellationToken cancellationToken)
+        string key,
+        Func<CancellationToken, Task> write,
+        CacheLock? held,
+        bool hasCaller,
+        CancellationToken cancellationToken
+    )
     {
         using var unlocked = held is null ? new CancellationTokenSource(options.SaveTimeout, time) : null;
         var timeout = held?.Lost ?? unlocked!.Token;
@@ -388,7 +427,9 @@ internal sealed class SourceWriter(
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
-            throw new TimeoutException($"The database of \"{name}\" has not answered within {options.SaveTimeout} (SaveTimeout). Whether it has the value is unknown.");
+            throw new TimeoutException(
+                $"The database of \"{name}\" has not answered within {options.SaveTimeout} (SaveTimeout). Whether it has the value is unknown."
+            );
         }
         finally
         {
@@ -412,7 +453,11 @@ internal sealed class SourceWriter(
         }
     }
 
-    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "It is the application's code; without an answer from it the value is kept.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031:Do not catch general exception types",
+        Justification = "It is the application's code; without an answer from it the value is kept."
+    )]
     private bool IsGivenUp(string key, int attempt, Exception exception)
     {
         try

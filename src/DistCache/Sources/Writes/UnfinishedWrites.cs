@@ -10,7 +10,12 @@ namespace DistCache.Sources;
 /// <param name="logger">The node's log.</param>
 /// <param name="maximumAtOnce">How many attempts run at the same time.</param>
 internal sealed class UnfinishedWrites(
-    string name, Func<string, Finish, Task<bool>> attempt, TimeProvider time, ILogger logger, int maximumAtOnce)
+    string name,
+    Func<string, Finish, Task<bool>> attempt,
+    TimeProvider time,
+    ILogger logger,
+    int maximumAtOnce
+)
 {
     public static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(50);
 

@@ -5,7 +5,14 @@ namespace DistCache.Storage;
 /// through <see cref="ShardEntries"/>, which keeps index, lists and counters consistent. The shard's lock guards it.
 /// </summary>
 internal sealed class Evictor(
-    StoreState state, ShardEntries store, KeyIndex index, RecencyLists lists, SlabAllocator slabs, EvictionPolicy policy, ShardCounters counters)
+    StoreState state,
+    ShardEntries store,
+    KeyIndex index,
+    RecencyLists lists,
+    SlabAllocator slabs,
+    EvictionPolicy policy,
+    ShardCounters counters
+)
 {
     /// <summary>
     /// A size class gives a page to another one only if its oldest entry is a quarter older. Otherwise pages would move back and forth.
@@ -220,9 +227,10 @@ internal sealed class Evictor(
     }
 
     /// <summary>False if it has evicted only the oldest entries of the class, which frees no page.</summary>
-    private bool GivePageOf(int sizeClass) => sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass)
-        ? EmptyPage(sizeClass, slabs.SparsestPage(sizeClass))
-        : GivePageWith(policy.Eldest(sizeClass));
+    private bool GivePageOf(int sizeClass) =>
+        sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass)
+            ? EmptyPage(sizeClass, slabs.SparsestPage(sizeClass))
+            : GivePageWith(policy.Eldest(sizeClass));
 
     private bool GivePageWith(uint handle)
     {

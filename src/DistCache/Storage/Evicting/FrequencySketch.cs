@@ -137,7 +137,11 @@ internal sealed class FrequencySketch(PagePool pool, int shard)
     {
         ref var page = ref CollectionsMarshal.AsSpan(_pages)[index];
         var words = MemoryMarshal.Cast<byte, ulong>(pool.Memory.Page(page.Number));
-        for (; page.Halvings != _halvings; page.Halvings = _halvings - page.Halvings > HalvingsToZero ? _halvings - HalvingsToZero : page.Halvings + 1)
+        for (
+            ;
+            page.Halvings != _halvings;
+            page.Halvings = _halvings - page.Halvings > HalvingsToZero ? _halvings - HalvingsToZero : page.Halvings + 1
+        )
         {
             foreach (ref var word in words)
             {

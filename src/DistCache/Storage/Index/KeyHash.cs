@@ -44,7 +44,8 @@ internal readonly struct KeyHash
             key = key[16..];
         }
 
-        ulong low, high;
+        ulong low,
+            high;
         if (key.Length >= 8)
         {
             low = Read64(key);

@@ -118,8 +118,10 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
     /// <summary>Adds an entry with a new key. False, without a change, if that needs a page and the pool has none.</summary>
     public bool TryInsert(ulong keyHash, Slot slot, uint handle)
     {
-        if ((_chains.Capacity == 0 && !_chains.TryAddPage())
-            || !_chains.TryAdd(_layout.BucketOf(keyHash), handle, HashBits.Tag(keyHash), SlotTag(slot)))
+        if (
+            (_chains.Capacity == 0 && !_chains.TryAddPage())
+            || !_chains.TryAdd(_layout.BucketOf(keyHash), handle, HashBits.Tag(keyHash), SlotTag(slot))
+        )
         {
             return false;
         }
@@ -129,8 +131,7 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
     }
 
     /// <summary>Ensures that the next <see cref="TryInsert"/> of this hash needs no page; false if the pool has none.</summary>
-    public bool TryReserve(ulong keyHash) =>
-        _chains.Capacity == 0 ? _chains.TryAddPage() : _chains.TryReserve(_layout.BucketOf(keyHash));
+    public bool TryReserve(ulong keyHash) => _chains.Capacity == 0 ? _chains.TryAddPage() : _chains.TryReserve(_layout.BucketOf(keyHash));
 
     /// <summary>Splits one bucket if the load requires it; false if that needs a page and the pool has none.</summary>
     public bool TryGrow()
@@ -206,9 +207,11 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
         }
 
         var joined = _layout.Join(out var source, out var target);
-        if (_chains.Primary(source).Count + _chains.Primary(target).Count > Bucket.Capacity
+        if (
+            _chains.Primary(source).Count + _chains.Primary(target).Count > Bucket.Capacity
             || _chains.Primary(source).Overflow != 0
-            || _chains.Primary(target).Overflow != 0)
+            || _chains.Primary(target).Overflow != 0
+        )
         {
             return;
         }

@@ -41,7 +41,13 @@ internal readonly record struct LinearHash(int BaseBuckets, int Level, int NextS
     /// <summary>Reverses <see cref="Split"/>. Must not be called when only the base buckets are left.</summary>
     public LinearHash Join(out int source, out int target)
     {
-        var joined = NextSplit == 0 ? new LinearHash(BaseBuckets, Level - 1, (BaseBuckets << (Level - 1)) - 1) : this with { NextSplit = NextSplit - 1 };
+        var joined =
+            NextSplit == 0
+                ? new LinearHash(BaseBuckets, Level - 1, (BaseBuckets << (Level - 1)) - 1)
+                : this with
+                {
+                    NextSplit = NextSplit - 1,
+                };
         target = joined.NextSplit;
         source = joined.BucketCount;
         return joined;

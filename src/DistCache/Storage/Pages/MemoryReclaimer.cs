@@ -19,7 +19,8 @@ internal struct MemoryReclaimer(StoreState state)
         if (Environment.TickCount64 - _startedWaiting > MaximumWait.TotalMilliseconds)
         {
             throw new InsufficientMemoryException(
-                $"No memory could be freed for the entry within {MaximumWait.TotalSeconds} s: {state.Pool.ChargedBytes} of {state.SizeLimit} bytes are in use.");
+                $"No memory could be freed for the entry within {MaximumWait.TotalSeconds} s: {state.Pool.ChargedBytes} of {state.SizeLimit} bytes are in use."
+            );
         }
 
         _spin.SpinOnce();

@@ -79,7 +79,8 @@ internal struct PageDescriptor
     public readonly bool IsUsed(PageState state, int shard) => Volatile.Read(in _use) == Use(state, shard);
 
     /// <summary>Whether the shard may have entries in the page that are due by this time. Without the shard's lock it is only a hint.</summary>
-    public readonly bool MayBeDue(int shard, long until) => (IsUsed(PageState.Slab, shard) || IsUsed(PageState.LargeHead, shard)) && EarliestDue <= until && !IsLeaving;
+    public readonly bool MayBeDue(int shard, long until) =>
+        (IsUsed(PageState.Slab, shard) || IsUsed(PageState.LargeHead, shard)) && EarliestDue <= until && !IsLeaving;
 
     /// <summary>Call this last when taking a page: a reader that sees the page in use then sees the other fields too.</summary>
     public void SetUse(PageState state, int shard) => Volatile.Write(ref _use, Use(state, shard));

@@ -45,7 +45,10 @@ internal sealed class PageGeometry
     {
         GranuleBytes = granuleBytes > 0 ? granuleBytes : VirtualMemory.GranuleBytes;
         // Up to an eighth of the pages may be partly filled, one for each size class and shard: so smaller budgets get smaller pages.
-        var wanted = budget >= 64 << 20 ? LargestPageShift : budget >= 16 << 20 ? 14 : SmallestPageShift;
+        var wanted =
+            budget >= 64 << 20 ? LargestPageShift
+            : budget >= 16 << 20 ? 14
+            : SmallestPageShift;
         PageShift = Math.Max(wanted, BitOperations.Log2((uint)GranuleBytes));
         var regionBytes = (int)Math.Min(MaximumRegionBytes, BitOperations.RoundUpToPowerOf2((ulong)budget));
         RegionShift = BitOperations.Log2((uint)regionBytes) - PageShift;

@@ -34,17 +34,25 @@ internal sealed unsafe class PageMemory
         if (geometry.AddressBytes > nuint.MaxValue / 2)
         {
             throw new InsufficientMemoryException(
-                $"The cache needs {geometry.AddressBytes} bytes of address space, more than a {8 * sizeof(nuint)}-bit process has. Lower Memory.SizeLimit.");
+                $"The cache needs {geometry.AddressBytes} bytes of address space, more than a {8 * sizeof(nuint)}-bit process has. Lower Memory.SizeLimit."
+            );
         }
 
         Geometry = geometry;
-        Handle = new VirtualMemoryRegion((nuint)geometry.AddressBytes, (nuint)(geometry.UsesHugeBlocks ? VirtualMemory.HugeBlockBytes : geometry.GranuleBytes));
+        Handle = new VirtualMemoryRegion(
+            (nuint)geometry.AddressBytes,
+            (nuint)(geometry.UsesHugeBlocks ? VirtualMemory.HugeBlockBytes : geometry.GranuleBytes)
+        );
         _start = (byte*)Handle.Start;
         _unitShift = geometry.UnitShift;
         _pageShift = geometry.PageShift;
         _unitsPerPageShift = geometry.PageShift - geometry.UnitShift;
         _firstHandle = HandleOf(geometry.FirstPage, 0);
-        Debug.Assert(sizeof(PageDescriptor) == PageGeometry.PageInfoBytes && sizeof(EntryHeader) == EntryHeader.Bytes && sizeof(Storage.Bucket) == Storage.Bucket.Bytes);
+        Debug.Assert(
+            sizeof(PageDescriptor) == PageGeometry.PageInfoBytes
+                && sizeof(EntryHeader) == EntryHeader.Bytes
+                && sizeof(Storage.Bucket) == Storage.Bucket.Bytes
+        );
     }
 
     public PageGeometry Geometry { get; }
@@ -62,9 +70,11 @@ internal sealed unsafe class PageMemory
     public bool TryAddRegion()
     {
         var (first, end) = (PageCount, Geometry.FirstPageOf(RegionCount + 1));
-        if (RegionCount == Geometry.MaximumRegions
+        if (
+            RegionCount == Geometry.MaximumRegions
             || !TryOpenInfos(first, end)
-            || !VirtualMemory.TryOpen((nint)PageAddress(first), (nuint)(end - first) << _pageShift))
+            || !VirtualMemory.TryOpen((nint)PageAddress(first), (nuint)(end - first) << _pageShift)
+        )
         {
             return false;
         }
@@ -147,7 +157,8 @@ internal sealed unsafe class PageMemory
 
     public bool TryCommit(int page, int bytes) => VirtualMemory.TryCommit((nint)PageAddress(page), (nuint)bytes);
 
-    public void CommitHugeBlocks(int first, int end) => VirtualMemory.CommitHugeBlocks((nint)PageAddress(first), (nuint)(end - first) << _pageShift);
+    public void CommitHugeBlocks(int first, int end) =>
+        VirtualMemory.CommitHugeBlocks((nint)PageAddress(first), (nuint)(end - first) << _pageShift);
 
     public void Decommit(int page, int fromByte, int bytes) => VirtualMemory.Decommit((nint)PageAddress(page) + fromByte, (nuint)bytes);
 
@@ -184,6 +195,9 @@ internal sealed unsafe class PageMemory
     private byte* PageAddress(int page) => _start + ((nuint)page << _pageShift);
 
     [Conditional("DEBUG")]
-    private void CheckHandle(uint handle) => Debug.Assert(
-        handle != 0 && Info(PageOf(handle)).State is PageState.Slab or PageState.LargeHead, "The handle does not point to a page of entries.");
+    private void CheckHandle(uint handle) =>
+        Debug.Assert(
+            handle != 0 && Info(PageOf(handle)).State is PageState.Slab or PageState.LargeHead,
+            "The handle does not point to a page of entries."
+        );
 }

@@ -55,7 +55,8 @@ internal sealed class PagePool : IDisposable
     public bool TryTake(PageState use, int shard, out int page) => TryTake(_small, _geometry.PageBytes, use, shard, out page);
 
     /// <summary>Takes a page of which a large entry uses the first <paramref name="bytes"/>.</summary>
-    public bool TryTakeLarge(int bytes, PageState use, int shard, out int page) => TryTake(_large, _geometry.RoundToGranule(bytes), use, shard, out page);
+    public bool TryTakeLarge(int bytes, PageState use, int shard, out int page) =>
+        TryTake(_large, _geometry.RoundToGranule(bytes), use, shard, out page);
 
     public void Give(int page)
     {
@@ -204,12 +205,14 @@ internal sealed class PagePool : IDisposable
     {
         var blocks = Math.Max(1, _geometry.PagesAhead / 2 / _geometry.PagesPerHugeBlock);
         var bytes = (long)blocks * VirtualMemory.HugeBlockBytes;
-        if (_isPreparing
+        if (
+            _isPreparing
             || _small.Idle.Count >= _geometry.PagesAhead / 2
             // Released pages are used first, before new addresses.
             || _small.Released.Count > _geometry.PagesPerHugeBlock
             || _charged + _geometry.RegionInfoBytes + bytes > _limit
-            || !Memory.Handle.TryPin())
+            || !Memory.Handle.TryPin()
+        )
         {
             return;
         }
@@ -228,7 +231,10 @@ internal sealed class PagePool : IDisposable
 
         _isPreparing = true;
         ThreadPool.UnsafeQueueUserWorkItem(
-            static work => work.Pool.CommitHugeBlocks(work.First, work.End), (Pool: this, First: first, End: end), preferLocal: false);
+            static work => work.Pool.CommitHugeBlocks(work.First, work.End),
+            (Pool: this, First: first, End: end),
+            preferLocal: false
+        );
     }
 
     private void CommitHugeBlocks(int first, int end)

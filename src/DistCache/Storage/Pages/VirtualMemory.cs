@@ -78,7 +78,8 @@ internal static unsafe partial class VirtualMemory
     /// <summary>
     /// Opens reserved addresses: from now on they can be read, as zeros, and committed. False if the system has no more memory.
     /// </summary>
-    public static bool TryOpen(nint address, nuint bytes) => OperatingSystem.IsWindows() || Protect(address, bytes, ProtectionReadWrite) == 0;
+    public static bool TryOpen(nint address, nuint bytes) =>
+        OperatingSystem.IsWindows() || Protect(address, bytes, ProtectionReadWrite) == 0;
 
     /// <summary>Commits opened memory, so that it can be written; false if the system has no more.</summary>
     public static bool TryCommit(nint address, nuint bytes) =>
@@ -107,11 +108,10 @@ internal static unsafe partial class VirtualMemory
     /// <summary>Releases the memory and keeps the addresses.</summary>
     public static void Decommit(nint address, nuint bytes)
     {
-        var done = OperatingSystem.IsWindows()
-            ? VirtualFree(address, bytes, MemDecommit) != 0
-            : OperatingSystem.IsLinux()
-                ? Advise(address, bytes, AdviseDontNeed) == 0
-                : Map(address, bytes, ProtectionReadWrite, MapPrivate | MapAnonymous | MapNoReserve | MapFixed, -1, 0) == address;
+        var done =
+            OperatingSystem.IsWindows() ? VirtualFree(address, bytes, MemDecommit) != 0
+            : OperatingSystem.IsLinux() ? Advise(address, bytes, AdviseDontNeed) == 0
+            : Map(address, bytes, ProtectionReadWrite, MapPrivate | MapAnonymous | MapNoReserve | MapFixed, -1, 0) == address;
         if (!done)
         {
             throw new Win32Exception(Marshal.GetLastPInvokeError(), $"The operating system did not take back {bytes} bytes of memory.");

@@ -25,7 +25,9 @@ internal sealed class VirtualMemoryRegion : SafeHandle
         SetHandle(VirtualMemory.Reserve(_bytes));
         if (IsInvalid)
         {
-            throw new InsufficientMemoryException($"Cannot reserve {_bytes} bytes of address space for the cache. Raise the process's limit (ulimit -v) or lower Memory.SizeLimit.");
+            throw new InsufficientMemoryException(
+                $"Cannot reserve {_bytes} bytes of address space for the cache. Raise the process's limit (ulimit -v) or lower Memory.SizeLimit."
+            );
         }
 
         Start = (nint)(((nuint)handle + slack) & ~(slack == 0 ? 0 : slack - 1));

@@ -66,7 +66,8 @@ internal readonly struct EntryLayout
 
     public EntryLayout(in EntryInfo info, int keyLength, int valueLength, Slot slot)
     {
-        _valueAndFlags = (uint)valueLength
+        _valueAndFlags =
+            (uint)valueLength
             | (info.IsTombstone ? TombstoneBit : 0)
             | (StoredExpiration.HasAbsolute(info.Expiration) ? AbsoluteBit : 0)
             | (info.Expiration.Window > 0 ? WindowBit : 0);
@@ -99,7 +100,8 @@ internal readonly struct EntryLayout
     public bool IsFree => (_keyAndSegment & KeyLengthMask) == FreeMark;
 
     /// <summary>The bytes before the key: header and expiration.</summary>
-    public int KeyOffset => EntryHeader.Bytes
+    public int KeyOffset =>
+        EntryHeader.Bytes
         + (Expires ? (HasAbsolute ? StoredExpiration.AbsoluteBytes : 0) + (HasWindow ? StoredExpiration.WindowBytes : 0) : 0);
 
     public int ValueOffset => KeyOffset + KeyLength;

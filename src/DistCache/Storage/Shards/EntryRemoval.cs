@@ -99,5 +99,6 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
         store.Remove(handle);
     }
 
-    private bool IsConfirmedTombstone(in EntryHeader header) => header.Shape.IsTombstone && state.TombstoneLifetime > 0 && state.IsConfirmed(header.Shape.Slot, header.Clock);
+    private bool IsConfirmedTombstone(in EntryHeader header) =>
+        header.Shape.IsTombstone && state.TombstoneLifetime > 0 && state.IsConfirmed(header.Shape.Slot, header.Clock);
 }

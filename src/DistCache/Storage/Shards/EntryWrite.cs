@@ -4,7 +4,13 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>An entry on its way into a shard, and what has become of it.</summary>
-internal ref struct EntryWrite(ulong keyHash, ReadOnlySpan<byte> key, scoped in EntryInfo info, scoped in ReadOnlySequence<byte> value, scoped in ReplaceCondition condition)
+internal ref struct EntryWrite(
+    ulong keyHash,
+    ReadOnlySpan<byte> key,
+    scoped in EntryInfo info,
+    scoped in ReadOnlySequence<byte> value,
+    scoped in ReplaceCondition condition
+)
 {
     public readonly ulong KeyHash = keyHash;
     public readonly ReadOnlySpan<byte> Key = key;

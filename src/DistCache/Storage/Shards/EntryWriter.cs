@@ -66,7 +66,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         {
             // Other large writes may hold all the pages. After a failure write alone until the entry is linked: otherwise two writers
             // could keep taking pages from each other in lockstep.
-            for (var isDone = TryApplyLarge(shard, ref write, room); !isDone;)
+            for (var isDone = TryApplyLarge(shard, ref write, room); !isDone; )
             {
                 room.Wait();
                 lock (_gatherLock)
@@ -85,18 +85,31 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         var room = long.MaxValue;
         if (EntryKey.IsPinned(write.Key))
         {
-            var percent = !EntryKey.IsRecord(write.Key) ? PinnedPercent : admission == Admission.New ? NewRecordPercent : RecordPercent;
+            var percent =
+                !EntryKey.IsRecord(write.Key) ? PinnedPercent
+                : admission == Admission.New ? NewRecordPercent
+                : RecordPercent;
             room = (state.SizeLimit * percent / 100) - state.PinnedBytes;
         }
 
         // Without its lock a record would never be saved, and so never make room.
         if (eviction == Eviction.None && admission != Admission.Restored && !EntryKey.IsRecordLock(write.Key))
         {
-            room = Math.Min(room, state.SizeLimit - (state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies)) - state.Pool.ChargedBytes);
+            room = Math.Min(
+                room,
+                state.SizeLimit
+                    - (state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies))
+                    - state.Pool.ChargedBytes
+            );
         }
 
         return write.TotalBytes <= room
-            || (shard.Read(write.KeyHash, write.Key, [], renew: false, time, out _, out var held) is LookupOutcome.Hit or LookupOutcome.TooSmall && write.Value.Length - held <= Math.Max(0, room));
+            || (
+                shard.Read(write.KeyHash, write.Key, [], renew: false, time, out _, out var held)
+                    is LookupOutcome.Hit
+                        or LookupOutcome.TooSmall
+                && write.Value.Length - held <= Math.Max(0, room)
+            );
     }
 
     /// <summary>False if the shard needs memory, and nothing can be evicted now.</summary>
@@ -147,7 +160,14 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
             for (var left = write.TotalBytes; left > 0; left -= pageBytes)
             {
                 int page;
-                while (!state.Pool.TryTakeLarge((int)Math.Min(pageBytes, left), write.Head == 0 ? PageState.LargeHead : PageState.LargeTail, shard.Number, out page))
+                while (
+                    !state.Pool.TryTakeLarge(
+                        (int)Math.Min(pageBytes, left),
+                        write.Head == 0 ? PageState.LargeHead : PageState.LargeTail,
+                        shard.Number,
+                        out page
+                    )
+                )
                 {
                     // If the old and the new value do not both fit, remove the old one before other keys are evicted: it is about to be
                     // replaced. Not a record: a read that misses it would get an older value from the database.

@@ -33,7 +33,7 @@ internal static class LargeEntries
     /// <summary>Returns the pages to the pool.</summary>
     public static void Free(PagePool pool, int head)
     {
-        for (var page = head; page != 0;)
+        for (var page = head; page != 0; )
         {
             var next = pool.Memory.Info(page).Next;
             pool.Give(page);

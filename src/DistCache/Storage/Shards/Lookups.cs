@@ -70,4 +70,5 @@ internal readonly record struct MemoryStatistics(
     long Misses,
     long EvictedForSize,
     long Expired,
-    long TombstonesDropped);
+    long TombstonesDropped
+);

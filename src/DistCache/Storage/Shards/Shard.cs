@@ -45,9 +45,18 @@ internal sealed class Shard
     }
 
     public LookupOutcome Read(
-        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, TimeProvider time, out EntryInfo info, out int valueLength)
+        ulong keyHash,
+        ReadOnlySpan<byte> key,
+        Span<byte> destination,
+        bool renew,
+        TimeProvider time,
+        out EntryInfo info,
+        out int valueLength
+    )
     {
-        return VirtualMemory.CanReadReleased && TryReadWithoutLock(keyHash, key, destination, renew, time, out var outcome, out info, out valueLength)
+        return
+            VirtualMemory.CanReadReleased
+            && TryReadWithoutLock(keyHash, key, destination, renew, time, out var outcome, out info, out valueLength)
             ? outcome
             : ReadUnderLock(keyHash, key, destination, renew, time.GetUtcNow().ToUnixTimeMilliseconds(), out info, out valueLength);
     }
@@ -162,7 +171,15 @@ internal sealed class Shard
     /// Where this method is used, memory that was released to the system reads as zeros.
     /// </remarks>
     private bool TryReadWithoutLock(
-        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, TimeProvider time, out LookupOutcome outcome, out EntryInfo info, out int valueLength)
+        ulong keyHash,
+        ReadOnlySpan<byte> key,
+        Span<byte> destination,
+        bool renew,
+        TimeProvider time,
+        out LookupOutcome outcome,
+        out EntryInfo info,
+        out int valueLength
+    )
     {
         (outcome, info, valueLength) = (LookupOutcome.Miss, default, 0);
         if (!Lock.TryLook(out var sequence) || !_index.TryGlance(keyHash, key, out var handle, out var shape, out var entry))
@@ -217,7 +234,14 @@ internal sealed class Shard
     }
 
     private LookupOutcome ReadUnderLock(
-        ulong keyHash, ReadOnlySpan<byte> key, Span<byte> destination, bool renew, long now, out EntryInfo info, out int valueLength)
+        ulong keyHash,
+        ReadOnlySpan<byte> key,
+        Span<byte> destination,
+        bool renew,
+        long now,
+        out EntryInfo info,
+        out int valueLength
+    )
     {
         uint handle;
         using (Lock.Change())

@@ -20,15 +20,16 @@ internal sealed class ShardCounters
 
     public long TombstonesDropped { get; set; }
 
-    public MemoryStatistics AddTo(in MemoryStatistics sum, int entries) => sum with
-    {
-        Entries = sum.Entries + entries,
-        Tombstones = sum.Tombstones + Tombstones,
-        PayloadBytes = sum.PayloadBytes + PayloadBytes,
-        TombstoneBytes = sum.TombstoneBytes + TombstoneBytes,
-        Hits = sum.Hits + Hits,
-        EvictedForSize = sum.EvictedForSize + EvictedForSize,
-        Expired = sum.Expired + Expired,
-        TombstonesDropped = sum.TombstonesDropped + TombstonesDropped,
-    };
+    public MemoryStatistics AddTo(in MemoryStatistics sum, int entries) =>
+        sum with
+        {
+            Entries = sum.Entries + entries,
+            Tombstones = sum.Tombstones + Tombstones,
+            PayloadBytes = sum.PayloadBytes + PayloadBytes,
+            TombstoneBytes = sum.TombstoneBytes + TombstoneBytes,
+            Hits = sum.Hits + Hits,
+            EvictedForSize = sum.EvictedForSize + EvictedForSize,
+            Expired = sum.Expired + Expired,
+            TombstonesDropped = sum.TombstonesDropped + TombstonesDropped,
+        };
 }

@@ -40,9 +40,10 @@ internal sealed class ShardEntries
         Index = new KeyIndex(state.Pool, shard, state.Hash, baseBuckets);
         Lists = new RecencyLists(_memory, _classes);
         Slabs = new SlabAllocator(state.Pool, _classes, shard);
-        Policy = eviction != Eviction.Lfu
-            ? new EvictionPolicy(Lists)
-            : new TinyLfuPolicy(Lists, new FrequencySketch(state.Pool, shard), Index, state.Climber);
+        Policy =
+            eviction != Eviction.Lfu
+                ? new EvictionPolicy(Lists)
+                : new TinyLfuPolicy(Lists, new FrequencySketch(state.Pool, shard), Index, state.Climber);
         Departures = new EntryRemoval(state, this, counters);
         Evictor = new Evictor(state, this, Index, Lists, Slabs, Policy, counters);
     }
@@ -80,7 +81,10 @@ internal sealed class ShardEntries
     {
         var info = _memory.Header(handle).Shape.InfoIn(_memory.Chunk(handle));
         return info.IsTombstone && info.Expiration.AbsoluteAt < _state.TombstonesStayUntil
-            ? info with { Expiration = new Expiration(_state.TombstonesStayUntil, 0) }
+            ? info with
+            {
+                Expiration = new Expiration(_state.TombstonesStayUntil, 0),
+            }
             : info;
     }
 
@@ -322,7 +326,10 @@ internal sealed class ShardEntries
     {
         ref var header = ref _memory.Header(handle);
         Interlocked.Add(ref _state.SlotCounts[header.Shape.Slot.Number], sign);
-        Interlocked.Add(ref _state.SlotDigests[header.Shape.Slot.Number], sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.Shape.IsTombstone));
+        Interlocked.Add(
+            ref _state.SlotDigests[header.Shape.Slot.Number],
+            sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.Shape.IsTombstone)
+        );
         _counters.PayloadBytes += sign * (long)(header.Shape.KeyLength + header.Shape.ValueLength);
         if (sizeClass == _classes.LargeClass)
         {
@@ -343,7 +350,8 @@ internal sealed class ShardEntries
         if (header.Shape.IsTombstone)
         {
             _counters.Tombstones += sign;
-            _counters.TombstoneBytes += sign * (long)(sizeClass == _classes.LargeClass ? header.Shape.TotalBytes : _classes.ChunkBytes(sizeClass));
+            _counters.TombstoneBytes +=
+                sign * (long)(sizeClass == _classes.LargeClass ? header.Shape.TotalBytes : _classes.ChunkBytes(sizeClass));
         }
     }
 

@@ -91,7 +91,11 @@ internal sealed class StripedReadBuffer
             misses += Volatile.Read(ref stripe.Misses);
         }
 
-        return sum with { Hits = hits, Misses = misses };
+        return sum with
+        {
+            Hits = hits,
+            Misses = misses,
+        };
     }
 
     /// <summary>Padded by one cache line, so that two stripes never share one, wherever the array begins.</summary>

@@ -5,7 +5,13 @@ using Grpc.Core;
 namespace DistCache.Transport;
 
 /// <summary>The dialler's end of a stream that stands: requests go out through its writer, and replies end the pending calls, in whatever order they come.</summary>
-internal sealed class ClientStream(TransportContext context, PeerAddress address, Hello peer, PeerConnector connector, PendingRequests pending)
+internal sealed class ClientStream(
+    TransportContext context,
+    PeerAddress address,
+    Hello peer,
+    PeerConnector connector,
+    PendingRequests pending
+)
 {
     private readonly TaskCompletionSource<PeerFault> _end = new();
 
@@ -29,7 +35,8 @@ internal sealed class ClientStream(TransportContext context, PeerAddress address
         return fault;
     }
 
-    public void GiveUp() => _end.TrySetResult(new PeerFault(FaultKind.Unreachable, $"{address} has not been heard since a request ran out of time."));
+    public void GiveUp() =>
+        _end.TrySetResult(new PeerFault(FaultKind.Unreachable, $"{address} has not been heard since a request ran out of time."));
 
     /// <summary>
     /// On a thread of the pool that nothing waits for: reads what is there, hands the reading over with the next read, and then lets the
@@ -39,13 +46,13 @@ internal sealed class ClientStream(TransportContext context, PeerAddress address
     {
         try
         {
-            while (await arrival.ConfigureAwait(false) == 0 && await connector.Replies.MoveNext(CancellationToken.None).ConfigureAwait(false))
+            while (
+                await arrival.ConfigureAwait(false) == 0 && await connector.Replies.MoveNext(CancellationToken.None).ConfigureAwait(false)
+            )
             {
                 Stall!.Heard(context.Time.GetTimestamp());
                 receiver.Begin(connector.Replies.Current);
-                while (receiver.HandleNext())
-                {
-                }
+                while (receiver.HandleNext()) { }
 
                 pending.Flush();
                 arrival = connector.WaitForBytesAsync();
@@ -93,9 +100,12 @@ internal sealed class ClientStream(TransportContext context, PeerAddress address
         PeerReply? reply = null;
         try
         {
-            reply = head.Kind == MessageKind.Fault || head.Kind == MessageCodec.ReplyTo(call.Request)
-                ? (PeerReply)MessageCodec.Read(head, ref reader)!
-                : throw ProtocolViolationException.Malformed($"A message of kind {(uint)head.Kind}, which does not answer the request.");
+            reply =
+                head.Kind == MessageKind.Fault || head.Kind == MessageCodec.ReplyTo(call.Request)
+                    ? (PeerReply)MessageCodec.Read(head, ref reader)!
+                    : throw ProtocolViolationException.Malformed(
+                        $"A message of kind {(uint)head.Kind}, which does not answer the request."
+                    );
             if (reply is ReadReply { Value.IsEmpty: false } or TransferReply)
             {
                 memory.Retain();

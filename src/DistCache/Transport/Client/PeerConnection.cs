@@ -9,7 +9,13 @@ namespace DistCache.Transport;
 /// for a while that doubles up to a second, so that a dead peer costs next to nothing. Only a request for news dials meanwhile
 /// (<see cref="PeerRequest.SkipsBackOff"/>).
 /// </summary>
-internal sealed class PeerConnection(TransportContext context, PeerAddress address, PeerChannel channel, PeerConnection[] channels, Action<PeerAddress> broken)
+internal sealed class PeerConnection(
+    TransportContext context,
+    PeerAddress address,
+    PeerChannel channel,
+    PeerConnection[] channels,
+    Action<PeerAddress> broken
+)
 {
     public static readonly PeerFault Closing = new(FaultKind.Unreachable, "This node is closing.");
 
@@ -36,8 +42,13 @@ internal sealed class PeerConnection(TransportContext context, PeerAddress addre
     public bool IsIdle { get; private set; } = true;
 
     /// <summary>Made by the first call, under the lock.</summary>
-    private PendingRequests Pending => field ??= new(
-        context.Time, context.Completions, () => _stream?.Stall?.RanOutOfTime(), channel == PeerChannel.Bulk ? null : channels[(int)PeerChannel.Bulk].Send);
+    private PendingRequests Pending =>
+        field ??= new(
+            context.Time,
+            context.Completions,
+            () => _stream?.Stall?.RanOutOfTime(),
+            channel == PeerChannel.Bulk ? null : channels[(int)PeerChannel.Bulk].Send
+        );
 
     /// <summary>Takes a call over, to be ended by its deadline; or ends it at once.</summary>
     public void Send(PeerCall call)
@@ -63,7 +74,8 @@ internal sealed class PeerConnection(TransportContext context, PeerAddress addre
         var skipsBackOff = call.Request.SkipsBackOff;
         lock (_lock)
         {
-            object? end = call.CancellationToken.IsCancellationRequested ? new OperationCanceledException(call.CancellationToken)
+            object? end =
+                call.CancellationToken.IsCancellationRequested ? new OperationCanceledException(call.CancellationToken)
                 : context.Closing.IsCancellationRequested ? Closing
                 : IsIdle && !skipsBackOff && context.Time.GetTimestamp() < _retryAt ? _fault
                 : null;

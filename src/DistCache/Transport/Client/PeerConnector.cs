@@ -29,24 +29,25 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     public IAsyncStreamReader<Batch> Replies => _call!.ResponseStream;
 
     /// <summary>For all connections of a node: it looks for silent ones once a second or so, and one for each connection would do that for each.</summary>
-    public static SocketsHttpHandler CreateHandler(KeepAlive keepAlive) => new()
-    {
-        ConnectCallback = static (connection, cancellationToken) =>
-            connection.InitialRequestMessage.Options.TryGetValue(Key, out var connector)
-                ? connector.ConnectAsync(cancellationToken)
-                : throw new InvalidOperationException("A request that is no dial."),
-        ActivityHeadersPropagator = null,
-        MeterFactory = new PeerMeters(),
-        AllowAutoRedirect = false,
-        UseCookies = false,
-        UseProxy = false,
-        PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
-        PooledConnectionLifetime = Timeout.InfiniteTimeSpan,
-        InitialHttp2StreamWindowSize = TransportLimits.ClientWindowBytes,
-        KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
-        KeepAlivePingDelay = keepAlive.DiallerDelay,
-        KeepAlivePingTimeout = keepAlive.Timeout,
-    };
+    public static SocketsHttpHandler CreateHandler(KeepAlive keepAlive) =>
+        new()
+        {
+            ConnectCallback = static (connection, cancellationToken) =>
+                connection.InitialRequestMessage.Options.TryGetValue(Key, out var connector)
+                    ? connector.ConnectAsync(cancellationToken)
+                    : throw new InvalidOperationException("A request that is no dial."),
+            ActivityHeadersPropagator = null,
+            MeterFactory = new PeerMeters(),
+            AllowAutoRedirect = false,
+            UseCookies = false,
+            UseProxy = false,
+            PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
+            PooledConnectionLifetime = Timeout.InfiniteTimeSpan,
+            InitialHttp2StreamWindowSize = TransportLimits.ClientWindowBytes,
+            KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
+            KeepAlivePingDelay = keepAlive.DiallerDelay,
+            KeepAlivePingTimeout = keepAlive.Timeout,
+        };
 
     /// <summary>Gives one of the two.</summary>
     public async Task<(Hello? Peer, PeerFault? Fault)> DialAsync()
@@ -82,13 +83,19 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     public ValueTask<int> WaitForBytesAsync() => _replies!.ReadAsync(Memory<byte>.Empty);
 
     /// <summary>Why a stream ended: by the status that the peer sent last, or by what broke the connection.</summary>
-    public PeerFault ToFault(Status status) => status switch
-    {
-        { DebugException: { } broken } => new PeerFault(FaultKind.Unreachable, $"The connection to {address} broke: {broken.Message}"),
-        { StatusCode: StatusCode.OK or StatusCode.Unavailable or StatusCode.Cancelled } =>
-            new PeerFault(FaultKind.Unreachable, $"{address} closed the connection. {LogSanitizer.Clean(status.Detail)}".TrimEnd()),
-        _ => new PeerFault(FaultKind.Refused, $"{address} refused with status {(int)status.StatusCode}: {LogSanitizer.Clean(status.Detail)}"),
-    };
+    public PeerFault ToFault(Status status) =>
+        status switch
+        {
+            { DebugException: { } broken } => new PeerFault(FaultKind.Unreachable, $"The connection to {address} broke: {broken.Message}"),
+            { StatusCode: StatusCode.OK or StatusCode.Unavailable or StatusCode.Cancelled } => new PeerFault(
+                FaultKind.Unreachable,
+                $"{address} closed the connection. {LogSanitizer.Clean(status.Detail)}".TrimEnd()
+            ),
+            _ => new PeerFault(
+                FaultKind.Refused,
+                $"{address} refused with status {(int)status.StatusCode}: {LogSanitizer.Clean(status.Detail)}"
+            ),
+        };
 
     public void Dispose()
     {
@@ -104,13 +111,17 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     {
         // The HTTP client gives each host a connection of its own.
         var scheme = context.Settings.Tls is null ? "http" : "https";
-        var grpc = GrpcChannel.ForAddress($"{scheme}://connection-{Guid.NewGuid()}", new GrpcChannelOptions
-        {
-            HttpHandler = new DialHandler(this, address, context.Http),
-            MaxReceiveMessageSize = TransportLimits.MessageBytes(channel),
-            MaxSendMessageSize = null,
-        });
-        _call = grpc.CreateCallInvoker().AsyncDuplexStreamingCall(PeerService.Exchange, null, new CallOptions(cancellationToken: _lifetime.Token));
+        var grpc = GrpcChannel.ForAddress(
+            $"{scheme}://connection-{Guid.NewGuid()}",
+            new GrpcChannelOptions
+            {
+                HttpHandler = new DialHandler(this, address, context.Http),
+                MaxReceiveMessageSize = TransportLimits.MessageBytes(channel),
+                MaxSendMessageSize = null,
+            }
+        );
+        _call = grpc.CreateCallInvoker()
+            .AsyncDuplexStreamingCall(PeerService.Exchange, null, new CallOptions(cancellationToken: _lifetime.Token));
         var own = context.CreateHello(channel, _nonce);
         await SendAsync(new Batch(ControlCodec.Write(own))).ConfigureAwait(false);
 
@@ -128,7 +139,8 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         context.Check(peer);
         if (context.Settings.Secret is { } secret)
         {
-            await SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer)))).ConfigureAwait(false);
+            await SendAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByDialler(secret, own, peer))))
+                .ConfigureAwait(false);
             var proof = ControlCodec.ReadProof(await ReadAsync().ConfigureAwait(false));
             if (!CryptographicOperations.FixedTimeEquals(proof.Span, SharedSecretProof.ByListener(secret, own, peer)))
             {
@@ -143,30 +155,48 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     }
 
     private async Task<ReadOnlyMemory<byte>> ReadAsync() =>
-        await Replies.MoveNext(CancellationToken.None).ConfigureAwait(false) ? Replies.Current.Bytes : throw new RpcException(Status.DefaultSuccess);
+        await Replies.MoveNext(CancellationToken.None).ConfigureAwait(false)
+            ? Replies.Current.Bytes
+            : throw new RpcException(Status.DefaultSuccess);
 
-    private PeerFault ToFault(Exception exception) => exception switch
-    {
-        _ when IsSelf => new PeerFault(FaultKind.Self, $"{address} is this node itself."),
-        _ when Find<PeerFaultException>(exception) is { } known => known.Fault,
-        ProtocolViolationException violation => new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"),
-        _ when context.Closing.IsCancellationRequested => PeerConnection.Closing,
-        _ when _lifetime.IsCancellationRequested => new PeerFault(
-            FaultKind.TimedOut, $"{address} did not complete the handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s."),
-        RpcException { Status.DebugException: null } end => ToFault(end.Status),
-        _ when Find<SocketException>(exception) is { SocketErrorCode: SocketError.ConnectionRefused } => new PeerFault(
-            FaultKind.NotListening, $"{address} refuses connections: nothing listens there."),
-        _ when _socket is { HasHeard: false } => new PeerFault(
-            FaultKind.Unreachable,
-            $"{address} closed the connection without a word: it is closing, has too many connections, or expects TLS (Cluster.Tls)."),
-        _ when _tls is { IsAccepted: false } => new PeerFault(
-            FaultKind.Refused, $"{address} closed the connection after TLS was agreed on. If it does not take this node's certificate, its log says why."),
-        _ when Find<HttpRequestException>(exception) is { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } http =>
-            new PeerFault(FaultKind.Unreachable, $"{address} cannot be reached: {http.InnerException?.Message ?? http.Message}."),
-        _ when Find<SocketException>(exception) is { } socket => new PeerFault(FaultKind.Unreachable, $"{address} cannot be reached: {socket.Message}"),
-        _ => new PeerFault(
-            FaultKind.Refused, $"{address} does not speak the protocol of a DistCache node: {((exception as RpcException)?.Status.DebugException ?? exception).Message}"),
-    };
+    private PeerFault ToFault(Exception exception) =>
+        exception switch
+        {
+            _ when IsSelf => new PeerFault(FaultKind.Self, $"{address} is this node itself."),
+            _ when Find<PeerFaultException>(exception) is { } known => known.Fault,
+            ProtocolViolationException violation => new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"),
+            _ when context.Closing.IsCancellationRequested => PeerConnection.Closing,
+            _ when _lifetime.IsCancellationRequested => new PeerFault(
+                FaultKind.TimedOut,
+                $"{address} did not complete the handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s."
+            ),
+            RpcException { Status.DebugException: null } end => ToFault(end.Status),
+            _ when Find<SocketException>(exception) is { SocketErrorCode: SocketError.ConnectionRefused } => new PeerFault(
+                FaultKind.NotListening,
+                $"{address} refuses connections: nothing listens there."
+            ),
+            _ when _socket is { HasHeard: false } => new PeerFault(
+                FaultKind.Unreachable,
+                $"{address} closed the connection without a word: it is closing, has too many connections, or expects TLS (Cluster.Tls)."
+            ),
+            _ when _tls is { IsAccepted: false } => new PeerFault(
+                FaultKind.Refused,
+                $"{address} closed the connection after TLS was agreed on. If it does not take this node's certificate, its log says why."
+            ),
+            _ when Find<HttpRequestException>(exception)
+                    is { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } http => new PeerFault(
+                FaultKind.Unreachable,
+                $"{address} cannot be reached: {http.InnerException?.Message ?? http.Message}."
+            ),
+            _ when Find<SocketException>(exception) is { } socket => new PeerFault(
+                FaultKind.Unreachable,
+                $"{address} cannot be reached: {socket.Message}"
+            ),
+            _ => new PeerFault(
+                FaultKind.Refused,
+                $"{address} does not speak the protocol of a DistCache node: {((exception as RpcException)?.Status.DebugException ?? exception).Message}"
+            ),
+        };
 
     private static T? Find<T>(Exception? exception)
         where T : Exception
@@ -197,7 +227,9 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         // The client would keep the connection for the next request to the same host.
         _lifetime.Token.UnsafeRegister(static stream => ((Stream)stream!).Dispose(), _socket);
         context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
-        return context.Settings.Tls is { } tls ? _tls = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false) : _socket;
+        return context.Settings.Tls is { } tls
+            ? _tls = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false)
+            : _socket;
     }
 
     /// <summary>Between gRPC and HTTP: leads the request to this dial, and its bytes through a <see cref="RequestStream"/>.</summary>
@@ -208,7 +240,9 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             request.Options.Set(Key, connector);
             request.Headers.Host = AuthorityOf(address);
             request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
-            request.Content = new RequestContent(request.Content!, stream => connector._requests = new RequestStream(stream, () => connector._socket!.Writes));
+            request.Content = new RequestContent(request.Content!, stream =>
+                connector._requests = new RequestStream(stream, () => connector._socket!.Writes)
+            );
             var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
             connector._replies = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
             return response;

@@ -145,12 +145,18 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     {
         if (sendOnBulk is null)
         {
-            completions.Fail(call, new PeerFault(FaultKind.Failed, $"The request is longer than {TransportLimits.MaximumMessageBytes} bytes."));
+            completions.Fail(
+                call,
+                new PeerFault(FaultKind.Failed, $"The request is longer than {TransportLimits.MaximumMessageBytes} bytes.")
+            );
             return;
         }
 
         // In as much more time as the longest takes. Not here: if there is no connection, the caller continues at once.
-        call.Deadline += Math.Min((long)(PeerLimits.TimeForLargeReply.TotalSeconds * time.TimestampFrequency), long.MaxValue - call.Deadline);
+        call.Deadline += Math.Min(
+            (long)(PeerLimits.TimeForLargeReply.TotalSeconds * time.TimestampFrequency),
+            long.MaxValue - call.Deadline
+        );
         call.OnFollows();
         ThreadPool.UnsafeQueueUserWorkItem(sendOnBulk, call, preferLocal: false);
     }
@@ -159,25 +165,27 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     /// About what the request weighs among those in flight: its key and value. Each request that can be large must be here, or the peer
     /// closes the stream when several exceed its limit together.
     /// </summary>
-    internal static int WeightOf(PeerRequest request) => request switch
-    {
-        WriteRequest write => write.Key.Length + write.Value.Length,
-        ReplicateRequest replicate => replicate.Entry.Key.Length + replicate.Entry.Value.Length,
-        CompareAndSetRequest set => set.Key.Length + set.Value.Length,
-        ChangeCopyRequest copy => copy.Entry.Key.Length + copy.Entry.Value.Length,
-        PublishRequest publish => publish.ChannelName.Length + publish.Message.Length,
-        _ => 0,
-    };
+    internal static int WeightOf(PeerRequest request) =>
+        request switch
+        {
+            WriteRequest write => write.Key.Length + write.Value.Length,
+            ReplicateRequest replicate => replicate.Entry.Key.Length + replicate.Entry.Value.Length,
+            CompareAndSetRequest set => set.Key.Length + set.Value.Length,
+            ChangeCopyRequest copy => copy.Entry.Key.Length + copy.Entry.Value.Length,
+            PublishRequest publish => publish.ChannelName.Length + publish.Message.Length,
+            _ => 0,
+        };
 
     /// <summary>One request that is larger than the limit goes alone.</summary>
     private bool HasRoomLocked(PeerCall call) =>
-        _requestsInFlight == 0 || (_requestsInFlight < TransportLimits.RequestsInFlight && _bytesInFlight + WeightOf(call.Request) <= TransportLimits.BytesInFlight);
+        _requestsInFlight == 0
+        || (
+            _requestsInFlight < TransportLimits.RequestsInFlight && _bytesInFlight + WeightOf(call.Request) <= TransportLimits.BytesInFlight
+        );
 
     private void AddLocked(PeerCall call)
     {
-        while (!_calls.TryAdd(call.Id = ++_lastId, call))
-        {
-        }
+        while (!_calls.TryAdd(call.Id = ++_lastId, call)) { }
 
         if (call.Deadline < _ringsAt)
         {
@@ -235,7 +243,12 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             _ringsAt = long.MaxValue;
             if (_calls.Count > 0)
             {
-                RingAtLocked(Math.Max(_calls.Values.Min(static call => call.Deadline), now + (long)(Resolution.TotalSeconds * time.TimestampFrequency)));
+                RingAtLocked(
+                    Math.Max(
+                        _calls.Values.Min(static call => call.Deadline),
+                        now + (long)(Resolution.TotalSeconds * time.TimestampFrequency)
+                    )
+                );
             }
         }
 
@@ -244,7 +257,9 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             onTimeout();
         }
 
-        late.ForEach(call => completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut));
+        late.ForEach(call =>
+            completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut)
+        );
         Flush();
     }
 

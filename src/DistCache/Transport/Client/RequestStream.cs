@@ -15,10 +15,14 @@ internal sealed class RequestContent : HttpContent
         Headers.ContentType = inner.Headers.ContentType;
     }
 
-    protected override Task SerializeToStreamAsync(Stream stream, System.Net.TransportContext? context) => _inner.CopyToAsync(_wrap(stream), context);
+    protected override Task SerializeToStreamAsync(Stream stream, System.Net.TransportContext? context) =>
+        _inner.CopyToAsync(_wrap(stream), context);
 
-    protected override Task SerializeToStreamAsync(Stream stream, System.Net.TransportContext? context, CancellationToken cancellationToken) =>
-        _inner.CopyToAsync(_wrap(stream), context, cancellationToken);
+    protected override Task SerializeToStreamAsync(
+        Stream stream,
+        System.Net.TransportContext? context,
+        CancellationToken cancellationToken
+    ) => _inner.CopyToAsync(_wrap(stream), context, cancellationToken);
 
     protected override bool TryComputeLength(out long length) => (length = -1) >= 0;
 }
@@ -82,14 +86,11 @@ internal sealed class RequestStream(Stream stream, Func<long> socketWrites) : Me
             return MemoryMarshal.AsMemory(_bytes).Span;
         }
 
-        public override MemoryHandle Pin(int elementIndex = 0) => throw new NotSupportedException("These bytes are copied, not sent from where they are.");
+        public override MemoryHandle Pin(int elementIndex = 0) =>
+            throw new NotSupportedException("These bytes are copied, not sent from where they are.");
 
-        public override void Unpin()
-        {
-        }
+        public override void Unpin() { }
 
-        protected override void Dispose(bool disposing)
-        {
-        }
+        protected override void Dispose(bool disposing) { }
     }
 }

@@ -33,7 +33,9 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
             lock (_lock)
             {
                 var silent = time.GetElapsedTime(_silentSince);
-                return !IsAliveLocked() && silent >= TransportLimits.LastLook && silent <= TransportLimits.KeepAliveDelay + TransportLimits.KeepAliveTimeout;
+                return !IsAliveLocked()
+                    && silent >= TransportLimits.LastLook
+                    && silent <= TransportLimits.KeepAliveDelay + TransportLimits.KeepAliveTimeout;
             }
         }
     }
@@ -88,7 +90,8 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
     }
 
     /// <summary>Heard; or it took more than its window holds, as a peer does to which large values go, and which has nothing to say to them yet.</summary>
-    private bool IsAliveLocked() => _silentSince <= Volatile.Read(ref _heardAt) || sentBytes() - _sentThen > TransportLimits.ServerWindowBytes;
+    private bool IsAliveLocked() =>
+        _silentSince <= Volatile.Read(ref _heardAt) || sentBytes() - _sentThen > TransportLimits.ServerWindowBytes;
 
     private void LookLaterLocked(long now)
     {
@@ -96,7 +99,12 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
         _lookingSince = now;
         using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
         {
-            _timer ??= time.CreateTimer(static silence => ((StallDetector)silence!).Look(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _timer ??= time.CreateTimer(
+                static silence => ((StallDetector)silence!).Look(),
+                this,
+                Timeout.InfiniteTimeSpan,
+                Timeout.InfiniteTimeSpan
+            );
         }
 
         _timer.Change(TransportLimits.LastLook, Timeout.InfiniteTimeSpan);

@@ -30,9 +30,12 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
     public MessageHead ReadHead()
     {
         _left = _reader.ReadArrayHeader();
-        return _head = _left >= MessageHead.Elements
-            ? new MessageHead((MessageKind)ReadUInt32(), ReadUInt32(), ReadUInt64(), (int)_left)
-            : throw ProtocolViolationException.Malformed($"An array of {_left} elements, where at least {MessageHead.Elements} are expected.");
+        return _head =
+            _left >= MessageHead.Elements
+                ? new MessageHead((MessageKind)ReadUInt32(), ReadUInt32(), ReadUInt64(), (int)_left)
+                : throw ProtocolViolationException.Malformed(
+                    $"An array of {_left} elements, where at least {MessageHead.Elements} are expected."
+                );
     }
 
     /// <summary>An array inside a message. What a newer peer has added behind the known fields is skipped.</summary>
@@ -61,7 +64,10 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
     public IReadOnlyList<T> ReadList<T>(ReadElement<T> read, int maximum = int.MaxValue)
     {
         var count = Next().ReadArrayHeader();
-        _left += count <= maximum ? count : throw ProtocolViolationException.Malformed($"A list of {count} elements, where at most {maximum} are allowed.");
+        _left +=
+            count <= maximum
+                ? count
+                : throw ProtocolViolationException.Malformed($"A list of {count} elements, where at most {maximum} are allowed.");
 
         // Without a capacity: what is announced costs nothing before it has come.
         List<T>? list = null;
@@ -90,21 +96,24 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
 
     /// <summary>One of the values from 0 to <paramref name="last"/>, of an enum of bytes or of ints.</summary>
     public T ReadEnum<T>(T last)
-        where T : struct, Enum => Unsafe.SizeOf<T>() == 1
-        ? Unsafe.BitCast<byte, T>((byte)ReadUpTo(Unsafe.BitCast<T, byte>(last)))
-        : Unsafe.BitCast<uint, T>((uint)ReadUpTo(Unsafe.BitCast<T, uint>(last)));
+        where T : struct, Enum =>
+        Unsafe.SizeOf<T>() == 1
+            ? Unsafe.BitCast<byte, T>((byte)ReadUpTo(Unsafe.BitCast<T, byte>(last)))
+            : Unsafe.BitCast<uint, T>((uint)ReadUpTo(Unsafe.BitCast<T, uint>(last)));
 
     /// <summary>A part of the message itself, not a copy.</summary>
     public ReadOnlyMemory<byte> ReadBytes(int maximum)
     {
         // The package takes text for bytes, too.
-        var bytes = Next().NextMessagePackType == MessagePackType.Binary ? _reader.ReadBytes()!.Value.First : throw NoBytes(_reader.NextCode);
+        var bytes =
+            Next().NextMessagePackType == MessagePackType.Binary ? _reader.ReadBytes()!.Value.First : throw NoBytes(_reader.NextCode);
         return bytes.Length <= maximum ? bytes : throw TooLong(bytes.Length, maximum);
     }
 
-    public ReadOnlySpan<byte> ReadExactly(int length, string what) => ReadBytes(int.MaxValue).Span is var read && read.Length == length
-        ? read
-        : throw ProtocolViolationException.Malformed($"{what} of {read.Length} bytes, where {length} are expected.");
+    public ReadOnlySpan<byte> ReadExactly(int length, string what) =>
+        ReadBytes(int.MaxValue).Span is var read && read.Length == length
+            ? read
+            : throw ProtocolViolationException.Malformed($"{what} of {read.Length} bytes, where {length} are expected.");
 
     public string ReadText(int maximumBytes) =>
         !Next().TryReadStringSpan(out var text) ? throw ProtocolViolationException.Malformed("Nil, where text is expected.")
@@ -150,11 +159,16 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
 
     // Apart, so that the methods above are short enough to be inlined.
     private static ProtocolViolationException TooFew(MessageHead head) =>
-        ProtocolViolationException.Malformed($"A message of kind {(uint)head.Kind} with {head.Fields} fields, where more are expected, in it or in one of its arrays.");
+        ProtocolViolationException.Malformed(
+            $"A message of kind {(uint)head.Kind} with {head.Fields} fields, where more are expected, in it or in one of its arrays."
+        );
 
-    private static ProtocolViolationException TooLarge(ulong value, ulong maximum) => ProtocolViolationException.Malformed($"The integer {value}, where at most {maximum} is allowed.");
+    private static ProtocolViolationException TooLarge(ulong value, ulong maximum) =>
+        ProtocolViolationException.Malformed($"The integer {value}, where at most {maximum} is allowed.");
 
-    private static ProtocolViolationException TooLong(int length, int maximum) => ProtocolViolationException.Malformed($"{length} bytes, where at most {maximum} are allowed.");
+    private static ProtocolViolationException TooLong(int length, int maximum) =>
+        ProtocolViolationException.Malformed($"{length} bytes, where at most {maximum} are allowed.");
 
-    private static ProtocolViolationException NoBytes(byte code) => ProtocolViolationException.Malformed($"The byte 0x{code:X2}, where bytes are expected.");
+    private static ProtocolViolationException NoBytes(byte code) =>
+        ProtocolViolationException.Malformed($"The byte 0x{code:X2}, where bytes are expected.");
 }

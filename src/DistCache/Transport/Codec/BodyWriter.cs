@@ -87,7 +87,17 @@ internal ref struct BodyWriter
         }
 
         // The package's own header would take room for the value.
-        Next().WriteRaw((byte[])[MessagePackCode.Bin32, (byte)(value.Length >> 24), (byte)(value.Length >> 16), (byte)(value.Length >> 8), (byte)value.Length]);
+        Next()
+            .WriteRaw(
+                (byte[])
+                    [
+                        MessagePackCode.Bin32,
+                        (byte)(value.Length >> 24),
+                        (byte)(value.Length >> 16),
+                        (byte)(value.Length >> 8),
+                        (byte)value.Length,
+                    ]
+            );
         _writer.Flush();
         (_buffer.LeftOut, _buffer.ValueAt) = (value, _buffer.Length);
         return ref this;

@@ -13,38 +13,66 @@ internal static class ControlCodec
     public static Chunk ReadChunk(ref BodyReader reader) =>
         new((int)reader.ReadUpTo(TransportLimits.MaximumMessageBytes), reader.ReadInt32(), reader.ReadBytes(PeerLimits.ChunkBytes));
 
-    public static byte[] Write(Hello hello) => new BodyWriter(new MessageBuffer(), MessageKind.Hello, 0, hello.Clock)
-        .Write(hello.Protocol).Write(hello.Cluster).Write(hello.Identity.Name.ToString()).Write(hello.Identity.Incarnation)
-        .Write(hello.Nonce.Span).Write((int)hello.Channel).Write(hello.HasSecret)
-        .Write((ulong)hello.Features).Write(hello.Application).List(hello.SeedHashes, static (ref writer, hash) => writer.Write(hash)).End().ToArray();
+    public static byte[] Write(Hello hello) =>
+        new BodyWriter(new MessageBuffer(), MessageKind.Hello, 0, hello.Clock)
+            .Write(hello.Protocol)
+            .Write(hello.Cluster)
+            .Write(hello.Identity.Name.ToString())
+            .Write(hello.Identity.Incarnation)
+            .Write(hello.Nonce.Span)
+            .Write((int)hello.Channel)
+            .Write(hello.HasSecret)
+            .Write((ulong)hello.Features)
+            .Write(hello.Application)
+            .List(hello.SeedHashes, static (ref writer, hash) => writer.Write(hash))
+            .End()
+            .ToArray();
 
     /// <summary>The protocol is judged before the fields after it are read: another version may have others there.</summary>
     public static Hello ReadHello(ReadOnlyMemory<byte> message) => ReadWhole(message, static (ref reader) =>
-    {
-        var head = reader.ReadHead();
-        var protocol = head.Kind == MessageKind.Hello
-            ? reader.ReadUInt32()
-            : throw ProtocolViolationException.Malformed($"The first message is of kind {(uint)head.Kind} with {head.Fields} fields, where Hello (1) is expected.");
-        if (protocol != TransportLimits.ProtocolVersion)
         {
-            throw ProtocolViolationException.Mismatch("protocol", $"The protocol version {protocol}, where {TransportLimits.ProtocolVersion} is spoken.");
-        }
+            var head = reader.ReadHead();
+            var protocol =
+                head.Kind == MessageKind.Hello
+                    ? reader.ReadUInt32()
+                    : throw ProtocolViolationException.Malformed(
+                        $"The first message is of kind {(uint)head.Kind} with {head.Fields} fields, where Hello (1) is expected."
+                    );
+            if (protocol != TransportLimits.ProtocolVersion)
+            {
+                throw ProtocolViolationException.Mismatch(
+                    "protocol",
+                    $"The protocol version {protocol}, where {TransportLimits.ProtocolVersion} is spoken."
+                );
+            }
 
-        return new Hello(protocol, reader.ReadText(TransportLimits.ClusterNameBytes), new NodeIdentity(reader.ReadNodeName(), reader.ReadInt64()),
-            reader.ReadExactly(Hello.NonceBytes, "A nonce").ToArray(), head.Clock, reader.ReadEnum(PeerChannel.Bulk), reader.ReadBoolean())
-        {
-            Features = reader.HasMore ? (PeerFeatures)reader.ReadUInt64() : PeerFeatures.None,
-            Application = reader.HasMore ? reader.ReadText(TransportLimits.ApplicationNameBytes) : "",
-            SeedHashes = reader.HasMore ? reader.ReadList(static (ref hashes) => hashes.ReadUInt64(), MaximumSeedHashes) : [],
-        };
-    });
+            return new Hello(
+                protocol,
+                reader.ReadText(TransportLimits.ClusterNameBytes),
+                new NodeIdentity(reader.ReadNodeName(), reader.ReadInt64()),
+                reader.ReadExactly(Hello.NonceBytes, "A nonce").ToArray(),
+                head.Clock,
+                reader.ReadEnum(PeerChannel.Bulk),
+                reader.ReadBoolean()
+            )
+            {
+                Features = reader.HasMore ? (PeerFeatures)reader.ReadUInt64() : PeerFeatures.None,
+                Application = reader.HasMore ? reader.ReadText(TransportLimits.ApplicationNameBytes) : "",
+                SeedHashes = reader.HasMore ? reader.ReadList(static (ref hashes) => hashes.ReadUInt64(), MaximumSeedHashes) : [],
+            };
+        });
 
-    public static byte[] WriteProof(ulong clock, byte[] proof) => new BodyWriter(new MessageBuffer(), MessageKind.Proof, 0, clock).Write(proof).End().ToArray();
+    public static byte[] WriteProof(ulong clock, byte[] proof) =>
+        new BodyWriter(new MessageBuffer(), MessageKind.Proof, 0, clock).Write(proof).End().ToArray();
 
-    public static ReadOnlyMemory<byte> ReadProof(ReadOnlyMemory<byte> message) => ReadWhole(message, static (ref reader) =>
-        reader.ReadHead().Kind is var kind && kind == MessageKind.Proof
-            ? reader.ReadBytes(SharedSecretProof.Bytes)
-            : throw ProtocolViolationException.WrongSecret($"A message of kind {(uint)kind}, where the proof of the shared secret (3) is expected."));
+    public static ReadOnlyMemory<byte> ReadProof(ReadOnlyMemory<byte> message) =>
+        ReadWhole(message, static (ref reader) =>
+            reader.ReadHead().Kind is var kind && kind == MessageKind.Proof
+                ? reader.ReadBytes(SharedSecretProof.Bytes)
+                : throw ProtocolViolationException.WrongSecret(
+                    $"A message of kind {(uint)kind}, where the proof of the shared secret (3) is expected."
+                )
+        );
 
     private static T ReadWhole<T>(ReadOnlyMemory<byte> message, ReadElement<T> read)
     {

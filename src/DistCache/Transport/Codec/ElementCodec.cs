@@ -13,34 +13,53 @@ internal static class ElementCodec
     public static ReadOnlyMemory<byte> ReadValue(this ref BodyReader reader) => reader.ReadBytes(TransportLimits.MaximumValueBytes);
 
     /// <summary>[clock, origin]</summary>
-    public static ref BodyWriter Write(this ref BodyWriter writer, EntryVersion version) => ref writer.Array(2).Write(version.Clock).Write(version.Origin);
+    public static ref BodyWriter Write(this ref BodyWriter writer, EntryVersion version) =>
+        ref writer.Array(2).Write(version.Clock).Write(version.Origin);
 
     public static EntryVersion ReadVersion(this ref BodyReader reader) =>
         reader.ReadArray(static (ref fields) => new EntryVersion(fields.ReadUInt64(), fields.ReadUInt32()));
 
     /// <summary>[absolute or nil, window, idle], in milliseconds</summary>
     public static ref BodyWriter Write(this ref BodyWriter writer, RemainingTime remaining) =>
-        ref writer.Array(3).OrNil(remaining.Absolute == Expiration.Never ? null : remaining.Absolute).Write(remaining.Window).Write(remaining.Idle);
+        ref writer
+            .Array(3)
+            .OrNil(remaining.Absolute == Expiration.Never ? null : remaining.Absolute)
+            .Write(remaining.Window)
+            .Write(remaining.Idle);
 
     public static RemainingTime ReadRemaining(this ref BodyReader reader) =>
-        reader.ReadArray(static (ref fields) => new RemainingTime(fields.ReadInt64OrNil() ?? Expiration.Never, fields.ReadInt64(), fields.ReadInt64()));
+        reader.ReadArray(
+            static (ref fields) => new RemainingTime(fields.ReadInt64OrNil() ?? Expiration.Never, fields.ReadInt64(), fields.ReadInt64())
+        );
 
     /// <summary>[key, version, remaining, flags, value]</summary>
     public static ref BodyWriter Write(this ref BodyWriter writer, EntryRecord entry) =>
         ref writer.Array(5).Write(entry.Key.Span).Write(entry.Version).Write(entry.Remaining).Write((int)entry.Flags).Value(entry.Value);
 
-    public static EntryRecord ReadEntry(this ref BodyReader reader) => reader.ReadArray(static (ref fields) => new EntryRecord(
-        fields.ReadKey(), fields.ReadVersion(), fields.ReadRemaining(), (EntryFlags)fields.ReadUpTo(byte.MaxValue), fields.ReadValue()));
+    public static EntryRecord ReadEntry(this ref BodyReader reader) =>
+        reader.ReadArray(
+            static (ref fields) =>
+                new EntryRecord(
+                    fields.ReadKey(),
+                    fields.ReadVersion(),
+                    fields.ReadRemaining(),
+                    (EntryFlags)fields.ReadUpTo(byte.MaxValue),
+                    fields.ReadValue()
+                )
+        );
 
     /// <summary>[[prefix, version], …]</summary>
     public static ref BodyWriter Write(this ref BodyWriter writer, IReadOnlyList<PrefixClear> clears) =>
         ref writer.List(clears, static (ref writer, clear) => writer.Array(2).Write(clear.Prefix.Span).Write(clear.Version));
 
     public static IReadOnlyList<PrefixClear> ReadClears(this ref BodyReader reader) =>
-        reader.ReadList(static (ref reader) => reader.ReadArray(static (ref fields) => new PrefixClear(fields.ReadKey(), fields.ReadVersion())));
+        reader.ReadList(
+            static (ref reader) => reader.ReadArray(static (ref fields) => new PrefixClear(fields.ReadKey(), fields.ReadVersion()))
+        );
 
     /// <summary>Reasons are for logs: ours are short, a longer one is cut.</summary>
-    public static ref BodyWriter Reason(this ref BodyWriter writer, string reason) => ref writer.Write(reason[..Math.Min(reason.Length, TransportLimits.ReasonBytes / 4)]);
+    public static ref BodyWriter Reason(this ref BodyWriter writer, string reason) =>
+        ref writer.Write(reason[..Math.Min(reason.Length, TransportLimits.ReasonBytes / 4)]);
 
     public static string ReadReason(this ref BodyReader reader) => LogSanitizer.Clean(reader.ReadText(TransportLimits.ReasonBytes));
 
@@ -51,38 +70,60 @@ internal static class ElementCodec
     public static NodeIdentity ReadIdentity(this ref BodyReader reader) =>
         reader.ReadArray(static (ref fields) => new NodeIdentity(fields.ReadNodeName(), fields.ReadInt64()));
 
-    public static NodeName ReadNodeName(this ref BodyReader reader) => ReadNodeNameOrNone(ref reader) is { } name && name != default
-        ? name
-        : throw ProtocolViolationException.Malformed("An empty node name.");
+    public static NodeName ReadNodeName(this ref BodyReader reader) =>
+        ReadNodeNameOrNone(ref reader) is { } name && name != default
+            ? name
+            : throw ProtocolViolationException.Malformed("An empty node name.");
 
     /// <summary>[host, port]</summary>
-    public static ref BodyWriter Write(this ref BodyWriter writer, PeerAddress address) => ref writer.Array(2).Write(address.Host).Write(address.Port);
+    public static ref BodyWriter Write(this ref BodyWriter writer, PeerAddress address) =>
+        ref writer.Array(2).Write(address.Host).Write(address.Port);
 
     public static PeerAddress ReadAddress(this ref BodyReader reader)
     {
-        var address = reader.ReadArray(static (ref fields) => new PeerAddress(fields.ReadText(PeerAddress.MaximumHostLength), (int)fields.ReadUpTo(ushort.MaxValue)));
+        var address = reader.ReadArray(
+            static (ref fields) => new PeerAddress(fields.ReadText(PeerAddress.MaximumHostLength), (int)fields.ReadUpTo(ushort.MaxValue))
+        );
         return PeerAddress.TryParse(address.ToString(), out _)
             ? address
             : throw ProtocolViolationException.Malformed("An address whose host is not a host name or IP address.");
     }
 
     /// <summary>[[identity, refutation, state, address, zone, replica count, accuser, unsettled ms, waited ms], …]</summary>
-    public static ref BodyWriter Write(this ref BodyWriter writer, IReadOnlyList<MemberRecord> members) => ref writer.List(members, static (ref writer, member) =>
-        writer.Array(9).Write(member.Identity).Write(member.Refutation).Write((int)member.State).Write(member.Address).Write(member.Zone)
-            .Write(member.ReplicaCount).Write(member.Accuser.ToString()).Write(member.UnsettledMilliseconds).Write(member.WaitedMilliseconds));
+    public static ref BodyWriter Write(this ref BodyWriter writer, IReadOnlyList<MemberRecord> members) =>
+        ref writer.List(members, static (ref writer, member) =>
+            writer
+                .Array(9)
+                .Write(member.Identity)
+                .Write(member.Refutation)
+                .Write((int)member.State)
+                .Write(member.Address)
+                .Write(member.Zone)
+                .Write(member.ReplicaCount)
+                .Write(member.Accuser.ToString())
+                .Write(member.UnsettledMilliseconds)
+                .Write(member.WaitedMilliseconds)
+        );
 
-    public static IReadOnlyList<MemberRecord> ReadMembers(this ref BodyReader reader) => reader.ReadList(
-        static (ref reader) => reader.ReadArray(static (ref fields) => new MemberRecord(
-            fields.ReadIdentity(),
-            fields.ReadUInt32(),
-            fields.ReadEnum(MemberState.Left),
-            fields.ReadAddress(),
-            fields.ReadText(MaximumZoneBytes),
-            (int)fields.ReadUpTo(byte.MaxValue),
-            ReadNodeNameOrNone(ref fields),
-            fields.ReadInt32(),
-            fields.HasMore ? fields.ReadInt32() : 0)),
-        TransportLimits.MemberRecords);
+    public static IReadOnlyList<MemberRecord> ReadMembers(this ref BodyReader reader) =>
+        reader.ReadList(
+            static (ref reader) =>
+                reader.ReadArray(
+                    static (ref fields) =>
+                        new MemberRecord(
+                            fields.ReadIdentity(),
+                            fields.ReadUInt32(),
+                            fields.ReadEnum(MemberState.Left),
+                            fields.ReadAddress(),
+                            fields.ReadText(MaximumZoneBytes),
+                            (int)fields.ReadUpTo(byte.MaxValue),
+                            ReadNodeNameOrNone(ref fields),
+                            fields.ReadInt32(),
+                            fields.HasMore ? fields.ReadInt32() : 0
+                        )
+                ),
+            TransportLimits.MemberRecords
+        );
 
     public static ref BodyWriter Write(this ref BodyWriter writer, SlotSet slots)
     {
@@ -91,7 +132,8 @@ internal static class ElementCodec
         return ref writer.Write(bitmap);
     }
 
-    public static SlotSet ReadSlots(this ref BodyReader reader) => SlotSet.FromBitmap(reader.ReadExactly(SlotSet.ByteCount, "A slot bitmap"));
+    public static SlotSet ReadSlots(this ref BodyReader reader) =>
+        SlotSet.FromBitmap(reader.ReadExactly(SlotSet.ByteCount, "A slot bitmap"));
 
     private static NodeName ReadNodeNameOrNone(ref BodyReader reader)
     {

@@ -39,7 +39,11 @@ internal sealed class MessageBuffer(bool leavesOutValue = false) : IBufferWriter
     {
         if (_bytes.Length - Length < Math.Max(sizeHint, 1))
         {
-            _bytes = Grow(_bytes, Length, (int)Math.Clamp(_bytes.Length * 2L, Math.Max(checked(Length + sizeHint), SmallestCapacity), Array.MaxLength));
+            _bytes = Grow(
+                _bytes,
+                Length,
+                (int)Math.Clamp(_bytes.Length * 2L, Math.Max(checked(Length + sizeHint), SmallestCapacity), Array.MaxLength)
+            );
         }
 
         return _bytes.AsMemory(Length);

@@ -31,7 +31,8 @@ internal static class MessageCodec
     /// <summary>The kind that answers a request, if it is not a fault.</summary>
     public static MessageKind ReplyTo(PeerRequest request) => FormatOf(request).Reply;
 
-    private static MessageFormat FormatOf(object message) => ByType.TryGetValue(message.GetType(), out var format)
-        ? format
-        : throw new ArgumentException($"{message.GetType().Name} has no form on the wire.", nameof(message));
+    private static MessageFormat FormatOf(object message) =>
+        ByType.TryGetValue(message.GetType(), out var format)
+            ? format
+            : throw new ArgumentException($"{message.GetType().Name} has no form on the wire.", nameof(message));
 }

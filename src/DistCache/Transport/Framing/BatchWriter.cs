@@ -15,10 +15,18 @@ namespace DistCache.Transport;
 /// <param name="features">What the receiver takes: a node of the first release takes each message by itself.</param>
 /// <param name="throttle">Of long messages.</param>
 /// <param name="onSent">Something was sent, or the stream is over.</param>
-internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFeatures features, BulkThrottle throttle, Action? onSent = null)
+internal sealed class BatchWriter(
+    PeerChannel channel,
+    HybridClock clock,
+    PeerFeatures features,
+    BulkThrottle throttle,
+    Action? onSent = null
+)
 {
     private readonly Lock _lock = new();
-    private readonly Channel<bool> _work = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { AllowSynchronousContinuations = true });
+    private readonly Channel<bool> _work = Channel.CreateBounded<bool>(
+        new BoundedChannelOptions(1) { AllowSynchronousContinuations = true }
+    );
     private readonly List<LongMessage> _long = [];
     private readonly int _batchBytes = features.HasFlag(PeerFeatures.Batches) ? TransportLimits.BatchBytes : 0;
     private Gathered _gathering = new();
@@ -144,7 +152,8 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
             {
                 for (var (i, start) = (0, 0); i < _sending.Ends.Count; start = _sending.Ends[i++])
                 {
-                    await send(new Batch(_sending.Bytes.Written[start.._sending.Ends[i]]), i + 1 < _sending.Ends.Count).ConfigureAwait(false);
+                    await send(new Batch(_sending.Bytes.Written[start.._sending.Ends[i]]), i + 1 < _sending.Ends.Count)
+                        .ConfigureAwait(false);
                 }
 
                 Volatile.Write(ref _sentBytes, _sentBytes + _sending.Bytes.Length);
@@ -156,8 +165,7 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
                     await throttle.RestAsync().ConfigureAwait(false);
                 }
             }
-        }
-        while (await _work.Reader.WaitToReadAsync().ConfigureAwait(false));
+        } while (await _work.Reader.WaitToReadAsync().ConfigureAwait(false));
     }
 
     /// <summary>Takes all that has gathered, with the next part of the long message whose turn it is.</summary>
@@ -169,7 +177,7 @@ internal sealed class BatchWriter(PeerChannel channel, HybridClock clock, PeerFe
             isCut = false;
             if (_long is [var message, ..])
             {
-                for (var end = Math.Min(message.Length, message.Sent + throttle.ChunkBytes); message.Sent < end;)
+                for (var end = Math.Min(message.Length, message.Sent + throttle.ChunkBytes); message.Sent < end; )
                 {
                     ControlCodec.Write(_gathering.Bytes, message.Id, clock.Current, message.Take(end - message.Sent));
                     _gathering.Add(_gathering.Bytes, _batchBytes);

@@ -27,14 +27,17 @@ internal sealed class ChunkAssembler
         var charged = _chargedBytes + Math.Max(wholeBytes, SmallestCharge);
         if (charged > MaximumBytes)
         {
-            throw ProtocolViolationException.OverLimit($"Chunked messages of {charged} bytes at once, where at most {MaximumBytes} are allowed.");
+            throw ProtocolViolationException.OverLimit(
+                $"Chunked messages of {charged} bytes at once, where at most {MaximumBytes} are allowed."
+            );
         }
 
         var end = filled + chunk.Part.Length;
         if (chunk.WholeBytes != wholeBytes || chunk.Offset != filled || chunk.Part.IsEmpty || end > wholeBytes)
         {
             throw ProtocolViolationException.Malformed(
-                $"A chunk of {chunk.Part.Length} bytes at {chunk.Offset} of {chunk.WholeBytes}, where one at {filled} of {wholeBytes} is expected.");
+                $"A chunk of {chunk.Part.Length} bytes at {chunk.Offset} of {chunk.WholeBytes}, where one at {filled} of {wholeBytes} is expected."
+            );
         }
 
         bytes = end <= bytes.Length ? bytes : MessageBuffer.Grow(bytes, filled, Math.Min(wholeBytes, Growth * end));

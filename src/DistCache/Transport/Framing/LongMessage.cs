@@ -17,7 +17,8 @@ internal sealed class LongMessage(uint id, MessageBuffer body, PeerReply? reply)
     /// <summary>The next bytes, from before the value, from the value, or from behind it.</summary>
     public Chunk Take(int maximumBytes)
     {
-        var rest = Sent < body.ValueAt ? body.Written[Sent..body.ValueAt]
+        var rest =
+            Sent < body.ValueAt ? body.Written[Sent..body.ValueAt]
             : Sent < body.ValueAt + body.LeftOut.Length ? body.LeftOut[(Sent - body.ValueAt)..]
             : body.Written[(Sent - body.LeftOut.Length)..];
         var chunk = new Chunk(Length, Sent, rest[..Math.Min(rest.Length, maximumBytes)]);

@@ -28,7 +28,9 @@ internal sealed class MessageReceiver(TransportContext context, Hello peer, Mess
 
         if (_rest.Length > TransportLimits.MessageBytes(peer.Channel))
         {
-            throw ProtocolViolationException.OverLimit($"A message of {_rest.Length} bytes, where at most {TransportLimits.MessageBytes(peer.Channel)} are allowed.");
+            throw ProtocolViolationException.OverLimit(
+                $"A message of {_rest.Length} bytes, where at most {TransportLimits.MessageBytes(peer.Channel)} are allowed."
+            );
         }
     }
 
@@ -49,7 +51,9 @@ internal sealed class MessageReceiver(TransportContext context, Hello peer, Mess
         {
             return peer.Features.HasFlag(PeerFeatures.Batches)
                 ? true
-                : throw ProtocolViolationException.Malformed($"{_rest.Length} bytes after the end of the message, from a peer that announced no batches.");
+                : throw ProtocolViolationException.Malformed(
+                    $"{_rest.Length} bytes after the end of the message, from a peer that announced no batches."
+                );
         }
 
         _batch.Dispose();

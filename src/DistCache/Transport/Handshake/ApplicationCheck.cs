@@ -23,13 +23,20 @@ internal static class ApplicationCheck
     /// <param name="peer">The peer's Hello, whose cluster has the same name.</param>
     public static Relation Compare(TransportSettings settings, Hello peer)
     {
-        if (settings.IsClusterNamed || settings.Application.Length == 0 || peer.Application.Length == 0 || settings.Application == peer.Application)
+        if (
+            settings.IsClusterNamed
+            || settings.Application.Length == 0
+            || peer.Application.Length == 0
+            || settings.Application == peer.Application
+        )
         {
             return Relation.Member;
         }
 
         // A node without seeds is found by others, who know what they look for.
         var seeds = settings.SeedHashes();
-        return seeds.Count == 0 || peer.SeedHashes.Count == 0 || seeds.Intersect(peer.SeedHashes).Any() ? Relation.Partner : Relation.Unrelated;
+        return seeds.Count == 0 || peer.SeedHashes.Count == 0 || seeds.Intersect(peer.SeedHashes).Any()
+            ? Relation.Partner
+            : Relation.Unrelated;
     }
 }

@@ -11,7 +11,14 @@ namespace DistCache.Transport;
 /// <param name="Channel">What the dialler wants the connection for; the listener repeats it.</param>
 /// <param name="HasSecret">A proof of the shared secret follows, and one is expected.</param>
 internal sealed record Hello(
-    uint Protocol, string Cluster, NodeIdentity Identity, ReadOnlyMemory<byte> Nonce, ulong Clock, PeerChannel Channel, bool HasSecret)
+    uint Protocol,
+    string Cluster,
+    NodeIdentity Identity,
+    ReadOnlyMemory<byte> Nonce,
+    ulong Clock,
+    PeerChannel Channel,
+    bool HasSecret
+)
 {
     public const int NonceBytes = 16;
 

@@ -14,7 +14,12 @@ internal static class ServerHandshake
     /// <summary>Gives the dialler's Hello once it is accepted.</summary>
     /// <exception cref="ProtocolViolationException">It is not.</exception>
     public static async Task<Hello> GreetAsync(
-        TransportContext context, UnauthenticatedConnection connection, IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, HttpContext http)
+        TransportContext context,
+        UnauthenticatedConnection connection,
+        IAsyncStreamReader<Batch> requests,
+        IServerStreamWriter<Batch> replies,
+        HttpContext http
+    )
     {
         using var either = CancellationTokenSource.CreateLinkedTokenSource(connection.Patience, http.RequestAborted, context.Closing.Token);
         try
@@ -44,13 +49,18 @@ internal static class ServerHandshake
             }
 
             await AcceptAsync(dialler).ConfigureAwait(false);
-            await replies.WriteAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByListener(secret, dialler, own)))).ConfigureAwait(false);
+            await replies
+                .WriteAsync(new Batch(ControlCodec.WriteProof(context.Clock.Current, SharedSecretProof.ByListener(secret, dialler, own))))
+                .ConfigureAwait(false);
             return dialler;
         }
         catch (OperationCanceledException) when (connection.Patience.IsCancellationRequested)
         {
             throw new ProtocolViolationException(
-                StatusCode.ResourceExhausted, "silent", $"No complete handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s.");
+                StatusCode.ResourceExhausted,
+                "silent",
+                $"No complete handshake within {TransportLimits.HandshakeTimeout.TotalSeconds} s."
+            );
         }
 
         Hello CreateHello(PeerChannel channel) => context.CreateHello(channel, RandomNumberGenerator.GetBytes(Hello.NonceBytes));
@@ -76,7 +86,9 @@ internal static class ServerHandshake
             var bytes = requests.Current.Bytes;
             return bytes.Length <= TransportLimits.HandshakeMessageBytes
                 ? bytes
-                : throw ProtocolViolationException.OverLimit($"A message of {bytes.Length} bytes, where at most {TransportLimits.HandshakeMessageBytes} are allowed.");
+                : throw ProtocolViolationException.OverLimit(
+                    $"A message of {bytes.Length} bytes, where at most {TransportLimits.HandshakeMessageBytes} are allowed."
+                );
         }
     }
 }

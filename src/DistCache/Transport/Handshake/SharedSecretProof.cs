@@ -26,10 +26,17 @@ internal static class SharedSecretProof
     public static byte[] ByListener(ReadOnlySpan<byte> secret, Hello dialler, Hello listener) => Compute(2, secret, dialler, listener);
 
     private static byte[] Compute(byte role, ReadOnlySpan<byte> secret, Hello dialler, Hello listener) =>
-        HMACSHA256.HashData(secret, [role, (byte)dialler.Channel, .. Of((int)dialler.Protocol), .. Of(dialler.Cluster), .. Of(dialler), .. Of(listener)]);
+        HMACSHA256.HashData(
+            secret,
+            [role, (byte)dialler.Channel, .. Of((int)dialler.Protocol), .. Of(dialler.Cluster), .. Of(dialler), .. Of(listener)]
+        );
 
     private static byte[] Of(Hello node) =>
-        [.. Of(node.Identity.Name.ToString()), .. BitConverter.GetBytes(IPAddress.HostToNetworkOrder(node.Identity.Incarnation)), .. node.Nonce.Span];
+        [
+            .. Of(node.Identity.Name.ToString()),
+            .. BitConverter.GetBytes(IPAddress.HostToNetworkOrder(node.Identity.Incarnation)),
+            .. node.Nonce.Span,
+        ];
 
     private static byte[] Of(string text) => [.. Of(Encoding.UTF8.GetByteCount(text)), .. Encoding.UTF8.GetBytes(text)];
 

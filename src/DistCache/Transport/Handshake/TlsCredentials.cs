@@ -53,7 +53,8 @@ internal sealed class TlsCredentials(TlsOptions options, TimeProvider time, ILog
     private bool IsTimeToLook()
     {
         var lookedAt = Volatile.Read(ref _lookedAt);
-        return time.GetElapsedTime(lookedAt) >= LookEvery && Interlocked.CompareExchange(ref _lookedAt, time.GetTimestamp(), lookedAt) == lookedAt;
+        return time.GetElapsedTime(lookedAt) >= LookEvery
+            && Interlocked.CompareExchange(ref _lookedAt, time.GetTimestamp(), lookedAt) == lookedAt;
     }
 
     /// <summary>Handshakes may look at once; what one has found new is told once.</summary>

@@ -7,10 +7,12 @@ namespace DistCache.Transport;
 internal sealed record TlsFiles(byte[]? Certificate, byte[]? Key, byte[]? Authorities)
 {
     /// <exception cref="TlsMaterialException">A file cannot be read.</exception>
-    public static TlsFiles Read(TlsOptions options) => new(
-        options.Provider is null ? Read(nameof(TlsOptions.CertificatePath), options.CertificatePath) : null,
-        Read(nameof(TlsOptions.KeyPath), options.KeyPath),
-        Read(nameof(TlsOptions.AuthorityPath), options.AuthorityPath));
+    public static TlsFiles Read(TlsOptions options) =>
+        new(
+            options.Provider is null ? Read(nameof(TlsOptions.CertificatePath), options.CertificatePath) : null,
+            Read(nameof(TlsOptions.KeyPath), options.KeyPath),
+            Read(nameof(TlsOptions.AuthorityPath), options.AuthorityPath)
+        );
 
     public bool Equals(TlsFiles? other) =>
         other is not null && IsSame(Certificate, other.Certificate) && IsSame(Key, other.Key) && IsSame(Authorities, other.Authorities);
@@ -23,9 +25,14 @@ internal sealed record TlsFiles(byte[]? Certificate, byte[]? Key, byte[]? Author
         {
             return path is null ? null : File.ReadAllBytes(path);
         }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or ArgumentException or NotSupportedException)
+        catch (Exception exception)
+            when (exception is IOException or UnauthorizedAccessException or ArgumentException or NotSupportedException)
         {
-            throw new TlsMaterialException(property, path, $"it cannot be read ({exception.Message}). Give the path of a file that this process may read.");
+            throw new TlsMaterialException(
+                property,
+                path,
+                $"it cannot be read ({exception.Message}). Give the path of a file that this process may read."
+            );
         }
     }
 

@@ -19,36 +19,47 @@ internal static class TlsHandshake
     private const SslProtocols Allowed = SslProtocols.Tls12 | SslProtocols.Tls13;
 
     /// <summary>Between the connections of a listener and its HTTP/2.</summary>
-    public static void Serve(ListenOptions listener, TlsCredentials tls) => listener.UseHttps(new TlsHandshakeCallbackOptions
-    {
-        HandshakeTimeout = TransportLimits.HandshakeTimeout,
-        OnConnection = context => ValueTask.FromResult(ForListener(tls, context.Connection.Features.GetRequiredFeature<UnauthenticatedConnection>())),
-    });
+    public static void Serve(ListenOptions listener, TlsCredentials tls) =>
+        listener.UseHttps(
+            new TlsHandshakeCallbackOptions
+            {
+                HandshakeTimeout = TransportLimits.HandshakeTimeout,
+                OnConnection = context =>
+                    ValueTask.FromResult(ForListener(tls, context.Connection.Features.GetRequiredFeature<UnauthenticatedConnection>())),
+            }
+        );
 
     /// <summary>For the dialler: gives the stream to speak HTTP/2 over.</summary>
     /// <exception cref="PeerFaultException">It came to nothing; the fault says why.</exception>
     public static async ValueTask<DialledTlsStream> DialAsync(
-        TlsCredentials tls, BufferedSocketStream connection, PeerAddress address, CancellationToken cancellationToken)
+        TlsCredentials tls,
+        BufferedSocketStream connection,
+        PeerAddress address,
+        CancellationToken cancellationToken
+    )
     {
         var material = tls.Current();
         string? flaw = null;
         var stream = new DialledTlsStream(connection);
         try
         {
-            await stream.AuthenticateAsClientAsync(
-                new SslClientAuthenticationOptions
-                {
-                    TargetHost = tls.PeerName ?? address.Host,
-                    ClientCertificateContext = material.Certificate,
-                    ApplicationProtocols = [SslApplicationProtocol.Http2],
-                    CertificateChainPolicy = CreatePolicy(material),
-                    EnabledSslProtocols = Allowed,
-                    AllowRenegotiation = false,
-                    AllowTlsResume = false,
-                    RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
-                        (flaw = FindFlaw(tls, certificate, chain, errors, address.Host)) is null,
-                },
-                cancellationToken).ConfigureAwait(false);
+            await stream
+                .AuthenticateAsClientAsync(
+                    new SslClientAuthenticationOptions
+                    {
+                        TargetHost = tls.PeerName ?? address.Host,
+                        ClientCertificateContext = material.Certificate,
+                        ApplicationProtocols = [SslApplicationProtocol.Http2],
+                        CertificateChainPolicy = CreatePolicy(material),
+                        EnabledSslProtocols = Allowed,
+                        AllowRenegotiation = false,
+                        AllowTlsResume = false,
+                        RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
+                            (flaw = FindFlaw(tls, certificate, chain, errors, address.Host)) is null,
+                    },
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
             return stream.NegotiatedApplicationProtocol == SslApplicationProtocol.Http2
                 ? stream
                 : throw Refused(address, "it speaks TLS, but not HTTP/2 over it.");
@@ -57,8 +68,8 @@ internal static class TlsHandshake
         {
             await stream.DisposeAsync().ConfigureAwait(false);
             throw flaw is not null ? Refused(address, flaw)
-                : connection.HasHeard ? Refused(address, $"no TLS can be agreed on ({exception.Message}). Is Cluster.Tls set there?")
-                : Refused(address, "it closed the connection where TLS was offered. Is Cluster.Tls set there?");
+            : connection.HasHeard ? Refused(address, $"no TLS can be agreed on ({exception.Message}). Is Cluster.Tls set there?")
+            : Refused(address, "it closed the connection where TLS was offered. Is Cluster.Tls set there?");
         }
         catch
         {
@@ -99,7 +110,12 @@ internal static class TlsHandshake
 
     /// <summary>Null for a certificate that lets in; else what is wrong with it, in a sentence.</summary>
     private static string? FindFlaw(
-        TlsCredentials tls, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors, string? dialledHost)
+        TlsCredentials tls,
+        X509Certificate? certificate,
+        X509Chain? chain,
+        SslPolicyErrors errors,
+        string? dialledHost
+    )
     {
         if (certificate is not X509Certificate2 shown)
         {
@@ -109,8 +125,11 @@ internal static class TlsHandshake
         var name = LogSanitizer.Clean(shown.Subject);
         if (errors.HasFlag(SslPolicyErrors.RemoteCertificateChainErrors) && !EndsAtIssuingAuthority(chain))
         {
-            var flaws = chain?.ChainElements.SelectMany(element => element.ChainElementStatus).Concat(chain.ChainStatus)
-                .Select(status => status.Status).Distinct();
+            var flaws = chain
+                ?.ChainElements.SelectMany(element => element.ChainElementStatus)
+                .Concat(chain.ChainStatus)
+                .Select(status => status.Status)
+                .Distinct();
             return $"its certificate \"{name}\" is not accepted: {string.Join(", ", flaws ?? [])}. Is it signed by one of Cluster.Tls.AuthorityPath, and of today?";
         }
 
@@ -127,10 +146,16 @@ internal static class TlsHandshake
     /// </summary>
     private static bool EndsAtIssuingAuthority(X509Chain? chain) =>
         chain is not null
-        && chain.ChainStatus.Concat(chain.ChainElements.SelectMany(static element => element.ChainElementStatus))
+        && chain
+            .ChainStatus.Concat(chain.ChainElements.SelectMany(static element => element.ChainElementStatus))
             .All(static status => status.Status is X509ChainStatusFlags.PartialChain or X509ChainStatusFlags.UntrustedRoot)
-        && chain.ChainElements.Skip(1).Any(element =>
-            chain.ChainPolicy.CustomTrustStore.Any(authority => authority.RawDataMemory.Span.SequenceEqual(element.Certificate.RawDataMemory.Span)));
+        && chain
+            .ChainElements.Skip(1)
+            .Any(element =>
+                chain.ChainPolicy.CustomTrustStore.Any(authority =>
+                    authority.RawDataMemory.Span.SequenceEqual(element.Certificate.RawDataMemory.Span)
+                )
+            );
 
     private static PeerFaultException Refused(PeerAddress address, string reason) =>
         new(new PeerFault(FaultKind.Refused, $"{address} cannot be spoken to: {reason}"));

@@ -13,8 +13,13 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
     private const string PemMark = "-----BEGIN ";
 
     /// <summary>The names of the authorities that no other one signed; empty for none.</summary>
-    public string Roots { get; } = string.Join(
-        "; ", Authorities.Where(static authority => authority.SubjectName.RawData.AsSpan().SequenceEqual(authority.IssuerName.RawData)).Select(static root => root.Subject));
+    public string Roots { get; } =
+        string.Join(
+            "; ",
+            Authorities
+                .Where(static authority => authority.SubjectName.RawData.AsSpan().SequenceEqual(authority.IssuerName.RawData))
+                .Select(static root => root.Subject)
+        );
 
     /// <summary>What is wrong with the certificates of the options; null for nothing.</summary>
     public static string? FindProblem(TlsOptions options)
@@ -55,9 +60,15 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         const string Property = nameof(TlsOptions.CertificatePath);
         try
         {
-            var chain = IsPem(files.Certificate) ? LoadPem(options, files) : X509CertificateLoader.LoadPkcs12Collection(files.Certificate!, options.Password);
+            var chain = IsPem(files.Certificate)
+                ? LoadPem(options, files)
+                : X509CertificateLoader.LoadPkcs12Collection(files.Certificate!, options.Password);
             var leaf = chain.FirstOrDefault(certificate => certificate.HasPrivateKey)
-                ?? throw new TlsMaterialException(Property, options.CertificatePath, "it holds no private key. Put it in the same file, or set Cluster.Tls.KeyPath.");
+                ?? throw new TlsMaterialException(
+                    Property,
+                    options.CertificatePath,
+                    "it holds no private key. Put it in the same file, or set Cluster.Tls.KeyPath."
+                );
             chain.Remove(leaf);
             return Check(Property, options.CertificatePath, leaf, chain);
         }
@@ -65,7 +76,10 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         {
             // An ArgumentException for a key of another certificate.
             throw new TlsMaterialException(
-                Property, options.CertificatePath, $"the certificate or its key cannot be read ({exception.Message}). Give PEM or PKCS #12, its own key, and its Cluster.Tls.Password if it has one.");
+                Property,
+                options.CertificatePath,
+                $"the certificate or its key cannot be read ({exception.Message}). Give PEM or PKCS #12, its own key, and its Cluster.Tls.Password if it has one."
+            );
         }
     }
 
@@ -76,8 +90,16 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         if (!key.Contains("PRIVATE KEY-----", StringComparison.Ordinal))
         {
             throw files.Key is null
-                ? new TlsMaterialException(nameof(options.CertificatePath), options.CertificatePath, "it holds no private key. Put it in the same file, or set Cluster.Tls.KeyPath.")
-                : new TlsMaterialException(nameof(options.KeyPath), options.KeyPath, "it holds no private key in PEM. Give the one of the certificate.");
+                ? new TlsMaterialException(
+                    nameof(options.CertificatePath),
+                    options.CertificatePath,
+                    "it holds no private key. Put it in the same file, or set Cluster.Tls.KeyPath."
+                )
+                : new TlsMaterialException(
+                    nameof(options.KeyPath),
+                    options.KeyPath,
+                    "it holds no private key in PEM. Give the one of the certificate."
+                );
         }
 
         X509Certificate2Collection chain = [];
@@ -101,7 +123,12 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
             var certificate = chain[i].ExportCertificatePem();
             try
             {
-                return (i, password is null ? X509Certificate2.CreateFromPem(certificate, key) : X509Certificate2.CreateFromEncryptedPem(certificate, key, password));
+                return (
+                    i,
+                    password is null
+                        ? X509Certificate2.CreateFromPem(certificate, key)
+                        : X509Certificate2.CreateFromEncryptedPem(certificate, key, password)
+                );
             }
             catch (Exception exception) when (exception is CryptographicException or ArgumentException)
             {
@@ -115,7 +142,12 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
     /// <summary>Without the byte-order mark that Windows' editors write: what reads PEM takes that for text before the first line.</summary>
     private static string Text(byte[] file) => Encoding.UTF8.GetString(file).TrimStart('\uFEFF');
 
-    private static SslStreamCertificateContext Check(string property, string? value, X509Certificate2 certificate, X509Certificate2Collection intermediates)
+    private static SslStreamCertificateContext Check(
+        string property,
+        string? value,
+        X509Certificate2 certificate,
+        X509Certificate2Collection intermediates
+    )
     {
         if (!certificate.HasPrivateKey)
         {
@@ -144,7 +176,10 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         catch (CryptographicException exception)
         {
             throw new TlsMaterialException(
-                nameof(options.AuthorityPath), options.AuthorityPath, $"no authority can be read from it ({exception.Message}). Give a PEM file of certificates.");
+                nameof(options.AuthorityPath),
+                options.AuthorityPath,
+                $"no authority can be read from it ({exception.Message}). Give a PEM file of certificates."
+            );
         }
     }
 

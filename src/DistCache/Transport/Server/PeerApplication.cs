@@ -14,11 +14,10 @@ internal sealed class PeerApplication(TransportContext context, WebApplication a
 
     private readonly RequestDelegate _grpc = ((IApplicationBuilder)application).Build();
 
-    public HttpContext CreateContext(IFeatureCollection contextFeatures) => new DefaultHttpContext(contextFeatures) { RequestServices = application.Services };
+    public HttpContext CreateContext(IFeatureCollection contextFeatures) =>
+        new DefaultHttpContext(contextFeatures) { RequestServices = application.Services };
 
-    public void DisposeContext(HttpContext context, Exception? exception)
-    {
-    }
+    public void DisposeContext(HttpContext context, Exception? exception) { }
 
     public Task ProcessRequestAsync(HttpContext http)
     {
@@ -29,7 +28,9 @@ internal sealed class PeerApplication(TransportContext context, WebApplication a
             return _grpc(http);
         }
 
-        var what = isGrpc ? "a method that is not served" : LogSanitizer.Clean($"{http.Request.Method} of {http.Request.ContentType ?? "nothing"}");
+        var what = isGrpc
+            ? "a method that is not served"
+            : LogSanitizer.Clean($"{http.Request.Method} of {http.Request.ContentType ?? "nothing"}");
         Metrics.ConnectionRefused("path");
         Log.ConnectionRefused(context.Logger, PeerService.AddressOf(http), $"It asked for {what}.");
         http.Response.StatusCode = isGrpc ? StatusCodes.Status200OK : StatusCodes.Status415UnsupportedMediaType;

@@ -45,8 +45,8 @@ internal sealed class PeerServer : IAsyncDisposable
         _context = context;
         _host = host;
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
-        builder.WebHost
-            .UseKestrelCore()
+        builder
+            .WebHost.UseKestrelCore()
             .UseSockets(sockets =>
             {
                 sockets.UnsafePreferInlineScheduling = true;
@@ -56,8 +56,8 @@ internal sealed class PeerServer : IAsyncDisposable
             })
             .ConfigureKestrel(kestrel => Configure(kestrel, endPoint));
         var service = new PeerService(context);
-        builder.Services
-            .AddSingleton<IMeterFactory, PeerMeters>()
+        builder
+            .Services.AddSingleton<IMeterFactory, PeerMeters>()
             .AddSingleton<IMemoryPoolFactory<byte>, ServerMemoryPool>()
             .AddSingleton(service)
             .AddSingleton<Grpc.AspNetCore.Server.Model.IServiceMethodProvider<PeerService>>(service)
@@ -115,7 +115,8 @@ internal sealed class PeerServer : IAsyncDisposable
     /// <summary>Connections that have to go count no more, so that a flood makes room for members; but they hold files and memory, so there is a limit to that too.</summary>
     /// <param name="open">The connections, with the one that comes.</param>
     /// <param name="leaving">Those of them that have to go.</param>
-    internal static bool IsFull(int open, int leaving) => open - leaving > TransportLimits.Connections || open > TransportLimits.OpenConnections;
+    internal static bool IsFull(int open, int leaving) =>
+        open - leaving > TransportLimits.Connections || open > TransportLimits.OpenConnections;
 
     /// <summary>Apart from the caller's context: tools that look for the application's host builder would find this one.</summary>
     private static Task<PeerServer> CreateAsync(TransportContext context, IPEndPoint endPoint, string host)
@@ -138,14 +139,15 @@ internal sealed class PeerServer : IAsyncDisposable
         return new IPEndPoint(first ?? throw new IOException("the name has no address."), listen.Port);
     }
 
-    private static string Explain(Exception exception) => (exception.InnerException as SocketException ?? exception) switch
-    {
-        SocketException { SocketErrorCode: SocketError.AccessDenied } => "access to the port is denied.",
-        SocketException { SocketErrorCode: SocketError.AddressNotAvailable } => "no network interface of this machine has the address.",
-        SocketException { SocketErrorCode: SocketError.HostNotFound } => "the name does not resolve.",
-        _ when exception.InnerException is AddressInUseException => "the address is already in use.",
-        _ => exception.Message,
-    };
+    private static string Explain(Exception exception) =>
+        (exception.InnerException as SocketException ?? exception) switch
+        {
+            SocketException { SocketErrorCode: SocketError.AccessDenied } => "access to the port is denied.",
+            SocketException { SocketErrorCode: SocketError.AddressNotAvailable } => "no network interface of this machine has the address.",
+            SocketException { SocketErrorCode: SocketError.HostNotFound } => "the name does not resolve.",
+            _ when exception.InnerException is AddressInUseException => "the address is already in use.",
+            _ => exception.Message,
+        };
 
     private void Configure(KestrelServerOptions kestrel, IPEndPoint endPoint)
     {
@@ -193,7 +195,9 @@ internal sealed class PeerServer : IAsyncDisposable
         try
         {
             var heartbeat = connection.Features.GetRequiredFeature<IConnectionHeartbeatFeature>();
-            connection.Features.Set<IConnectionHeartbeatFeature>(new ServerKeepAlive(newcomer, heartbeat, _context.Time, _context.Settings.KeepAlive.Timeout));
+            connection.Features.Set<IConnectionHeartbeatFeature>(
+                new ServerKeepAlive(newcomer, heartbeat, _context.Time, _context.Settings.KeepAlive.Timeout)
+            );
             if (await SpeaksExpectedProtocolAsync(newcomer).ConfigureAwait(false))
             {
                 await next(connection).ConfigureAwait(false);
@@ -205,7 +209,14 @@ internal sealed class PeerServer : IAsyncDisposable
             if (!newcomer.IsAccepted && !_context.Closing.IsCancellationRequested && (newcomer.Flaw is not null || !newcomer.HasRequested))
             {
                 var isPlain = _context.Settings.Tls is null;
-                Refused(connection, newcomer.HasRequested ? "unproved" : isPlain ? "http2" : "tls", newcomer.Flaw ?? (isPlain ? NoRequest : NoTls), isLogged: !newcomer.IsProbe);
+                Refused(
+                    connection,
+                    newcomer.HasRequested ? "unproved"
+                        : isPlain ? "http2"
+                        : "tls",
+                    newcomer.Flaw ?? (isPlain ? NoRequest : NoTls),
+                    isLogged: !newcomer.IsProbe
+                );
             }
         }
     }

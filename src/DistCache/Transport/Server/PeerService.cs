@@ -12,10 +12,22 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
 {
     public const string Name = "distcache.v1.Peer";
 
-    public static readonly Method<Batch, Batch> Exchange = new(MethodType.DuplexStreaming, Name, "Exchange", Batch.Marshaller, Batch.Marshaller);
+    public static readonly Method<Batch, Batch> Exchange = new(
+        MethodType.DuplexStreaming,
+        Name,
+        "Exchange",
+        Batch.Marshaller,
+        Batch.Marshaller
+    );
 
     /// <summary>github.com/grpc/grpc/blob/master/doc/health-checking.md</summary>
-    public static readonly Method<Batch, Batch> Check = new(MethodType.Unary, "grpc.health.v1.Health", "Check", Batch.Marshaller, Batch.Marshaller);
+    public static readonly Method<Batch, Batch> Check = new(
+        MethodType.Unary,
+        "grpc.health.v1.Health",
+        "Check",
+        Batch.Marshaller,
+        Batch.Marshaller
+    );
 
     /// <summary>HealthCheckRequest: field 1, length-delimited, the name of a service.</summary>
     private const byte ServiceTag = 0x0A;
@@ -25,7 +37,9 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
 
     public void OnServiceMethodDiscovery(ServiceMethodProviderContext<PeerService> methods)
     {
-        methods.AddDuplexStreamingMethod(Exchange, [], static (service, requests, replies, call) => service.ExchangeAsync(requests, replies, call));
+        methods.AddDuplexStreamingMethod(Exchange, [], static (service, requests, replies, call) =>
+            service.ExchangeAsync(requests, replies, call)
+        );
         methods.AddUnaryMethod(Check, [], static (service, request, _) => Task.FromResult(service.CheckHealth(request)));
     }
 
@@ -75,7 +89,9 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
         if (bytes.Length > 0 && (bytes.Length < 2 || bytes[0] != ServiceTag || bytes[1] > 0x7F || bytes[1] > bytes.Length - 2))
         {
             Metrics.ConnectionRefused("malformed");
-            throw new RpcException(new Status(StatusCode.InvalidArgument, "A HealthCheckRequest that is none, or names a service in more than 127 bytes."));
+            throw new RpcException(
+                new Status(StatusCode.InvalidArgument, "A HealthCheckRequest that is none, or names a service in more than 127 bytes.")
+            );
         }
 
         var service = bytes.IsEmpty ? "" : Encoding.UTF8.GetString(bytes.Slice(2, bytes[1]));

@@ -7,7 +7,12 @@ namespace DistCache.Transport;
 /// notice that <see cref="KeepAlive.ListenerDelay"/> is over, so every few seconds will do: a node has three connections from each peer. By the clock, so
 /// that all are looked at together.
 /// </summary>
-internal sealed class ServerKeepAlive(UnauthenticatedConnection connection, IConnectionHeartbeatFeature heartbeat, TimeProvider time, TimeSpan interval) : IConnectionHeartbeatFeature
+internal sealed class ServerKeepAlive(
+    UnauthenticatedConnection connection,
+    IConnectionHeartbeatFeature heartbeat,
+    TimeProvider time,
+    TimeSpan interval
+) : IConnectionHeartbeatFeature
 {
     public void OnHeartbeat(Action<object> action, object state)
     {
@@ -24,6 +29,7 @@ internal sealed class ServerKeepAlive(UnauthenticatedConnection connection, ICon
                 last = now;
                 action(stateAgain);
             },
-            state);
+            state
+        );
     }
 }

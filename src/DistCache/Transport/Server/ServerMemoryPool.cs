@@ -15,7 +15,5 @@ internal sealed class ServerMemoryPool : MemoryPool<byte>, IMemoryPoolFactory<by
 
     public override IMemoryOwner<byte> Rent(int minBufferSize = -1) => Shared.Rent(Math.Max(minBufferSize, MaxBufferSize));
 
-    protected override void Dispose(bool disposing)
-    {
-    }
+    protected override void Dispose(bool disposing) { }
 }

@@ -32,7 +32,13 @@ internal sealed class ServerStream
     private int _inFlight;
     private bool _isEnding;
 
-    public ServerStream(TransportContext context, HttpContext http, IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, Hello dialler)
+    public ServerStream(
+        TransportContext context,
+        HttpContext http,
+        IAsyncStreamReader<Batch> requests,
+        IServerStreamWriter<Batch> replies,
+        Hello dialler
+    )
     {
         _context = context;
         _http = http;
@@ -40,18 +46,25 @@ internal sealed class ServerStream
         _replies = replies;
         _dialler = dialler;
         _receiver = new MessageReceiver(context, dialler, OnMessage);
-        _writer = new BatchWriter(dialler.Channel, context.Clock, dialler.Features, context.Throttle, () => _progress.Writer.TryWrite(true));
+        _writer = new BatchWriter(dialler.Channel, context.Clock, dialler.Features, context.Throttle, () =>
+            _progress.Writer.TryWrite(true)
+        );
         _lifetime = new CancellationTokenSource(Timeout.InfiniteTimeSpan, context.Time);
     }
 
     /// <summary>Nothing more is read, so that the peer's window closes, until replies are sent and handlers done.</summary>
     private bool IsFull =>
-        Volatile.Read(ref _inFlight) >= TransportLimits.RequestsInFlight || Volatile.Read(ref _pinnedBytes) > TransportLimits.BytesInFlight || _writer.IsFull;
+        Volatile.Read(ref _inFlight) >= TransportLimits.RequestsInFlight
+        || Volatile.Read(ref _pinnedBytes) > TransportLimits.BytesInFlight
+        || _writer.IsFull;
 
     public async Task RunAsync()
     {
         Metrics.ServedChannels(1);
-        using var aborted = _http.RequestAborted.UnsafeRegister(static lifetime => ((CancellationTokenSource)lifetime!).Cancel(), _lifetime);
+        using var aborted = _http.RequestAborted.UnsafeRegister(
+            static lifetime => ((CancellationTokenSource)lifetime!).Cancel(),
+            _lifetime
+        );
         using var ended = _lifetime.Token.UnsafeRegister(static state => ((ServerStream)state!).OnEnd(), this);
         using var closing = _context.Closing.Token.UnsafeRegister(static stream => ((ServerStream)stream!).EndSoon(), this);
         var writing = WriteLoopAsync();
@@ -95,11 +108,15 @@ internal sealed class ServerStream
     {
         try
         {
-            await _writer.RunAsync((batch, isFollowed) =>
-            {
-                _replies.WriteOptions = isFollowed ? Unflushed : Flushed;
-                return _replies.WriteAsync(batch);
-            }).ConfigureAwait(false);
+            await _writer
+                .RunAsync(
+                    (batch, isFollowed) =>
+                    {
+                        _replies.WriteOptions = isFollowed ? Unflushed : Flushed;
+                        return _replies.WriteAsync(batch);
+                    }
+                )
+                .ConfigureAwait(false);
         }
         catch (Exception)
         {
@@ -117,7 +134,7 @@ internal sealed class ServerStream
             while (await _requests.MoveNext(reading.Token).ConfigureAwait(false))
             {
                 _receiver.Begin(_requests.Current);
-                for (var isMore = true; isMore;)
+                for (var isMore = true; isMore; )
                 {
                     isMore = HandleWhatCame();
                     _writer.Wake();
@@ -223,10 +240,19 @@ internal sealed class ServerStream
     private void Reply(uint id, PeerReply reply)
     {
         var isBulk = _dialler.Channel == PeerChannel.Bulk;
-        if (ReferenceEquals(reply, PeerFault.ForBulk) || (!isBulk && reply is ReadReply { Value.Length: > PeerLimits.InlineBytes }) || !_writer.Append(id, reply))
+        if (
+            ReferenceEquals(reply, PeerFault.ForBulk)
+            || (!isBulk && reply is ReadReply { Value.Length: > PeerLimits.InlineBytes })
+            || !_writer.Append(id, reply)
+        )
         {
             reply.Release();
-            _writer.Append(id, isBulk ? new PeerFault(FaultKind.Failed, $"The reply is longer than {TransportLimits.MaximumMessageBytes} bytes.") : MessageKind.AskOnBulk);
+            _writer.Append(
+                id,
+                isBulk
+                    ? new PeerFault(FaultKind.Failed, $"The reply is longer than {TransportLimits.MaximumMessageBytes} bytes.")
+                    : MessageKind.AskOnBulk
+            );
         }
     }
 }

@@ -18,7 +18,8 @@ internal sealed class UnauthenticatedConnection : IDisposable
 
     private const string Closed = "The connection was closed before its handshake was complete.";
 
-    private static readonly string TooMany = $"Closed to make room: more than {TransportLimits.UnauthenticatedConnections} connections have not completed the handshake.";
+    private static readonly string TooMany =
+        $"Closed to make room: more than {TransportLimits.UnauthenticatedConnections} connections have not completed the handshake.";
 
     private readonly ConnectionContext _connection;
     private readonly UnauthenticatedConnectionLimit _limit;
@@ -36,7 +37,12 @@ internal sealed class UnauthenticatedConnection : IDisposable
         Place = new LinkedListNode<UnauthenticatedConnection>(this);
         Input = new CountedInput(this, connection.Transport.Input);
         connection.Transport = new CountedTransport(Input, connection.Transport.Output);
-        _timer = time.CreateTimer(static state => ((UnauthenticatedConnection)state!).OnTimer(), this, TransportLimits.HandshakeTimeout, CloseGracePeriod);
+        _timer = time.CreateTimer(
+            static state => ((UnauthenticatedConnection)state!).OnTimer(),
+            this,
+            TransportLimits.HandshakeTimeout,
+            CloseGracePeriod
+        );
         limit.Add(this);
     }
 

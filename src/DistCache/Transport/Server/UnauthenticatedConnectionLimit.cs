@@ -70,7 +70,9 @@ internal sealed class UnauthenticatedConnectionLimit
     private UnauthenticatedConnection NextToGoLocked()
     {
         var (greediest, count) = _counts.MaxBy(static address => address.Value);
-        return count > TransportLimits.UnauthenticatedOfAddress ? _connections.First(connection => connection.Address.Equals(greediest)) : _connections.First!.Value;
+        return count > TransportLimits.UnauthenticatedOfAddress
+            ? _connections.First(connection => connection.Address.Equals(greediest))
+            : _connections.First!.Value;
     }
 
     private void RemoveLocked(UnauthenticatedConnection connection)

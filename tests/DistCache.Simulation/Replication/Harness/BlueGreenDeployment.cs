@@ -33,11 +33,13 @@ internal sealed class BlueGreenDeployment : IDisposable
         do
         {
             Assert.That((long)Entries * ValueBytes, Is.LessThan(OldNodes.Length * CacheProcess.SizeLimit), "the nodes do not fill up");
-            Task<bool>[] writes = [.. Enumerable.Range(Entries, WritesAtOnce).Select(i => writer.WriteAsync(KeyOf(i), i, valueBytes: ValueBytes))];
+            Task<bool>[] writes =
+            [
+                .. Enumerable.Range(Entries, WritesAtOnce).Select(i => writer.WriteAsync(KeyOf(i), i, valueBytes: ValueBytes)),
+            ];
             Cluster.Simulation.RunUntil(() => writes.All(static write => write is { IsCompleted: true, Result: true }), Limit, "it writes");
             Entries += WritesAtOnce;
-        }
-        while (OldNodes.Max(static node => CacheCluster.CacheOf(node).Store.Statistics.Bytes) < share * CacheProcess.SizeLimit);
+        } while (OldNodes.Max(static node => CacheCluster.CacheOf(node).Store.Statistics.Bytes) < share * CacheProcess.SizeLimit);
     }
 
     /// <summary>Returns when the new nodes have started and all nodes know each other.</summary>
@@ -66,8 +68,10 @@ internal sealed class BlueGreenDeployment : IDisposable
     }
 
     /// <summary>How many entries of <see cref="Fill"/> no running node has.</summary>
-    public int CountLost() => Enumerable.Range(0, Entries)
-        .Count(i => !Cluster.Simulation.RunningNodes.Any(node => CacheCluster.CacheOf(node).Held(KeyOf(i))?.Value == i));
+    public int CountLost() =>
+        Enumerable
+            .Range(0, Entries)
+            .Count(i => !Cluster.Simulation.RunningNodes.Any(node => CacheCluster.CacheOf(node).Held(KeyOf(i))?.Value == i));
 
     public void CheckNothingIsLost()
     {

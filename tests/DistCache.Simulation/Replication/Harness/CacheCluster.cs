@@ -12,28 +12,40 @@ internal sealed class CacheCluster : IDisposable
     private static readonly TimeSpan ConvergeLimit = TimeSpan.FromMinutes(2);
 
     /// <summary>Two rounds of anti-entropy, and the age below which it leaves versions alone.</summary>
-    private static readonly TimeSpan TwoRounds = (2 * DistCache.Replication.AntiEntropy.Interval) + DistCache.Replication.AntiEntropy.MinimumAge;
+    private static readonly TimeSpan TwoRounds =
+        (2 * DistCache.Replication.AntiEntropy.Interval) + DistCache.Replication.AntiEntropy.MinimumAge;
 
     /// <summary>The nodes keep near copies with every other seed; DISTCACHE_NEAR=1 means always, and 0 only where a test is about them.</summary>
     private static readonly string? NearCopies = Environment.GetEnvironmentVariable("DISTCACHE_NEAR");
 
     private readonly int _keys;
 
-    public CacheCluster(int nodes, int seed = 1, int keys = 40, ReplicationOptions? options = null, long sizeLimit = CacheProcess.SizeLimit, bool hasNearCopies = false, int disks = 0, Action<SimulatedNode, CacheProcess, Seams>? composed = null)
+    public CacheCluster(
+        int nodes,
+        int seed = 1,
+        int keys = 40,
+        ReplicationOptions? options = null,
+        long sizeLimit = CacheProcess.SizeLimit,
+        bool hasNearCopies = false,
+        int disks = 0,
+        Action<SimulatedNode, CacheProcess, Seams>? composed = null
+    )
     {
         _keys = keys;
         Options = options ?? new ReplicationOptions();
-        Members = new Cluster(
-            nodes,
-            ClusterProfile.Fast,
-            seed,
-            replicaCount: Options.ReplicaCount,
-            compose: (node, seams, membership) =>
-            {
-                var cache = new CacheProcess(seams, membership, Options, sizeLimit, hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"), node.Number < disks ? node.Disk.Mount(node.Life) : null);
-                composed?.Invoke(node, cache, seams);
-                return cache;
-            });
+        Members = new Cluster(nodes, ClusterProfile.Fast, seed, replicaCount: Options.ReplicaCount, compose: (node, seams, membership) =>
+        {
+            var cache = new CacheProcess(
+                seams,
+                membership,
+                Options,
+                sizeLimit,
+                hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"),
+                node.Number < disks ? node.Disk.Mount(node.Life) : null
+            );
+            composed?.Invoke(node, cache, seams);
+            return cache;
+        });
         foreach (var node in Nodes.Take(disks))
         {
             node.Features |= PeerFeatures.Persistence;
@@ -93,7 +105,12 @@ internal sealed class CacheCluster : IDisposable
     public SimulatedNode[] OwnersOf(string key, SimulatedNode viewer) => OwnersOf(key, CacheOf(viewer).Engine.Routing.Current);
 
     public SimulatedNode[] OwnersOf(string key, DistCache.Routing.RoutingSnapshot routing) =>
-        [.. routing.SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key))).ToArray().Select(owner => Nodes.First(node => node.Name == routing[owner].Name.ToString()))];
+        [
+            .. routing
+                .SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))
+                .ToArray()
+                .Select(owner => Nodes.First(node => node.Name == routing[owner].Name.ToString())),
+        ];
 
     public CacheCluster Form()
     {
@@ -154,7 +171,8 @@ internal sealed class CacheCluster : IDisposable
         return answer.Result;
     }
 
-    private bool HasOneTable => Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
+    private bool HasOneTable =>
+        Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
 
     /// <summary>Nobody is passed over because its answers take longer than a writer waits for a replica.</summary>
     private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4 && Members.Network.Default.Lateness == 0;
@@ -198,11 +216,21 @@ internal sealed class CacheCluster : IDisposable
         Simulation.Run(2 * Options.Timeout);
     }
 
-    public async Task WriteAsync(SimulatedNode node, string key, bool isRemove = false, TimeSpan? lifetime = null, bool isSliding = false, int valueBytes = sizeof(int))
+    public async Task WriteAsync(
+        SimulatedNode node,
+        string key,
+        bool isRemove = false,
+        TimeSpan? lifetime = null,
+        bool isSliding = false,
+        int valueBytes = sizeof(int)
+    )
     {
         var write = Begin(node, key, isRemove, lifetime, isSliding);
         var milliseconds = (long?)lifetime?.TotalMilliseconds;
-        RemainingTime? life = milliseconds is null ? null : isSliding ? new(Expiration.Never, milliseconds.Value, 0) : new(milliseconds.Value, 0, 0);
+        RemainingTime? life =
+            milliseconds is null ? null
+            : isSliding ? new(Expiration.Never, milliseconds.Value, 0)
+            : new(milliseconds.Value, 0, 0);
         End(node, write, await CacheOf(node).WriteAsync(key, write.Value, life, valueBytes));
     }
 
@@ -249,7 +277,9 @@ internal sealed class CacheCluster : IDisposable
     /// <param name="prefix">Only keys that begin so.</param>
     public void CheckReads(bool onlyAcknowledged = false, string prefix = "")
     {
-        var keys = History.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal) && (!onlyAcknowledged || History.IsAcknowledged(key))).ToArray();
+        var keys = History
+            .Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal) && (!onlyAcknowledged || History.IsAcknowledged(key)))
+            .ToArray();
         foreach (var (key, node) in keys.SelectMany(_ => Simulation.RunningNodes, (key, node) => (key, node)))
         {
             var start = Simulation.Elapsed;
@@ -277,7 +307,9 @@ internal sealed class CacheCluster : IDisposable
         foreach (var node in Simulation.RunningNodes)
         {
             var store = CacheOf(node).Store;
-            Assert.That(store.Statistics.Bytes, Is.LessThanOrEqualTo(store.SizeLimit), () => $"{node.Name} exceeds its budget. {Simulation.Describe()}");
+            Assert.That(store.Statistics.Bytes, Is.LessThanOrEqualTo(store.SizeLimit), () =>
+                $"{node.Name} exceeds its budget. {Simulation.Describe()}"
+            );
         }
     }
 
@@ -322,8 +354,8 @@ internal sealed class CacheCluster : IDisposable
     private EntryVersion? HighestHeld(SimulatedNode writer, string key)
     {
         var routing = CacheOf(writer).Engine.Routing.Current;
-        return Simulation.RunningNodes
-            .Where(node => !node.IsPaused && routing.LiveMembers.Any(member => member.Name.ToString() == node.Name))
+        return Simulation
+            .RunningNodes.Where(node => !node.IsPaused && routing.LiveMembers.Any(member => member.Name.ToString() == node.Name))
             .Max(node => CacheOf(node).Held(key)?.Version);
     }
 
@@ -334,7 +366,10 @@ internal sealed class CacheCluster : IDisposable
         var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, JudgesWhileTablesDiffer || HasOneTable);
         var (answered, value) = await CacheOf(node).ReadAsync(key);
         Reads++;
-        var wrong = answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed) : hadStopped || Staleness > TimeSpan.Zero ? null : $"{key} was not answered";
+        var wrong =
+            answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed)
+            : hadStopped || Staleness > TimeSpan.Zero ? null
+            : $"{key} was not answered";
         History.Use(key, Simulation.Elapsed);
         if ((JudgesReads || JudgesRead(node, key)) && isPromised && (JudgesWhileTablesDiffer || HasOneTable) && wrong is not null)
         {
@@ -359,7 +394,9 @@ internal sealed class CacheCluster : IDisposable
             if (CacheOf(node).HeldNear(key) is { } near)
             {
                 var held = CacheOf(Nodes.First(other => other.Name == primary)).Held(key);
-                Assert.That(near, Is.EqualTo(held), () => $"{node.Name} has another near copy of {key} than {primary} has the entry. {Simulation.Describe()}");
+                Assert.That(near, Is.EqualTo(held), () =>
+                    $"{node.Name} has another near copy of {key} than {primary} has the entry. {Simulation.Describe()}"
+                );
                 NearCopiesChecked++;
             }
         }
@@ -384,6 +421,8 @@ internal sealed class CacheCluster : IDisposable
             }
         }
 
-        Assert.That(copies.Distinct().Count(), Is.EqualTo(1), () => $"The copies of {key} differ: {string.Join(", ", copies)}. {Simulation.Describe()}");
+        Assert.That(copies.Distinct().Count(), Is.EqualTo(1), () =>
+            $"The copies of {key} differ: {string.Join(", ", copies)}. {Simulation.Describe()}"
+        );
     }
 }

@@ -64,7 +64,9 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
                 break;
             case 9 when withCuts:
                 var side = cluster.Nodes.Where(_ => _random.Next(2) == 0).ToArray();
-                Break($"cut off: {string.Join(' ', side.Select(member => member.Name))}", () => cluster.Members.Cut(side, cluster.Nodes.Except(side)));
+                Break($"cut off: {string.Join(' ', side.Select(member => member.Name))}", () =>
+                    cluster.Members.Cut(side, cluster.Nodes.Except(side))
+                );
                 break;
             case 10:
                 Heal();
@@ -72,14 +74,21 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
             case 11:
                 var delay = TimeSpan.FromMilliseconds(_random.Next(1, 200));
                 var loss = withCuts ? _random.Next(2) * 0.05 : 0;
-                Break($"messages take up to {delay}, of {loss:P0} nothing is heard", () => cluster.Members.Network.Default =
-                    Link.Good with { MaximumDelay = delay, Loss = loss, Duplication = _random.NextDouble() });
+                Break($"messages take up to {delay}, of {loss:P0} nothing is heard", () =>
+                    cluster.Members.Network.Default = Link.Good with
+                    {
+                        MaximumDelay = delay,
+                        Loss = loss,
+                        Duplication = _random.NextDouble(),
+                    }
+                );
                 break;
             case 12 or 13:
                 var lateness = _random.NextDouble() / 5;
                 cluster.History.ExpirySlack += Link.LongestStall;
-                Break($"{lateness:P0} of the writes arrive late", () => cluster.Members.Network.Default =
-                    cluster.Members.Network.Default with { Lateness = lateness });
+                Break($"{lateness:P0} of the writes arrive late", () =>
+                    cluster.Members.Network.Default = cluster.Members.Network.Default with { Lateness = lateness }
+                );
                 break;
         }
     }
@@ -164,12 +173,16 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     {
         HashSet<SimulatedNode> reached = [from];
         var network = cluster.Members.Network;
-        for (var count = 0; count < reached.Count;)
+        for (var count = 0; count < reached.Count; )
         {
             count = reached.Count;
-            reached.UnionWith(cluster.Simulation.RunningNodes
-                .Where(node => reached.Any(other => !network[node.Address, other.Address].IsCut && !network[other.Address, node.Address].IsCut))
-                .ToArray());
+            reached.UnionWith(
+                cluster
+                    .Simulation.RunningNodes.Where(node =>
+                        reached.Any(other => !network[node.Address, other.Address].IsCut && !network[other.Address, node.Address].IsCut)
+                    )
+                    .ToArray()
+            );
         }
 
         return reached;

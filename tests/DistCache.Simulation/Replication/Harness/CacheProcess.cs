@@ -36,7 +36,14 @@ internal sealed class CacheProcess : IProcess
     /// <summary>What callers have made of the entries that they read, until when it lives, and the ticket that says whether it is still right.</summary>
     private readonly Dictionary<string, (int Made, long Until, EntryTicket Ticket, long ReportedRound)> _kept = [];
 
-    public CacheProcess(Seams seams, Func<Seams, MembershipProcess> membership, ReplicationOptions options, long sizeLimit = SizeLimit, bool hasNearCopies = false, IDisk? disk = null)
+    public CacheProcess(
+        Seams seams,
+        Func<Seams, MembershipProcess> membership,
+        ReplicationOptions options,
+        long sizeLimit = SizeLimit,
+        bool hasNearCopies = false,
+        IDisk? disk = null
+    )
     {
         _time = seams.Time;
         _options = options;
@@ -45,13 +52,41 @@ internal sealed class CacheProcess : IProcess
         _clock = new HybridClock(seams.Time);
         var transport = new StampingTransport(seams.Transport, _clock);
         Membership = membership(seams with { Transport = transport });
-        Store = new EntryStore(sizeLimit, Eviction.Lru, seams.Time, seams.Logger, new StoreTestOptions(Shards: 1, HashSeed: 1), options.TombstoneLifetime);
-        Engine = new CacheEngine(Membership.View, Store, transport, _clock, seams.Time, seams.Time, seams.Random, options, seams.Logger, Membership.Loop.ResetAndRejoin, () => Membership.Loop.IsRejected,
-            Membership.Loop.ExchangeAsync, unanswered: static _ => null, hasNearCopies);
+        Store = new EntryStore(
+            sizeLimit,
+            Eviction.Lru,
+            seams.Time,
+            seams.Logger,
+            new StoreTestOptions(Shards: 1, HashSeed: 1),
+            options.TombstoneLifetime
+        );
+        Engine = new CacheEngine(
+            Membership.View,
+            Store,
+            transport,
+            _clock,
+            seams.Time,
+            seams.Time,
+            seams.Random,
+            options,
+            seams.Logger,
+            Membership.Loop.ResetAndRejoin,
+            () => Membership.Loop.IsRejected,
+            Membership.Loop.ExchangeAsync,
+            unanswered: static _ => null,
+            hasNearCopies
+        );
         if (hasNearCopies)
         {
             Near = new EntryStore(sizeLimit, Eviction.Lru, seams.Time, null, new StoreTestOptions(Shards: 1, HashSeed: 1));
-            Engine.Near = new NearCopies(Engine.Routing, Engine.NearDirectory, Engine.PeerClient, Near, seams.Time, TimeSpan.FromMinutes(5));
+            Engine.Near = new NearCopies(
+                Engine.Routing,
+                Engine.NearDirectory,
+                Engine.PeerClient,
+                Near,
+                seams.Time,
+                TimeSpan.FromMinutes(5)
+            );
         }
 
         if (disk is not null)
@@ -114,7 +149,10 @@ internal sealed class CacheProcess : IProcess
 
     private async void OpenAsync()
     {
-        await (Engine.WarmStart?.RunAsync(TimeSpan.FromSeconds(5), CancellationToken.None) ?? new StartBarrier(Engine, _time).WaitAsync(hasRead: false, CancellationToken.None));
+        await (
+            Engine.WarmStart?.RunAsync(TimeSpan.FromSeconds(5), CancellationToken.None)
+            ?? new StartBarrier(Engine, _time).WaitAsync(hasRead: false, CancellationToken.None)
+        );
         Engine.Open();
         HasStarted = true;
     }
@@ -143,7 +181,7 @@ internal sealed class CacheProcess : IProcess
         HasStopped = true;
         Messages.Stop();
         Engine.Close();
-        for (var started = _time.GetTimestamp(); !Engine.IsIdle && _time.GetElapsedTime(started) < DrainTimeout;)
+        for (var started = _time.GetTimestamp(); !Engine.IsIdle && _time.GetElapsedTime(started) < DrainTimeout; )
         {
             await Task.Delay(TimeSpan.FromMilliseconds(5), _time);
         }
@@ -169,12 +207,11 @@ internal sealed class CacheProcess : IProcess
             await Task.Delay(2 * StartBarrier.ReplyTimeout, _time, CancellationToken.None);
         }
 
-        var reply = Engine.Handle(from, stamped.Request) is { } answered
-            ? await answered
+        var reply =
+            Engine.Handle(from, stamped.Request) is { } answered ? await answered
             : IsReleased && stamped.Request is (PublishRequest or KeysChangedRequest or LastNumbersRequest)
-            ? new PeerFault(FaultKind.Unsupported, "An unknown kind of request.")
-            : Messages.Handle(stamped.Request) is { } heard
-            ? heard
+                ? new PeerFault(FaultKind.Unsupported, "An unknown kind of request.")
+            : Messages.Handle(stamped.Request) is { } heard ? heard
             : await Membership.HandleAsync(from, stamped.Request, cancellationToken);
         TraceKey(from, stamped.Request, reply);
         return new StampedReply(reply, _clock.Current);
@@ -220,17 +257,30 @@ internal sealed class CacheProcess : IProcess
 
     public async Task<bool> WriteAsync(string key, int? value, RemainingTime? life = null, int valueBytes = sizeof(int))
     {
-        var remaining = value is null ? new RemainingTime((long)_options.TombstoneLifetime.TotalMilliseconds, 0, 0) : life ?? RemainingTime.Unlimited;
+        var remaining = value is null
+            ? new RemainingTime((long)_options.TombstoneLifetime.TotalMilliseconds, 0, 0)
+            : life ?? RemainingTime.Unlimited;
         var bytes = new byte[value is null ? 0 : valueBytes];
         BitConverter.TryWriteBytes(bytes, value ?? 0);
-        var reply = await Engine.Writes.WriteAsync(Encoding.UTF8.GetBytes(key), value is null, remaining, new ReadOnlySequence<byte>(bytes), CancellationToken.None);
+        var reply = await Engine.Writes.WriteAsync(
+            Encoding.UTF8.GetBytes(key),
+            value is null,
+            remaining,
+            new ReadOnlySequence<byte>(bytes),
+            CancellationToken.None
+        );
         return reply.Outcome == WriteOutcome.Acknowledged;
     }
 
     /// <summary>Whether anybody answered, and the value. With near copies every other read is one of a caller that keeps what it makes of the entry.</summary>
     public async Task<(bool Answered, int? Value)> ReadAsync(string key)
     {
-        if (Near is not null && !HasStopped && _reads++ % 2 == 0 && (await ReadKeptAsync(key) is var made && (made is not null || HasStopped)))
+        if (
+            Near is not null
+            && !HasStopped
+            && _reads++ % 2 == 0
+            && (await ReadKeptAsync(key) is var made && (made is not null || HasStopped))
+        )
         {
             return (true, made);
         }
@@ -257,7 +307,11 @@ internal sealed class CacheProcess : IProcess
 
     private async Task<int?> ReadKeptAsync(string key)
     {
-        if (_kept.TryGetValue(key, out var kept) && Now < kept.Until && Engine.Entries.IsCurrent(kept.Ticket, _time.GetTimestamp(), ref kept.ReportedRound))
+        if (
+            _kept.TryGetValue(key, out var kept)
+            && Now < kept.Until
+            && Engine.Entries.IsCurrent(kept.Ticket, _time.GetTimestamp(), ref kept.ReportedRound)
+        )
         {
             _kept[key] = kept;
             KeptHits++;
@@ -296,7 +350,11 @@ internal sealed class CacheProcess : IProcess
 
     /// <summary>Removes all keys with this prefix, and returns the members that have not confirmed it.</summary>
     public async Task<string[]> ClearAsync(string prefix) =>
-        [.. (await Engine.Cleaner.ClearAsync(Encoding.UTF8.GetBytes(prefix), CancellationToken.None)).Select(static member => member.Name.ToString())];
+        [
+            .. (await Engine.Cleaner.ClearAsync(Encoding.UTF8.GetBytes(prefix), CancellationToken.None)).Select(static member =>
+                member.Name.ToString()
+            ),
+        ];
 
     /// <summary>This node's own copy is used, and nobody told.</summary>
     public bool Use(string key) => Store.Read(Encoding.UTF8.GetBytes(key), _room, renew: true, out _, out _) == LookupOutcome.Hit;
@@ -305,7 +363,9 @@ internal sealed class CacheProcess : IProcess
     public (EntryVersion Version, int? Value)? HeldNear(string key)
     {
         var bytes = Encoding.UTF8.GetBytes(key);
-        return Near is not null && Engine.Near!.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit ? (info.Version, BitConverter.ToInt32(_room)) : null;
+        return Near is not null && Engine.Near!.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit
+            ? (info.Version, BitConverter.ToInt32(_room))
+            : null;
     }
 
     /// <summary>What this node itself holds: a value, or none for a tombstone; null for nothing.</summary>

@@ -101,7 +101,14 @@ internal sealed class History
         }
     }
 
-    public Write Begin(string key, bool isRemove, TimeSpan now, TimeSpan? lifetime = null, bool isSliding = false, CacheProcess? caller = null)
+    public Write Begin(
+        string key,
+        bool isRemove,
+        TimeSpan now,
+        TimeSpan? lifetime = null,
+        bool isSliding = false,
+        CacheProcess? caller = null
+    )
     {
         var write = new Write(key, isRemove ? null : ++_lastValue, now, isRemove ? null : lifetime, isSliding)
         {
@@ -122,7 +129,9 @@ internal sealed class History
     {
         var writes = _writes.GetValueOrDefault(key) ?? [];
         var before = writes.Where(write => write.End <= start && write.Start >= ForgivenUntil).ToList();
-        var sources = writes.Where(write => write.Value == value || (value is null && write.Start + write.Lifetime <= end + Resolution)).ToList();
+        var sources = writes
+            .Where(write => write.Value == value || (value is null && write.Start + write.Lifetime <= end + Resolution))
+            .ToList();
         if (value is not null && sources.Count == 0)
         {
             return $"{key} gave {value}, which nobody wrote";
@@ -139,7 +148,11 @@ internal sealed class History
         }
 
         var newest = before.MaxBy(write => write.Start);
-        return newest is null || sources.Exists(source => before.TrueForAll(write => MayHide(source, write) || before.Exists(later => later.Start >= write.End && MayBeUndone(later))))
+        return
+            newest is null
+            || sources.Exists(source =>
+                before.TrueForAll(write => MayHide(source, write) || before.Exists(later => later.Start >= write.End && MayBeUndone(later)))
+            )
             ? null
             : $"{key} gave {value?.ToString() ?? "nothing"}, after {newest.Value?.ToString() ?? "its removal"}{(newest.Lifetime is null ? "" : $", to live for {newest.Lifetime},")} was acknowledged (it began at {newest.Start} and ended at {newest.End})";
     }
@@ -161,9 +174,13 @@ internal sealed class History
     /// The source threw or was cancelled before the write began in the same process, or it threw before the write began in another one. There
     /// the node whose clock is ahead still wins, as long as the other one has not heard that clock.
     /// </summary>
-    private static bool WasGivenUpBefore(Write source, Write write) => write.Caller is var (process, clock) && (source.Caller?.Process == process
-        ? source.FailedAt <= write.Start || source.CancelledAt <= write.Start
-        : source.FailedAt <= write.Start - Resolution && source.WrongClock <= clock);
+    private static bool WasGivenUpBefore(Write source, Write write) =>
+        write.Caller is var (process, clock)
+        && (
+            source.Caller?.Process == process
+                ? source.FailedAt <= write.Start || source.CancelledAt <= write.Start
+                : source.FailedAt <= write.Start - Resolution && source.WrongClock <= clock
+        );
 
     /// <summary>It ends, or ends another one, and was made while a side was unknown.</summary>
     private bool MayBeUndone(Write write) => write.HasEnd && _estranged.Exists(time => write.Start >= time.From && write.Start <= time.To);

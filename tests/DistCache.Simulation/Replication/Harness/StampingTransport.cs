@@ -35,7 +35,9 @@ internal sealed class StampingTransport(IPeerTransport inner, HybridClock clock)
 
     public async ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        var reply = await inner.SendAsync(to, new StampedRequest(Copy(request), clock.Current, clock), timeout, cancellationToken).ConfigureAwait(false);
+        var reply = await inner
+            .SendAsync(to, new StampedRequest(Copy(request), clock.Current, clock), timeout, cancellationToken)
+            .ConfigureAwait(false);
         if (reply is StampedReply stamped)
         {
             return clock.TryMerge(stamped.Clock) ? stamped.Reply : WrongClock;
@@ -44,20 +46,21 @@ internal sealed class StampingTransport(IPeerTransport inner, HybridClock clock)
         return reply;
     }
 
-    private static PeerRequest Copy(PeerRequest request) => request switch
-    {
-        ReadRequest read => read with { Key = read.Key.ToArray() },
-        WriteRequest write => write with { Key = write.Key.ToArray(), Value = write.Value.ToArray() },
-        ReplicateRequest { Entry: { } entry } replicate => replicate with
+    private static PeerRequest Copy(PeerRequest request) =>
+        request switch
         {
-            Entry = entry with { Key = entry.Key.ToArray(), Value = entry.Value.ToArray() },
-        },
-        IncrementRequest increment => increment with { Key = increment.Key.ToArray() },
-        CompareAndSetRequest set => set with { Key = set.Key.ToArray(), Value = set.Value.ToArray() },
-        ChangeCopyRequest { Entry: { } entry } copy => copy with
-        {
-            Entry = entry with { Key = entry.Key.ToArray(), Value = entry.Value.ToArray() },
-        },
-        _ => request,
-    };
+            ReadRequest read => read with { Key = read.Key.ToArray() },
+            WriteRequest write => write with { Key = write.Key.ToArray(), Value = write.Value.ToArray() },
+            ReplicateRequest { Entry: { } entry } replicate => replicate with
+            {
+                Entry = entry with { Key = entry.Key.ToArray(), Value = entry.Value.ToArray() },
+            },
+            IncrementRequest increment => increment with { Key = increment.Key.ToArray() },
+            CompareAndSetRequest set => set with { Key = set.Key.ToArray(), Value = set.Value.ToArray() },
+            ChangeCopyRequest { Entry: { } entry } copy => copy with
+            {
+                Entry = entry with { Key = entry.Key.ToArray(), Value = entry.Value.ToArray() },
+            },
+            _ => request,
+        };
 }

@@ -29,7 +29,8 @@ public sealed class CacheSwarm
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
 
     [Test]
-    public void Faults_OfEveryKindAtRandom_BreakNoPromise([Range(0, Batches - 1)] int batch) => Membership.Swarm.RunSeeds(batch, Batches, static seed => Run(seed), seedsUnlessSet: 80);
+    public void Faults_OfEveryKindAtRandom_BreakNoPromise([Range(0, Batches - 1)] int batch) =>
+        Membership.Swarm.RunSeeds(batch, Batches, static seed => Run(seed), seedsUnlessSet: 80);
 
     /// <summary>Gives what tells one run from another.</summary>
     internal static string Run(int seed)
@@ -37,7 +38,10 @@ public sealed class CacheSwarm
         var shape = new Random(seed);
         var options = new ReplicationOptions
         {
-            ReplicaCount = shape.Next(4) == 0 ? 2 : shape.Next(8) == 0 ? 0 : 1,
+            ReplicaCount =
+                shape.Next(4) == 0 ? 2
+                : shape.Next(8) == 0 ? 0
+                : 1,
             WriteAck = (WriteAck)shape.Next(3),
             ReadFrom = shape.Next(4) == 0 ? ReadFrom.Majority : ReadFrom.Primary,
         };
@@ -46,7 +50,13 @@ public sealed class CacheSwarm
 
         // Every eighth: they go by the bulk channel, the acting primary leads each write, and a transfer takes a batch for each.
         var isLarge = seed % 8 == 0;
-        using var cluster = new CacheCluster(shape.Next(5) == 0 ? shape.Next(1, 3) : shape.Next(3, 6), seed, Keys, options, isLarge ? LargeSizeLimit : CacheProcess.SizeLimit)
+        using var cluster = new CacheCluster(
+            shape.Next(5) == 0 ? shape.Next(1, 3) : shape.Next(3, 6),
+            seed,
+            Keys,
+            options,
+            isLarge ? LargeSizeLimit : CacheProcess.SizeLimit
+        )
         {
             ValueBytes = isLarge ? CacheProcess.MaximumValueBytes : sizeof(int),
             EraLength = TimeSpan.FromSeconds(5),

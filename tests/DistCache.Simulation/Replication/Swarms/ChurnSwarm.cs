@@ -25,7 +25,8 @@ public sealed class ChurnSwarm
     private static readonly TimeSpan SafeWithin = TimeSpan.FromMinutes(1);
 
     [Test]
-    public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised([Range(0, Batches - 1)] int batch) => Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 40);
+    public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised([Range(0, Batches - 1)] int batch) =>
+        Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 40);
 
     private static void Run(int seed)
     {
@@ -41,7 +42,10 @@ public sealed class ChurnSwarm
 
         // Not both: a large value that others have superseded twice is not stamped on where an owner is silent, and links that are slow make that likely.
         var isLarge = !isSlow && seed % 4 == 0;
-        using var cluster = new CacheCluster(nodes, seed, Keys, options) { ValueBytes = isLarge ? CacheProcess.MaximumValueBytes : sizeof(int) };
+        using var cluster = new CacheCluster(nodes, seed, Keys, options)
+        {
+            ValueBytes = isLarge ? CacheProcess.MaximumValueBytes : sizeof(int),
+        };
         var simulation = cluster.Simulation;
         if (isSlow)
         {

@@ -140,12 +140,13 @@ public sealed class FullCacheSwarm
             return reads.Count(static read => read.Result.Value is null);
         }
 
-        private Task UseAsync(string key) => shape.Use switch
-        {
-            Use.Read => _cache.UseAsync(key),
-            Use.Refresh => RefreshAsync(Encoding.UTF8.GetBytes(key)),
-            _ => _cache.ReadAsync(key),
-        };
+        private Task UseAsync(string key) =>
+            shape.Use switch
+            {
+                Use.Read => _cache.UseAsync(key),
+                Use.Refresh => RefreshAsync(Encoding.UTF8.GetBytes(key)),
+                _ => _cache.ReadAsync(key),
+            };
 
         private async Task RefreshAsync(byte[] key)
         {

@@ -18,7 +18,8 @@ public sealed class NearSwarm
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
 
     [Test]
-    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale([Range(0, Batches - 1)] int batch) => Membership.Swarm.RunSeeds(batch, Batches, Run, SeedsUnlessSet);
+    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale([Range(0, Batches - 1)] int batch) =>
+        Membership.Swarm.RunSeeds(batch, Batches, Run, SeedsUnlessSet);
 
     private static void Run(int seed)
     {
@@ -39,7 +40,7 @@ public sealed class NearSwarm
             faults.Touched.Clear();
             cluster.JudgesReads = false;
             cluster.JudgesRead = (reader, key) => !faults.Touched.Contains(reader) && !faults.Touched.Overlaps(cluster.OwnersOf(key, calm));
-            for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end;)
+            for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end; )
             {
                 faults.InjectOne();
                 cluster.Simulation.Run(TimeSpan.FromSeconds(3) * cluster.Simulation.Random.NextDouble());
@@ -60,5 +61,6 @@ public sealed class NearSwarm
         cluster.CheckEverything();
     }
 
-    private static int HitsOf(CacheCluster cluster) => cluster.Nodes.Sum(static node => CacheCluster.CacheOf(node).NearHits + CacheCluster.CacheOf(node).KeptHits);
+    private static int HitsOf(CacheCluster cluster) =>
+        cluster.Nodes.Sum(static node => CacheCluster.CacheOf(node).NearHits + CacheCluster.CacheOf(node).KeptHits);
 }

@@ -12,7 +12,11 @@ public sealed class RepeatTests
     [Test]
     public async Task Seed_IsTheSameRunInAnotherProcess()
     {
-        string[] arguments = [typeof(RepeatTests).Assembly.Location, .. Seeds.Select(static seed => seed.ToString(CultureInfo.InvariantCulture))];
+        string[] arguments =
+        [
+            typeof(RepeatTests).Assembly.Location,
+            .. Seeds.Select(static seed => seed.ToString(CultureInfo.InvariantCulture)),
+        ];
         using var process = Process.Start(new ProcessStartInfo("dotnet", arguments) { RedirectStandardOutput = true })!;
         try
         {

@@ -81,7 +81,8 @@ internal sealed class BlueGreenTests
         await stopped;
         TestContext.Out.WriteLine(
             $"{_entries} entries: stopped after {clock.Elapsed.TotalSeconds:F1} s "
-            + $"and {(Environment.CpuUsage.TotalTime - processorTime).TotalSeconds:F1} s of processor time");
+                + $"and {(Environment.CpuUsage.TotalTime - processorTime).TotalSeconds:F1} s of processor time"
+        );
 
         Assert.That(await CountLostAsync(green[1].Services.Cache(), written, token), Is.Zero, "entries are lost");
         Assert.That((await misses).Sum(), Is.Zero, "reads have missed");
@@ -143,9 +144,7 @@ internal sealed class BlueGreenTests
             {
                 misses += await cache.GetAsync(KeyOf(Random.Shared.Next(_entries)), token) is null ? 1 : 0;
             }
-            catch (DistCacheUnavailableException)
-            {
-            }
+            catch (DistCacheUnavailableException) { }
         }
 
         return misses;
@@ -162,9 +161,7 @@ internal sealed class BlueGreenTests
                 await cache.SetAsync(KeyOf(++number % WrittenKeys), ValueOf(number), token);
                 written[number % WrittenKeys] = number;
             }
-            catch (DistCacheUnavailableException)
-            {
-            }
+            catch (DistCacheUnavailableException) { }
         }
 
         return written;

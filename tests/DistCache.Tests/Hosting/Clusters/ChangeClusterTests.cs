@@ -27,19 +27,30 @@ internal sealed class ChangeClusterTests
     public async Task Changes_OfTwoNodes_AreMadeOneAfterAnother(CancellationToken token)
     {
         var caches = new[] { await StartAsync(token), await StartAsync(token) };
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
 
-        var sums = await Task.WhenAll(Enumerable.Range(0, 400).Select(i => caches[i % 2].IncrementAsync("n", cancellationToken: token).AsTask()));
+        var sums = await Task.WhenAll(
+            Enumerable.Range(0, 400).Select(i => caches[i % 2].IncrementAsync("n", cancellationToken: token).AsTask())
+        );
         Assert.That(sums, Is.EquivalentTo(Enumerable.Range(1, 400)));
 
-        var versions = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => caches[i % 2].TrySetAsync("k", new byte[i], CacheVersion.None, cancellationToken: token).AsTask()));
+        var versions = await Task.WhenAll(
+            Enumerable
+                .Range(0, 20)
+                .Select(i => caches[i % 2].TrySetAsync("k", new byte[i], CacheVersion.None, cancellationToken: token).AsTask())
+        );
         Assert.That(versions.Count(static version => version is not null), Is.EqualTo(1));
 
         var large = new byte[200_000];
         var version = await caches[0].SetAsync("large", large, cancellationToken: token);
         Assert.That(await caches[1].TrySetAsync("large", large, version, cancellationToken: token), Is.Not.Null);
 
-        var locks = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => caches[i % 2].TryLockAsync("job", TimeSpan.FromHours(1), cancellationToken: token).AsTask()));
+        var locks = await Task.WhenAll(
+            Enumerable.Range(0, 20).Select(i => caches[i % 2].TryLockAsync("job", TimeSpan.FromHours(1), cancellationToken: token).AsTask())
+        );
         Assert.That(locks.Count(static held => held is not null), Is.EqualTo(1));
     }
 
@@ -47,7 +58,10 @@ internal sealed class ChangeClusterTests
     public async Task Locks_WhoseCallersCancel_AreFreeAgain(CancellationToken token)
     {
         var caches = new[] { await StartAsync(token), await StartAsync(token) };
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
         var cancelled = 0;
         for (var i = 0; i < 50; i++)
         {
@@ -66,7 +80,11 @@ internal sealed class ChangeClusterTests
 
         for (var i = 0; i < 50; i++)
         {
-            Assert.That(await caches[1].TryLockAsync($"order:{i}", TimeSpan.FromHours(1), Patience.Time / 2, token), Is.Not.Null, $"after {cancelled} cancelled calls");
+            Assert.That(
+                await caches[1].TryLockAsync($"order:{i}", TimeSpan.FromHours(1), Patience.Time / 2, token),
+                Is.Not.Null,
+                $"after {cancelled} cancelled calls"
+            );
         }
     }
 

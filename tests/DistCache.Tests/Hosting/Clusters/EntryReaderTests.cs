@@ -15,7 +15,10 @@ internal sealed class EntryReaderTests
     private EntryReader Entries => _services.GetRequiredService<Node>().Engine.Entries;
 
     [SetUp]
-    public void SetUp() => _services = new ServiceCollection().AddNode(null, configure: static options => options.Cluster.Listen = null).BuildServiceProvider();
+    public void SetUp() =>
+        _services = new ServiceCollection()
+            .AddNode(null, configure: static options => options.Cluster.Listen = null)
+            .BuildServiceProvider();
 
     [TearDown]
     public void TearDown() => _services.Dispose();

@@ -41,7 +41,9 @@ internal sealed class FullCacheTests(Eviction eviction)
         await ForHotKeysAsync(number => cache.SetAsync($"session{number}", new byte[1_000], sliding, token));
 
         await FillAsync(
-            number => number % 2 == 0 ? cache.GetAsync($"session{number}", token) : cache.RefreshAsync($"session{number}", token), token);
+            number => number % 2 == 0 ? cache.GetAsync($"session{number}", token) : cache.RefreshAsync($"session{number}", token),
+            token
+        );
         await _hosts[1].StopAsync(token);
 
         var found = await Task.WhenAll(Enumerable.Range(0, HotKeys).Select(number => cache.GetAsync($"session{number}", token)));
@@ -57,7 +59,9 @@ internal sealed class FullCacheTests(Eviction eviction)
         var text = new string('x', 1_000);
 
         await FillAsync(
-            number => cache.GetOrCreateAsync($"{number}", _ => new ValueTask<string>(text), cancellationToken: token).AsTask(), token);
+            number => cache.GetOrCreateAsync($"{number}", _ => new ValueTask<string>(text), cancellationToken: token).AsTask(),
+            token
+        );
 
         var evicted = _hosts.Select(static host => Enumerable.Range(0, HotKeys).Count(number => !Holds(host, $"hybrid:{number}")));
         Assert.That(evicted, Is.All.Zero);
@@ -65,7 +69,7 @@ internal sealed class FullCacheTests(Eviction eviction)
 
     private static bool Holds(IHost host, string key) =>
         host.Services.GetRequiredService<Node>().Engine.Reads.ReadLocal(NodeRegistration.Bytes(key), [], renew: false, out _, out _)
-            == DistCache.Storage.LookupOutcome.TooSmall;
+        == DistCache.Storage.LookupOutcome.TooSmall;
 
     private static Task ForHotKeysAsync(Func<int, Task> use) => Task.WhenAll(Enumerable.Range(0, HotKeys).Select(use));
 
@@ -89,16 +93,18 @@ internal sealed class FullCacheTests(Eviction eviction)
     {
         for (var i = 0; i < nodes; i++)
         {
-            _hosts.Add(NodeRegistration.BuildHost(
-                i == 0 ? null : _hosts[0].Services.Address(),
-                configure: options => (options.Memory.SizeLimit, options.Memory.Eviction) = (SizeLimit, eviction),
-                add: static services => services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time)));
+            _hosts.Add(
+                NodeRegistration.BuildHost(
+                    i == 0 ? null : _hosts[0].Services.Address(),
+                    configure: options => (options.Memory.SizeLimit, options.Memory.Eviction) = (SizeLimit, eviction),
+                    add: static services => services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time)
+                )
+            );
             await _hosts[i].StartAsync(token);
         }
 
         await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(host => HasSettled(host.Services.GetRequiredService<Node>())), token);
 
-        bool HasSettled(Node node) =>
-            node.Engine.Routing.Current is { Import.IsComplete: true } routing && routing.Owners.Length == nodes;
+        bool HasSettled(Node node) => node.Engine.Routing.Current is { Import.IsComplete: true } routing && routing.Owners.Length == nodes;
     }
 }

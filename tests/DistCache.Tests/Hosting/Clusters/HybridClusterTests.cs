@@ -29,7 +29,10 @@ internal sealed class HybridClusterTests
     public async Task TwoNodes_ShareFactoriesObjectsAndRemovals(CancellationToken token)
     {
         HybridCache[] caches = [await StartAsync(token), await StartAsync(token)];
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
         for (var i = 0; i < 10; i++)
         {
             var (key, runs) = ($"k{i}", 0);
@@ -47,12 +50,19 @@ internal sealed class HybridClusterTests
             await caches[i % 2].SetAsync(key, "set", cancellationToken: token);
             Assert.That((await GetAsync(0, "sixth"), await GetAsync(1, "sixth"), runs), Is.EqualTo(("set", "set", 3)));
 
-            ValueTask<string> GetAsync(int node, string value) => caches[node].GetOrCreateAsync(key, async cancel =>
-            {
-                Interlocked.Increment(ref runs);
-                await Task.Delay(20, cancel);
-                return value;
-            }, tags: ["t"], cancellationToken: token);
+            ValueTask<string> GetAsync(int node, string value) =>
+                caches[node]
+                    .GetOrCreateAsync(
+                        key,
+                        async cancel =>
+                        {
+                            Interlocked.Increment(ref runs);
+                            await Task.Delay(20, cancel);
+                            return value;
+                        },
+                        tags: ["t"],
+                        cancellationToken: token
+                    );
         }
     }
 
@@ -61,14 +71,20 @@ internal sealed class HybridClusterTests
     public async Task KeptObjects_AreNeverOlderThanTheLastWrite(CancellationToken token)
     {
         HybridCache[] caches = [await StartAsync(token), await StartAsync(token)];
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
         for (var i = 0; i < 150; i++)
         {
             var key = $"k{i % 5}";
             await caches[i % 2].SetAsync(key, i, cancellationToken: token);
             for (var reads = 0; reads < 6; reads++)
             {
-                Assert.That(await caches[reads % 2].GetOrCreateAsync(key, static _ => new ValueTask<int>(-1), cancellationToken: token), Is.EqualTo(i));
+                Assert.That(
+                    await caches[reads % 2].GetOrCreateAsync(key, static _ => new ValueTask<int>(-1), cancellationToken: token),
+                    Is.EqualTo(i)
+                );
             }
         }
     }
@@ -86,7 +102,10 @@ internal sealed class HybridClusterTests
         var second = await StartAsync(token);
         for (var i = 0; i < 100; i++)
         {
-            Assert.That(await second.GetOrCreateAsync($"k{i}", static _ => new ValueTask<string>("new"), cancellationToken: token), Is.EqualTo("new"));
+            Assert.That(
+                await second.GetOrCreateAsync($"k{i}", static _ => new ValueTask<string>("new"), cancellationToken: token),
+                Is.EqualTo("new")
+            );
         }
     }
 
@@ -100,7 +119,9 @@ internal sealed class HybridClusterTests
             services.AddSingleton<TimeProvider>(time);
             foreach (var seed in Enumerable.Range(0, Seeds))
             {
-                services.AddKeyedDistCacheHybridCache($"{seed}").Configure<HybridCacheOptions>($"{seed}", options => CallSequence.Configure(seed, options));
+                services
+                    .AddKeyedDistCacheHybridCache($"{seed}")
+                    .Configure<HybridCacheOptions>($"{seed}", options => CallSequence.Configure(seed, options));
             }
         });
         foreach (var seed in Enumerable.Range(0, Seeds))
@@ -110,8 +131,18 @@ internal sealed class HybridClusterTests
             var ours = _hosts[seed % 2].Services.GetRequiredKeyedService<HybridCache>($"{seed}");
             DifferentialTests.AssertEqual(
                 seed,
-                await new CallSequence(seed, theirTime) { Cache = microsoft.Cache, Microsoft = microsoft, IsForCluster = true }.RunAsync().WaitAsync(token),
-                await new CallSequence(seed, time) { Cache = ours, IsForCluster = true }.RunAsync().WaitAsync(token));
+                await new CallSequence(seed, theirTime)
+                {
+                    Cache = microsoft.Cache,
+                    Microsoft = microsoft,
+                    IsForCluster = true,
+                }
+                    .RunAsync()
+                    .WaitAsync(token),
+                await new CallSequence(seed, time) { Cache = ours, IsForCluster = true }
+                    .RunAsync()
+                    .WaitAsync(token)
+            );
         }
     }
 
@@ -160,7 +191,9 @@ internal sealed class HybridClusterTests
     [Test]
     public async Task ObjectsBeyondMaximumPayloadBytes_OnTwoNodes_StayUntilEitherRemovesTheKey(CancellationToken token)
     {
-        var caches = await StartTwoAsync(token, static services => services.AddHybridCache(static options => options.MaximumPayloadBytes = 2));
+        var caches = await StartTwoAsync(token, static services =>
+            services.AddHybridCache(static options => options.MaximumPayloadBytes = 2)
+        );
         Assert.That(await GetOnBothAsync("first"), Is.EqualTo("first 0, first 1"));
         Assert.That(await GetOnBothAsync("second"), Is.EqualTo("first 0, first 1"));
         await caches[1].RemoveAsync("k", token);
@@ -176,31 +209,51 @@ internal sealed class HybridClusterTests
     {
         var caches = await StartTwoAsync(token);
         var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
-        var slow = caches[0].GetOrCreateAsync("k", async _ =>
-        {
-            runs.SetResult();
-            await mayEnd.Task;
-            return "old";
-        }, new() { Flags = HybridCacheEntryFlags.DisableDistributedCacheRead }, cancellationToken: token).AsTask();
+        var slow = caches[0]
+            .GetOrCreateAsync(
+                "k",
+                async _ =>
+                {
+                    runs.SetResult();
+                    await mayEnd.Task;
+                    return "old";
+                },
+                new() { Flags = HybridCacheEntryFlags.DisableDistributedCacheRead },
+                cancellationToken: token
+            )
+            .AsTask();
         await runs.Task.WaitAsync(token);
         await caches[1].RemoveAsync("k", token);
         mayEnd.SetResult();
         await slow;
-        Assert.That(await caches[0].GetOrCreateAsync("k", static _ => new ValueTask<string>("new"), cancellationToken: token), Is.EqualTo("new"));
+        Assert.That(
+            await caches[0].GetOrCreateAsync("k", static _ => new ValueTask<string>("new"), cancellationToken: token),
+            Is.EqualTo("new")
+        );
     }
 
     [Test]
-    public async Task CallersWhoDoNotReadTheCluster_OnTwoNodes_KeepTheirOwnObjectsUntilTheKeyIsRemoved([Values] bool overlap, CancellationToken token)
+    public async Task CallersWhoDoNotReadTheCluster_OnTwoNodes_KeepTheirOwnObjectsUntilTheKeyIsRemoved(
+        [Values] bool overlap,
+        CancellationToken token
+    )
     {
         var caches = await StartTwoAsync(token);
         var noRead = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCacheRead };
         var (runs, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
-        var first = caches[0].GetOrCreateAsync("k", async _ =>
-        {
-            runs.SetResult();
-            await (overlap ? mayEnd.Task : Task.CompletedTask);
-            return "first";
-        }, noRead, cancellationToken: token).AsTask();
+        var first = caches[0]
+            .GetOrCreateAsync(
+                "k",
+                async _ =>
+                {
+                    runs.SetResult();
+                    await (overlap ? mayEnd.Task : Task.CompletedTask);
+                    return "first";
+                },
+                noRead,
+                cancellationToken: token
+            )
+            .AsTask();
         await (overlap ? runs.Task : first).WaitAsync(token);
         await GetAsync(1, "second", noRead);
         mayEnd.SetResult();
@@ -218,20 +271,20 @@ internal sealed class HybridClusterTests
     private async Task<HybridCache[]> StartTwoAsync(CancellationToken token, Action<IServiceCollection>? add = null)
     {
         HybridCache[] caches = [await StartAsync(token, add), await StartAsync(token, add)];
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
         return caches;
     }
 
     private async Task<HybridCache> StartAsync(CancellationToken token, Action<IServiceCollection>? add = null)
     {
-        var host = NodeRegistration.BuildHost(
-            _hosts.Count == 0 ? null : _hosts[0].Services.Address(),
-            new LineLogger(),
-            add: services =>
-            {
-                services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time);
-                add?.Invoke(services);
-            });
+        var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), add: services =>
+        {
+            services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time);
+            add?.Invoke(services);
+        });
         _hosts.Add(host);
         await host.StartAsync(token);
         return host.Services.GetRequiredService<HybridCache>();

@@ -49,8 +49,10 @@ internal sealed class MessageClusterTests
     public async Task Publish_OnEitherNode_ReachesBoth(CancellationToken token)
     {
         var heard = new ConcurrentDictionary<string, bool>();
-        using var own = ClusterOf(0).Subscribe("c", message => heard[$"0:{Encoding.UTF8.GetString(message.Span)}"] = true, static () => { });
-        using var other = ClusterOf(1).Subscribe("c", message => heard[$"1:{Encoding.UTF8.GetString(message.Span)}"] = true, static () => { });
+        using var own = ClusterOf(0)
+            .Subscribe("c", message => heard[$"0:{Encoding.UTF8.GetString(message.Span)}"] = true, static () => { });
+        using var other = ClusterOf(1)
+            .Subscribe("c", message => heard[$"1:{Encoding.UTF8.GetString(message.Span)}"] = true, static () => { });
         using var elsewhere = ClusterOf(1).Subscribe("C", _ => heard["another channel"] = true, static () => { });
 
         await RepeatAsync(
@@ -60,7 +62,8 @@ internal sealed class MessageClusterTests
                 await ClusterOf(1).PublishAsync("c", "b"u8.ToArray(), token);
             },
             () => heard.Count == 4,
-            token);
+            token
+        );
 
         Assert.That(heard.Keys, Is.EquivalentTo(new[] { "0:a", "0:b", "1:a", "1:b" }));
     }
@@ -72,13 +75,28 @@ internal sealed class MessageClusterTests
         var message = new byte[LargestMessage + 1];
         Random.Shared.NextBytes(message);
         var arrived = new ConcurrentQueue<bool>();
-        using var subscription = ClusterOf(1).Subscribe(channel, received => arrived.Enqueue(received.Span.SequenceEqual(message.AsSpan(0, LargestMessage))), static () => { });
+        using var subscription = ClusterOf(1)
+            .Subscribe(
+                channel,
+                received => arrived.Enqueue(received.Span.SequenceEqual(message.AsSpan(0, LargestMessage))),
+                static () => { }
+            );
 
-        await RepeatAsync(() => ClusterOf(0).PublishAsync(channel, message.AsMemory(0, LargestMessage), token).AsTask(), () => !arrived.IsEmpty, token);
+        await RepeatAsync(
+            () => ClusterOf(0).PublishAsync(channel, message.AsMemory(0, LargestMessage), token).AsTask(),
+            () => !arrived.IsEmpty,
+            token
+        );
 
         Assert.That(arrived, Has.All.True);
-        Assert.That(async () => await ClusterOf(0).PublishAsync(channel, message, token), Throws.ArgumentException.With.Message.Contains("67108865"));
-        Assert.That(async () => await ClusterOf(0).PublishAsync(channel + "x", default, token), Throws.ArgumentException.With.Message.Contains("4097"));
+        Assert.That(
+            async () => await ClusterOf(0).PublishAsync(channel, message, token),
+            Throws.ArgumentException.With.Message.Contains("67108865")
+        );
+        Assert.That(
+            async () => await ClusterOf(0).PublishAsync(channel + "x", default, token),
+            Throws.ArgumentException.With.Message.Contains("4097")
+        );
     }
 
     [Test]
@@ -97,10 +115,14 @@ internal sealed class MessageClusterTests
                 await plain.SetAsync("w:large", new byte[200_000], token);
                 await plain.RemoveAsync("w:removed", token);
                 await items.IncrementAsync("w:n", cancellationToken: token);
-                await (await items.TryLockAsync("w:lock", TimeSpan.FromSeconds(1), cancellationToken: token) ?? throw new InvalidOperationException("It is free.")).DisposeAsync();
+                await (
+                    await items.TryLockAsync("w:lock", TimeSpan.FromSeconds(1), cancellationToken: token)
+                    ?? throw new InvalidOperationException("It is free.")
+                ).DisposeAsync();
             },
             () => changed.Count == 4,
-            token);
+            token
+        );
         Assert.That(changed.Keys, Is.EquivalentTo(new[] { "w:set", "w:large", "w:removed", "w:n" }));
 
         var before = Volatile.Read(ref missed);
@@ -128,7 +150,10 @@ internal sealed class MessageClusterTests
         await _hosts[1].StopAsync(token);
 
         await NodeRegistration.WaitAsync(() => Volatile.Read(ref missed) > 0, token);
-        Assert.That(async () => await ClusterOf(1).PublishAsync("c", default, token), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped"));
+        Assert.That(
+            async () => await ClusterOf(1).PublishAsync("c", default, token),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped")
+        );
     }
 
     /// <summary>Acts again each time that the result does not come within a second.</summary>

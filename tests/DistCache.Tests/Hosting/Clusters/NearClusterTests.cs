@@ -115,8 +115,9 @@ internal sealed class NearClusterTests
     public void Node_ThatIsToKeepNoCopies_HasNoStoreForThem_AndWarnsOfTheirOptions(bool isEnabled, ReadFrom readFrom, string reason)
     {
         var log = new LineLogger();
-        using var host = NodeRegistration.BuildHost(
-            seed: null, log, options => (options.Near.Enabled, options.Near.SizeLimit, options.Replication.ReadFrom) = (isEnabled, 4 << 20, readFrom));
+        using var host = NodeRegistration.BuildHost(seed: null, log, options =>
+            (options.Near.Enabled, options.Near.SizeLimit, options.Replication.ReadFrom) = (isEnabled, 4 << 20, readFrom)
+        );
         Assert.That(host.Services.GetRequiredService<Node>().NearStatistics, Is.Null);
         Assert.That(log.Lines, Has.One.Contains(reason));
     }
@@ -126,10 +127,16 @@ internal sealed class NearClusterTests
     {
         var view = _hosts[0].Services.View();
         var writer = view.Members.Single(static member => member.IsSelf).NodeName;
-        return [.. Enumerable.Range(0, int.MaxValue).Select(static i => $"key {i}").Where(key => view.OwnersOf(key)[0] == writer).Take(count)];
+        return
+        [
+            .. Enumerable.Range(0, int.MaxValue).Select(static i => $"key {i}").Where(key => view.OwnersOf(key)[0] == writer).Take(count),
+        ];
     }
 
-    private async Task<(IDistributedCache Writer, IDistributedCache Reader)> StartAsync(CancellationToken token, Action<DistCacheOptions>? configure = null)
+    private async Task<(IDistributedCache Writer, IDistributedCache Reader)> StartAsync(
+        CancellationToken token,
+        Action<DistCacheOptions>? configure = null
+    )
     {
         for (var i = 0; i < 2; i++)
         {
@@ -138,7 +145,10 @@ internal sealed class NearClusterTests
             await host.StartAsync(token);
         }
 
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
         return (_hosts[0].Services.Cache(), _hosts[1].Services.Cache());
     }
 }

@@ -62,7 +62,10 @@ public sealed class NodeClusterTests
         var first = await StartAsync(ports[0], ports, null, token);
         var second = await StartAsync(ports[1], ports, null, token);
         await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
-        var key = Enumerable.Range(0, int.MaxValue).Select(static i => $"key{i}").First(key => ViewOf(first).OwnersOf(key)[0] == ViewOf(first).Members.Single(static member => member.IsSelf).NodeName);
+        var key = Enumerable
+            .Range(0, int.MaxValue)
+            .Select(static i => $"key{i}")
+            .First(key => ViewOf(first).OwnersOf(key)[0] == ViewOf(first).Members.Single(static member => member.IsSelf).NodeName);
 
         using var caller = new Activity("caller").Start();
         var ended = new ConcurrentQueue<Activity>();
@@ -74,10 +77,16 @@ public sealed class NodeClusterTests
         };
         ActivitySource.AddActivityListener(listener);
         await CacheOf(second).GetAsync(key, token);
-        await WaitAsync(() => ended.Any(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache answer"), token);
+        await WaitAsync(
+            () => ended.Any(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache answer"),
+            token
+        );
 
         var get = ended.Single(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache get");
-        Assert.That(ended.First(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache answer").ParentSpanId, Is.EqualTo(get.SpanId));
+        Assert.That(
+            ended.First(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache answer").ParentSpanId,
+            Is.EqualTo(get.SpanId)
+        );
     }
 
     [Test]
@@ -117,10 +126,22 @@ public sealed class NodeClusterTests
         var stopped = CacheOf(second);
         Assert.Multiple(() =>
         {
-            Assert.That(() => stopped.GetAsync("key1", token), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped"));
-            Assert.That(() => stopped.Get("key1"), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped"));
-            Assert.That(() => stopped.SetAsync("key1", [2], Forever, token), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped"));
-            Assert.That(() => stopped.Remove("key1"), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped"));
+            Assert.That(
+                () => stopped.GetAsync("key1", token),
+                Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped")
+            );
+            Assert.That(
+                () => stopped.Get("key1"),
+                Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped")
+            );
+            Assert.That(
+                () => stopped.SetAsync("key1", [2], Forever, token),
+                Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped")
+            );
+            Assert.That(
+                () => stopped.Remove("key1"),
+                Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("this node has stopped")
+            );
         });
         Assert.That(await CacheOf(first).GetAsync("key1", token), Is.EqualTo(new byte[] { 1 }), "what was refused changed nothing");
     }
@@ -173,7 +194,12 @@ public sealed class NodeClusterTests
         var second = await StartAsync(ports[1], ports, null, replicas: 0, token);
         await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
         var large = new byte[16 << 20];
-        var keys = Enumerable.Range(0, 1_000).Select(i => $"large{i}").Where(key => ViewOf(first).OwnersOf(key)[0] == $"127.0.0.1:{ports[0]}").Take(2).ToArray();
+        var keys = Enumerable
+            .Range(0, 1_000)
+            .Select(i => $"large{i}")
+            .Where(key => ViewOf(first).OwnersOf(key)[0] == $"127.0.0.1:{ports[0]}")
+            .Take(2)
+            .ToArray();
         foreach (var key in keys)
         {
             await CacheOf(first).SetAsync(key, large, Forever, token);
@@ -200,7 +226,8 @@ public sealed class NodeClusterTests
                 {
                     lengths.Add((await read)?.Length ?? 0);
                 }
-                catch (DistCacheUnavailableException exception) when (isRefused && exception.Message.Contains("this node has stopped", StringComparison.Ordinal))
+                catch (DistCacheUnavailableException exception)
+                    when (isRefused && exception.Message.Contains("this node has stopped", StringComparison.Ordinal))
                 {
                     return lengths;
                 }
@@ -223,7 +250,11 @@ public sealed class NodeClusterTests
 
         await node.StartAsync(default);
 
-        Assert.That(_log.Lines, Has.Exactly(isWarned ? 1 : 0).Matches<string>(line => line.Contains("without a shared secret or mutual TLS", StringComparison.Ordinal)));
+        Assert.That(
+            _log.Lines,
+            Has.Exactly(isWarned ? 1 : 0)
+                .Matches<string>(line => line.Contains("without a shared secret or mutual TLS", StringComparison.Ordinal))
+        );
     }
 
     /// <summary>Every level, the exceptions and all; in good days, when a node stops under load, and when its keys are refused.</summary>
@@ -240,7 +271,9 @@ public sealed class NodeClusterTests
         for (var i = 0; i < 60; i++)
         {
             var stopping = i == 30 ? second.StopAsync(token) : Task.CompletedTask;
-            await TryAsync(() => CacheOf(first).SetAsync($"{Marker}{i}", i % 10 == 0 ? large : Encoding.UTF8.GetBytes(Marker), Forever, token));
+            await TryAsync(() =>
+                CacheOf(first).SetAsync($"{Marker}{i}", i % 10 == 0 ? large : Encoding.UTF8.GetBytes(Marker), Forever, token)
+            );
             await TryAsync(() => CacheOf(second).GetAsync($"{Marker}{i}", token));
             await TryAsync(() => CacheOf(second).RefreshAsync($"{Marker}{i}", token));
             await TryAsync(() => CacheOf(first).RemoveAsync($"{Marker}{i / 2}", token));
@@ -298,21 +331,30 @@ public sealed class NodeClusterTests
         var ports = FreePorts(3);
         using var isOver = new ManualResetEventSlim();
         var started = ports.Select(_ => new TaskCompletionSource<IHost>(TaskCreationOptions.RunContinuationsAsynchronously)).ToArray();
-        var applications = ports.Select((port, index) => Task.Run(
-            async () =>
-            {
-                started[index].SetResult(await StartAsync(port, ports, null, token).ConfigureAwait(false));
+        var applications = ports
+            .Select(
+                (port, index) =>
+                    Task.Run(
+                        async () =>
+                        {
+                            started[index].SetResult(await StartAsync(port, ports, null, token).ConfigureAwait(false));
 
-                // As a console program does that waits for a key after it has started its host.
-                isOver.Wait(token);
-            },
-            token)).ToArray();
+                            // As a console program does that waits for a key after it has started its host.
+                            isOver.Wait(token);
+                        },
+                        token
+                    )
+            )
+            .ToArray();
         try
         {
             var hosts = await Task.WhenAll(started.Select(host => host.Task));
 
             // Only what the others answer ends a takeover.
-            await WaitAsync(() => hosts.All(host => OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Read().ImportingSlots == 0), token);
+            await WaitAsync(
+                () => hosts.All(host => OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Read().ImportingSlots == 0),
+                token
+            );
         }
         finally
         {
@@ -321,10 +363,18 @@ public sealed class NodeClusterTests
         }
     }
 
-    private Task<IHost> StartAsync(int port, int[] ports, string? secret, CancellationToken token) => StartAsync(port, ports, secret, replicas: 1, token);
+    private Task<IHost> StartAsync(int port, int[] ports, string? secret, CancellationToken token) =>
+        StartAsync(port, ports, secret, replicas: 1, token);
 
     private async Task<IHost> StartAsync(
-        int port, int[] ports, string? secret, int replicas, CancellationToken token, TimeSpan? shutdownTimeout = null, ILogger? log = null)
+        int port,
+        int[] ports,
+        string? secret,
+        int replicas,
+        CancellationToken token,
+        TimeSpan? shutdownTimeout = null,
+        ILogger? log = null
+    )
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.ClearProviders().AddProvider(new CacheLogProvider(log ?? _log)).SetMinimumLevel(LogLevel.Trace);
@@ -359,7 +409,8 @@ public sealed class NodeClusterTests
 
     private static ClusterView ViewOf(IHost host) => host.Services.GetRequiredService<DistCacheCluster>().View;
 
-    private static int OwnersOf(IHost host) => ViewOf(host).Members.Count(member => member is { State: MemberState.Alive, ShareOfSlots: > 0 });
+    private static int OwnersOf(IHost host) =>
+        ViewOf(host).Members.Count(member => member is { State: MemberState.Alive, ShareOfSlots: > 0 });
 
     private static async Task WaitAsync(Func<bool> condition, CancellationToken token)
     {
@@ -384,8 +435,6 @@ public sealed class NodeClusterTests
     {
         public ILogger CreateLogger(string categoryName) => categoryName == "DistCache" ? logger : NullLogger.Instance;
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

@@ -63,7 +63,11 @@ public sealed class OwnWritesTests
     }
 
     [Test]
-    public async Task Get_WhileASetOfTheSameKeyIsUnderWay_SeesIt([Values(10, 100_000)] int length, [Values] bool isThere, CancellationToken token)
+    public async Task Get_WhileASetOfTheSameKeyIsUnderWay_SeesIt(
+        [Values(10, 100_000)] int length,
+        [Values] bool isThere,
+        CancellationToken token
+    )
     {
         var cache = _host.Services.Cache();
         var seen = 0;

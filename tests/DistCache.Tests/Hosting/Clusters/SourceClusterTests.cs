@@ -30,7 +30,10 @@ internal sealed class SourceClusterTests
     public async Task Set_OfOneKeyOnTwoNodesAtOnce_LeavesCacheAndDatabaseEqual(SourceWrite write, CancellationToken token)
     {
         var caches = new[] { await StartAsync(write, token), await StartAsync(write, token) };
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2), token);
+        await NodeRegistration.WaitAsync(
+            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
+            token
+        );
         await Task.WhenAll(Enumerable.Range(1, 40).Select(i => caches[i % 2].SetAsync(1, new Product("lamp", i), token).AsTask()));
 
         var read = await Task.WhenAll(caches.Select(cache => cache.GetAsync(1, token).AsTask()));
@@ -57,8 +60,9 @@ internal sealed class SourceClusterTests
 
     private async Task<SourcedCache<int, Product>> StartAsync(SourceWrite write, CancellationToken token)
     {
-        var host = NodeRegistration.BuildHost(
-            _hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), add: services => _database.AddTo(services, write));
+        var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), add: services =>
+            _database.AddTo(services, write)
+        );
         _hosts.Add(host);
         await host.StartAsync(token);
         return host.Services.GetRequiredService<SourcedCache<int, Product>>();

@@ -17,18 +17,30 @@ public sealed class ConfigurationTests
     {
         Assert.Multiple(() =>
         {
-            Assert.That(Read("{}", ("Cluster:Listen", "127.0.0.1:0"), ("Cluster:Seeds", text)).Cluster.Seeds, Is.EqualTo(new[] { "a:7600", "b:7600" }));
-            Assert.That(Read("{}", ("Cluster:Listen", "127.0.0.1:0"), ("Cluster:Seeds:0", text)).Cluster.Seeds, Is.EqualTo(new[] { "a:7600", "b:7600" }));
+            Assert.That(
+                Read("{}", ("Cluster:Listen", "127.0.0.1:0"), ("Cluster:Seeds", text)).Cluster.Seeds,
+                Is.EqualTo(new[] { "a:7600", "b:7600" })
+            );
+            Assert.That(
+                Read("{}", ("Cluster:Listen", "127.0.0.1:0"), ("Cluster:Seeds:0", text)).Cluster.Seeds,
+                Is.EqualTo(new[] { "a:7600", "b:7600" })
+            );
         });
     }
 
     [Test]
     public void Seeds_AFileWithSeparatorsInItsPath_IsOne() =>
-        Assert.That(Read("""{ "Cluster": { "Listen": "127.0.0.1:0", "Seeds": "file:/etc/a, b;c" } }""").Cluster.Seeds, Is.EqualTo(new[] { "file:/etc/a, b;c" }));
+        Assert.That(
+            Read("""{ "Cluster": { "Listen": "127.0.0.1:0", "Seeds": "file:/etc/a, b;c" } }""").Cluster.Seeds,
+            Is.EqualTo(new[] { "file:/etc/a, b;c" })
+        );
 
     [Test]
     public void Seeds_AnEmptyEntry_IsNamed() =>
-        Assert.That(() => Read("""{ "Cluster": { "Listen": "127.0.0.1:0", "Seeds": ["a:7600", ""] } }"""), Throws.TypeOf<OptionsValidationException>().With.Message.Contains("Cluster.Seeds[1]"));
+        Assert.That(
+            () => Read("""{ "Cluster": { "Listen": "127.0.0.1:0", "Seeds": ["a:7600", ""] } }"""),
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("Cluster.Seeds[1]")
+        );
 
     [TestCase("Cluster:Seed:0", "DistCache:Cluster:Seeds")]
     [TestCase("Seeds:0", "DistCache:Cluster:Seeds")]
@@ -45,7 +57,10 @@ public sealed class ConfigurationTests
     public void Keys_OfANewerRelease_AreOneWarning()
     {
         var log = new Lines();
-        var options = Read("""{ "Archive": { "Enabled": true, "SizeLimit": 5 }, "Memory": { "Compression": "Zstd", "SizeLimit": 33554432 } }""", log);
+        var options = Read(
+            """{ "Archive": { "Enabled": true, "SizeLimit": 5 }, "Memory": { "Compression": "Zstd", "SizeLimit": 33554432 } }""",
+            log
+        );
         Assert.Multiple(() =>
         {
             Assert.That(options.Memory.SizeLimit, Is.EqualTo(33_554_432));
@@ -62,7 +77,10 @@ public sealed class ConfigurationTests
         Assert.Multiple(() =>
         {
             Assert.That(options.Memory.DefaultExpiration, Is.EqualTo(TimeSpan.FromDays(30)));
-            Assert.That(log.Warnings, Has.Exactly(1).Items.And.All.Contains("DistCache:Memory:DefaultExpiration is 30, which .NET reads as 30 days"));
+            Assert.That(
+                log.Warnings,
+                Has.Exactly(1).Items.And.All.Contains("DistCache:Memory:DefaultExpiration is 30, which .NET reads as 30 days")
+            );
         });
     }
 
@@ -71,7 +89,8 @@ public sealed class ConfigurationTests
     public void Seeds_AConnectionStringOfRedis_FailsWithoutTellingItsPassword(string text) =>
         Assert.That(
             () => Read("{}", ("Cluster:Listen", "127.0.0.1:0"), ("Cluster:Seeds", text)),
-            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("host:port").And.Message.Not.Contains("hunter2"));
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("host:port").And.Message.Not.Contains("hunter2")
+        );
 
     [TestCase("*:7600")]
     [TestCase("+:7600")]
@@ -83,21 +102,33 @@ public sealed class ConfigurationTests
     [TestCase("\" \"")]
     public void Listen_TakenAwayByALaterFile_IsALocalCache(string value)
     {
-        var options = Read("""{ "Cluster": { "Listen": "0.0.0.0:7600", "Seeds": ["a:7600"] } }""", new Lines(), $$"""{ "Cluster": { "Listen": {{value}} } }""");
+        var options = Read(
+            """{ "Cluster": { "Listen": "0.0.0.0:7600", "Seeds": ["a:7600"] } }""",
+            new Lines(),
+            $$"""{ "Cluster": { "Listen": {{value}} } }"""
+        );
         Assert.That(options.Cluster.Listen, Is.Null);
     }
 
     [Test]
     public void Listen_NeverSet_WithSeeds_Fails() =>
-        Assert.That(() => Read("""{ "Cluster": { "Seeds": ["a:7600"] } }"""), Throws.TypeOf<OptionsValidationException>().With.Message.Contains("Cluster.Listen"));
+        Assert.That(
+            () => Read("""{ "Cluster": { "Seeds": ["a:7600"] } }"""),
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("Cluster.Listen")
+        );
 
     [Test]
     public void Listen_TakenAwayByAFile_CanBeSetByCode()
     {
         var services = new ServiceCollection();
-        services.AddDistCache(Section("""{ "Cluster": { "Listen": null, "Seeds": "a:7600" } }""")).Services.AddDistCache(options => options.Cluster.Listen = "127.0.0.1:0");
+        services
+            .AddDistCache(Section("""{ "Cluster": { "Listen": null, "Seeds": "a:7600" } }"""))
+            .Services.AddDistCache(options => options.Cluster.Listen = "127.0.0.1:0");
         using var provider = services.BuildServiceProvider();
-        Assert.That(provider.GetRequiredService<IOptions<DistCacheOptions>>().Value.Cluster, Has.Property("Listen").EqualTo("127.0.0.1:0").And.Property("Seeds").EqualTo(new[] { "a:7600" }));
+        Assert.That(
+            provider.GetRequiredService<IOptions<DistCacheOptions>>().Value.Cluster,
+            Has.Property("Listen").EqualTo("127.0.0.1:0").And.Property("Seeds").EqualTo(new[] { "a:7600" })
+        );
     }
 
     /// <summary>Environment variables are in it too, by whatever names.</summary>
@@ -110,7 +141,10 @@ public sealed class ConfigurationTests
 
     [Test]
     public void WholeConfiguration_InPlaceOfItsSection_FailsAndSaysSo() =>
-        Assert.That(() => Options(Json("""{ "DistCache": { "Cluster": { "Name": "shop" } } }"""), new Lines()), Throws.TypeOf<OptionsValidationException>().With.Message.Contains("GetSection"));
+        Assert.That(
+            () => Options(Json("""{ "DistCache": { "Cluster": { "Name": "shop" } } }"""), new Lines()),
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("GetSection")
+        );
 
     /// <summary>An option that is missing in the table would be taken for a mistake.</summary>
     [Test]
@@ -118,12 +152,18 @@ public sealed class ConfigurationTests
     {
         Dictionary<string, string[]> expected = [];
         Collect(typeof(DistCacheOptions), "");
-        Assert.That(ConfiguredSection.Known.Select(section => (section.Key, section.Value.Select(option => option.Name).Order())), Is.EquivalentTo(expected.Select(section => (section.Key, section.Value.Order()))));
+        Assert.That(
+            ConfiguredSection.Known.Select(section => (section.Key, section.Value.Select(option => option.Name).Order())),
+            Is.EquivalentTo(expected.Select(section => (section.Key, section.Value.Order())))
+        );
 
         void Collect(Type type, string path)
         {
             expected[path] = [.. type.GetProperties().Select(property => property.Name)];
-            foreach (var property in type.GetProperties().Where(property => property.PropertyType.Name.EndsWith("Options", StringComparison.Ordinal)))
+            foreach (
+                var property in type.GetProperties()
+                    .Where(property => property.PropertyType.Name.EndsWith("Options", StringComparison.Ordinal))
+            )
             {
                 Collect(property.PropertyType, path.Length == 0 ? property.Name : $"{path}:{property.Name}");
             }
@@ -137,7 +177,10 @@ public sealed class ConfigurationTests
 
     private static DistCacheOptions Options(IConfiguration configuration, Lines log)
     {
-        using var provider = new ServiceCollection().AddLogging(logging => logging.AddProvider(log)).AddDistCache(configuration).Services.BuildServiceProvider();
+        using var provider = new ServiceCollection()
+            .AddLogging(logging => logging.AddProvider(log))
+            .AddDistCache(configuration)
+            .Services.BuildServiceProvider();
         return provider.GetRequiredService<IOptions<DistCacheOptions>>().Value;
     }
 
@@ -149,7 +192,10 @@ public sealed class ConfigurationTests
             builder.AddJsonStream(Bytes($$"""{ "DistCache": {{later}} }"""));
         }
 
-        return builder.AddInMemoryCollection(variables.ToDictionary(variable => $"DistCache:{variable.Key}", variable => (string?)variable.Value)).Build().GetSection("DistCache");
+        return builder
+            .AddInMemoryCollection(variables.ToDictionary(variable => $"DistCache:{variable.Key}", variable => (string?)variable.Value))
+            .Build()
+            .GetSection("DistCache");
     }
 
     private static IConfigurationRoot Json(string json) => new ConfigurationBuilder().AddJsonStream(Bytes(json)).Build();
@@ -162,16 +208,20 @@ public sealed class ConfigurationTests
 
         public ILogger CreateLogger(string categoryName) => this;
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
 
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
 
         public bool IsEnabled(LogLevel logLevel) => true;
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        )
         {
             if (logLevel == LogLevel.Warning)
             {

@@ -13,7 +13,13 @@ public sealed class OptionsValidationTests
         yield return Case(o => o.Cluster.Name = new string('x', 65), "Cluster.Name", "64");
         yield return Case(o => o.Cluster.Listen = "7600", "Cluster.Listen", "7600", "host:port");
         yield return Case(o => o.Cluster.Listen = "localhost:65536", "Cluster.Listen", "localhost:65536");
-        yield return Case(o => o.Cluster.Listen = "localhost:7600-7700", "Cluster.Listen", "localhost:7600-7700", "at most 100", "7600-7609");
+        yield return Case(
+            o => o.Cluster.Listen = "localhost:7600-7700",
+            "Cluster.Listen",
+            "localhost:7600-7700",
+            "at most 100",
+            "7600-7609"
+        );
         yield return Case(o => o.Cluster.Listen = "localhost:7609-7600", "Cluster.Listen", "localhost:7609-7600", "first-last");
         yield return Case(o => o.Cluster.Listen = "localhost:0-9", "Cluster.Listen", "localhost:0-9", "from 1 to 65535");
         yield return Case(o => o.Cluster.Listen = "localhost:65530-65536", "Cluster.Listen", "localhost:65530-65536", "from 1 to 65535");
@@ -26,7 +32,8 @@ public sealed class OptionsValidationTests
             "Cluster.Advertise",
             "10.0.0.5:7600",
             "localhost:7600-7609",
-            "equally many ports");
+            "equally many ports"
+        );
         yield return Case(
             o =>
             {
@@ -34,7 +41,8 @@ public sealed class OptionsValidationTests
                 o.Cluster.Seeds.Add("localhost:7600-");
             },
             "Cluster.Seeds[0]",
-            "first-last");
+            "first-last"
+        );
         yield return Case(o => o.Cluster.Advertise = "localhost:0", "Cluster.Advertise", "localhost:0", "1 to 65535");
         yield return Case(o => o.Cluster.Seeds.Add("localhost:7600"), "Cluster.Listen", "Cluster.Seeds", "0.0.0.0:7600");
         yield return Case(
@@ -45,7 +53,8 @@ public sealed class OptionsValidationTests
                 o.Cluster.Seeds.Add("nonsense");
             },
             "Cluster.Seeds[1]",
-            "nonsense");
+            "nonsense"
+        );
         yield return Case(o => o.Persistence.Folder = " ", "Persistence.Folder", "path");
         yield return Case(o => o.Cluster.NodeName = "", "Cluster.NodeName", "255");
         yield return Case(o => o.Cluster.NodeName = "a\nb", "Cluster.NodeName", "control");
@@ -72,16 +81,32 @@ public sealed class OptionsValidationTests
             },
             "Near.SizeLimit",
             "33554433",
-            "33554432");
+            "33554432"
+        );
         yield return Case(o => o.Near.Expiration = TimeSpan.Zero, "Near.Expiration", "00:00:00");
         yield return Case(o => o.Replication.ReplicaCount = -1, "Replication.ReplicaCount", "-1", "7");
         yield return Case(o => o.Replication.ReplicaCount = 8, "Replication.ReplicaCount", "8", "7");
         yield return Case(o => o.Replication.WriteAck = (WriteAck)3, "Replication.WriteAck", "3");
         yield return Case(o => o.Replication.ReadFrom = (ReadFrom)3, "Replication.ReadFrom", "3");
         yield return Case(o => o.Replication.OnReadFailure = (OnReadFailure)2, "Replication.OnReadFailure", "2");
-        yield return Case(o => o.Replication.Timeout = TimeSpan.FromMilliseconds(9), "Replication.Timeout", "00:00:00.0090000", "00:00:00.0100000");
-        yield return Case(o => o.Replication.TombstoneLifetime = TimeSpan.FromDays(8), "Replication.TombstoneLifetime", "8.00:00:00", "7.00:00:00");
-        yield return Case(o => o.Replication.TombstoneLifetime = TimeSpan.FromMinutes(9), "Replication.TombstoneLifetime", "00:09:00", "00:10:00");
+        yield return Case(
+            o => o.Replication.Timeout = TimeSpan.FromMilliseconds(9),
+            "Replication.Timeout",
+            "00:00:00.0090000",
+            "00:00:00.0100000"
+        );
+        yield return Case(
+            o => o.Replication.TombstoneLifetime = TimeSpan.FromDays(8),
+            "Replication.TombstoneLifetime",
+            "8.00:00:00",
+            "7.00:00:00"
+        );
+        yield return Case(
+            o => o.Replication.TombstoneLifetime = TimeSpan.FromMinutes(9),
+            "Replication.TombstoneLifetime",
+            "00:09:00",
+            "00:10:00"
+        );
         yield return Case(o => o.Replication.MinimumMembers = 0, "Replication.MinimumMembers", "is 0");
         yield return Case(o => o.Replication.MinimumMembers = 257, "Replication.MinimumMembers", "257", "256");
     }

@@ -29,7 +29,10 @@ public sealed class TlsOptionsTests
         Write("both.pem", certificate.ExportCertificatePem() + "\n" + KeyOf(certificate));
         Write("marked.pem", "\uFEFF" + certificate.ExportCertificatePem() + "\n" + KeyOf(certificate));
         Write("marked.key", "\uFEFF" + KeyOf(certificate));
-        Write("authority-first.pem", _authority.Certificate.ExportCertificatePem() + "\n" + certificate.ExportCertificatePem() + "\n" + KeyOf(certificate));
+        Write(
+            "authority-first.pem",
+            _authority.Certificate.ExportCertificatePem() + "\n" + certificate.ExportCertificatePem() + "\n" + KeyOf(certificate)
+        );
         Write("marked-authority.crt", "\uFEFF" + _authority.Certificate.ExportCertificatePem());
         Write("other.key", KeyOf(other));
         Write("old.pem", old.ExportCertificatePem() + "\n" + KeyOf(old));
@@ -66,7 +69,11 @@ public sealed class TlsOptionsTests
     [TestCase("nonsense", null, null, "Cluster.Tls.CertificatePath is", "nonsense")]
     [TestCase("old.pem", null, null, "Cluster.Tls", "is valid from", "Renew it")]
     public void Validate_CertificateThatCannotBeUsed_NamesPropertyValueAndRemedy(
-        string certificate, string? key, string? password, params string[] expected)
+        string certificate,
+        string? key,
+        string? password,
+        params string[] expected
+    )
     {
         var failure = Validate(Options(certificate, key, password));
 
@@ -148,21 +155,26 @@ public sealed class TlsOptionsTests
     [Test]
     public void Configuration_WithPaths_IsBound()
     {
-        var configuration = new ConfigurationBuilder().AddInMemoryCollection(new Dictionary<string, string?>
-        {
-            ["Cluster:Tls:CertificatePath"] = PathOf("node.pfx"),
-            ["Cluster:Tls:Password"] = "hunter2",
-            ["Cluster:Tls:AuthorityPath"] = PathOf("authority.crt"),
-            ["Cluster:Tls:PeerName"] = "cache.internal",
-            ["Cluster:Tls:RequireClientCertificate"] = "false",
-        }).Build();
+        var configuration = new ConfigurationBuilder()
+            .AddInMemoryCollection(
+                new Dictionary<string, string?>
+                {
+                    ["Cluster:Tls:CertificatePath"] = PathOf("node.pfx"),
+                    ["Cluster:Tls:Password"] = "hunter2",
+                    ["Cluster:Tls:AuthorityPath"] = PathOf("authority.crt"),
+                    ["Cluster:Tls:PeerName"] = "cache.internal",
+                    ["Cluster:Tls:RequireClientCertificate"] = "false",
+                }
+            )
+            .Build();
         using var provider = new ServiceCollection().AddDistCache(configuration).Services.BuildServiceProvider();
 
         var tls = provider.GetRequiredService<IOptions<DistCacheOptions>>().Value.Cluster.Tls;
 
         Assert.That(
             (tls.CertificatePath, tls.Password, tls.AuthorityPath, tls.PeerName, tls.RequireClientCertificate),
-            Is.EqualTo((PathOf("node.pfx"), "hunter2", PathOf("authority.crt"), "cache.internal", false)));
+            Is.EqualTo((PathOf("node.pfx"), "hunter2", PathOf("authority.crt"), "cache.internal", false))
+        );
     }
 
     [TestCase("127.0.0.1", false, false, false, false)]
@@ -171,7 +183,13 @@ public sealed class TlsOptionsTests
     [TestCase("0.0.0.0", false, true, false, true)]
     [TestCase("0.0.0.0", false, true, true, false)]
     [TestCase("0.0.0.0", false, false, true, true)]
-    public void Port_BeyondLoopback_IsOpenWithNeitherSecretNorMutualTls(string host, bool hasSecret, bool hasTls, bool isMutual, bool isOpen)
+    public void Port_BeyondLoopback_IsOpenWithNeitherSecretNorMutualTls(
+        string host,
+        bool hasSecret,
+        bool hasTls,
+        bool isMutual,
+        bool isOpen
+    )
     {
         var options = hasTls ? Options("both.pem") : new DistCacheOptions();
         options.Cluster.SharedSecret = hasSecret ? "a secret of more than 16 characters" : null;

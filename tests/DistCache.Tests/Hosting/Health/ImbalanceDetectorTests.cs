@@ -87,7 +87,10 @@ internal sealed class ImbalanceDetectorTests : IDisposable
 
         var node = busy.Services.GetRequiredService<Node>();
         var detector = new ImbalanceDetector(node.Engine, node.Store, _time, _log);
-        var key = Enumerable.Range(0, int.MaxValue).Select(static i => $"key{i}").First(key => busy.Services.View().OwnersOf(key)[0] == busy.Services.Address());
+        var key = Enumerable
+            .Range(0, int.MaxValue)
+            .Select(static i => $"key{i}")
+            .First(key => busy.Services.View().OwnersOf(key)[0] == busy.Services.Address());
         for (var minute = 0; minute <= 11; minute++)
         {
             for (var i = 0; i < 2 * Enough; i++)

@@ -21,7 +21,8 @@ internal sealed class NodeStatusTests
         var time = new ManualTime();
         await using var services = new ServiceCollection()
             .AddSingleton(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time))
-            .AddDistCache().Services.BuildServiceProvider();
+            .AddDistCache()
+            .Services.BuildServiceProvider();
         var node = services.GetRequiredService<Node>();
         var cache = services.GetRequiredService<IDistCache>();
 
@@ -73,7 +74,10 @@ internal sealed class NodeStatusTests
         var later = await AskAsync(all.EventCount);
         Assert.Multiple(() =>
         {
-            Assert.That((numbers.LimitBytes, numbers.Counts, numbers.Events), Is.EqualTo((asked.Services.GetRequiredService<Node>().Options.Memory.SizeLimit, (object?)null, (object?)null)));
+            Assert.That(
+                (numbers.LimitBytes, numbers.Counts, numbers.Events),
+                Is.EqualTo((asked.Services.GetRequiredService<Node>().Options.Memory.SizeLimit, (object?)null, (object?)null))
+            );
             Assert.That(all.Counts, Is.Not.Null);
             Assert.That(all.Events, Has.Some.Property("Id").EqualTo(100));
             Assert.That(later.Events, Has.Length.EqualTo(later.EventCount - all.EventCount));
@@ -101,7 +105,9 @@ internal sealed class NodeStatusTests
     [TestCase("null")]
     public async Task Ask_OfAMemberThatSaysSomethingElse_GivesNothing(string json)
     {
-        var peerClient = new PeerClient(new OneReply(new StatusReply(Encoding.UTF8.GetBytes(json))), TimeProvider.System, static (_, _) => default);
+        var peerClient = new PeerClient(new OneReply(new StatusReply(Encoding.UTF8.GetBytes(json))), TimeProvider.System, static (_, _) =>
+            default
+        );
         Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Null);
     }
 
@@ -110,13 +116,21 @@ internal sealed class NodeStatusTests
     {
         var transport = new OneReply(new StatusReply(Encoding.UTF8.GetBytes("{}")));
         var peerClient = new PeerClient(transport, TimeProvider.System, static (_, _) => default);
-        Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Not.Null, "it may not have said yet what it understands");
+        Assert.That(
+            await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0),
+            Is.Not.Null,
+            "it may not have said yet what it understands"
+        );
 
         transport.Features = PeerFeatures.None;
         Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Null);
     }
 
-    private static Member Other => new(new MemberRecord(new NodeIdentity(NodeName.Parse("other"), 1), 0, MemberState.Alive, new PeerAddress("other", 1), "", 1), IsSettled: true);
+    private static Member Other =>
+        new(
+            new MemberRecord(new NodeIdentity(NodeName.Parse("other"), 1), 0, MemberState.Alive, new PeerAddress("other", 1), "", 1),
+            IsSettled: true
+        );
 
     private sealed class OneReply(PeerReply reply) : IPeerTransport
     {
@@ -130,6 +144,7 @@ internal sealed class NodeStatusTests
 
         public PeerFeatures? FeaturesOf(PeerAddress address) => Features;
 
-        public ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken) => new(reply);
+        public ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
+            new(reply);
     }
 }

@@ -19,7 +19,9 @@ public sealed class ObservabilityTests
     [Test]
     public async Task Operations_OfEachKind_AreCountedByResultAndTimed(CancellationToken token)
     {
-        using var services = new ServiceCollection().AddDistCache(options => options.Memory.MaximumValueBytes = 10).Services.BuildServiceProvider();
+        using var services = new ServiceCollection()
+            .AddDistCache(options => options.Memory.MaximumValueBytes = 10)
+            .Services.BuildServiceProvider();
         var cache = (IBufferDistributedCache)services.GetRequiredService<IDistributedCache>();
         using var measured = new Measured();
 
@@ -55,7 +57,11 @@ public sealed class ObservabilityTests
         IReadOnlyList<double>? boundaries = null;
         using var listener = new MeterListener
         {
-            InstrumentPublished = (instrument, _) => boundaries = instrument.Name == "distcache.operation.duration" ? ((Histogram<double>)instrument).Advice?.HistogramBucketBoundaries : boundaries,
+            InstrumentPublished = (instrument, _) =>
+                boundaries =
+                    instrument.Name == "distcache.operation.duration"
+                        ? ((Histogram<double>)instrument).Advice?.HistogramBucketBoundaries
+                        : boundaries,
         };
         using var services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
         services.GetRequiredService<IDistributedCache>().Get("key");
@@ -68,11 +74,13 @@ public sealed class ObservabilityTests
     {
         using var measured = new Measured();
         var name = $"node-{Guid.NewGuid():N}";
-        var services = new ServiceCollection().AddDistCache(options =>
-        {
-            options.Cluster.NodeName = name;
-            options.Memory.SizeLimit = 8 << 20;
-        }).Services.BuildServiceProvider();
+        var services = new ServiceCollection()
+            .AddDistCache(options =>
+            {
+                options.Cluster.NodeName = name;
+                options.Memory.SizeLimit = 8 << 20;
+            })
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         for (var i = 0; i < 100; i++)
         {
@@ -116,9 +124,15 @@ public sealed class ObservabilityTests
 
         Assert.Multiple(() =>
         {
-            Assert.That(ended.Select(activity => activity.OperationName), Is.EqualTo(new[] { "distcache set", "distcache get", "distcache set" }));
+            Assert.That(
+                ended.Select(activity => activity.OperationName),
+                Is.EqualTo(new[] { "distcache set", "distcache get", "distcache set" })
+            );
             Assert.That(ended.Select(activity => activity.GetTagItem("distcache.result")), Is.EqualTo(new[] { "ok", "hit", "failed" }));
-            Assert.That(ended.Select(activity => activity.Status), Is.EqualTo(new[] { ActivityStatusCode.Unset, ActivityStatusCode.Unset, ActivityStatusCode.Error }));
+            Assert.That(
+                ended.Select(activity => activity.Status),
+                Is.EqualTo(new[] { ActivityStatusCode.Unset, ActivityStatusCode.Unset, ActivityStatusCode.Error })
+            );
             Assert.That(ended.SelectMany(activity => activity.TagObjects).Select(tag => $"{tag.Value}"), Has.None.Contains("secret-key"));
             Assert.That(Activity.Current, Is.Null);
         });
@@ -177,7 +191,12 @@ public sealed class ObservabilityTests
         Assert.That(alone.Description, Does.Contain("although seeds are configured").And.Contain($"127.0.0.1:{ports[1]} refuses"));
 
         await second.StartAsync(token);
-        await WaitAsync(async () => (await CheckAsync(first, token)).Status == HealthStatus.Healthy && (await CheckAsync(second, token)).Status == HealthStatus.Healthy, token);
+        await WaitAsync(
+            async () =>
+                (await CheckAsync(first, token)).Status == HealthStatus.Healthy
+                && (await CheckAsync(second, token)).Status == HealthStatus.Healthy,
+            token
+        );
         Assert.That((await CheckAsync(first, token)).Data["members"], Is.EqualTo(2));
 
         await second.StopAsync(token);
@@ -191,7 +210,9 @@ public sealed class ObservabilityTests
     public async Task Health_OfALoneNodeWhoseSeedsLeadToItself_IsGood(string seed, CancellationToken token)
     {
         var port = FreePorts(1)[0];
-        using var host = NodeRegistration.BuildHost(string.Format(null, seed, port), configure: options => options.Cluster.Listen = $"127.0.0.1:{port}");
+        using var host = NodeRegistration.BuildHost(string.Format(null, seed, port), configure: options =>
+            options.Cluster.Listen = $"127.0.0.1:{port}"
+        );
 
         await host.StartAsync(token);
 

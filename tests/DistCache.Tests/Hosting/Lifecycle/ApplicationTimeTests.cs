@@ -19,7 +19,10 @@ public sealed class ApplicationTimeTests
         silent.Start();
         var time = new ManualTime();
         using var host = BuildHost(
-            silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMilliseconds(100), add: services => services.AddSingleton<TimeProvider>(time));
+            silent.LocalEndpoint.ToString(),
+            configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMilliseconds(100),
+            add: services => services.AddSingleton<TimeProvider>(time)
+        );
 
         await host.StartAsync(token);
 
@@ -48,8 +51,9 @@ public sealed class ApplicationTimeTests
     {
         using var other = BuildHost(seed: null);
         await other.StartAsync(token);
-        using var host = BuildHost(
-            other.Services.Address(), add: static services => services.AddSingleton<TimeProvider>(new ManualTime(new DateTimeOffset(2000, 1, 1, 0, 0, 0, TimeSpan.Zero))));
+        using var host = BuildHost(other.Services.Address(), add: static services =>
+            services.AddSingleton<TimeProvider>(new ManualTime(new DateTimeOffset(2000, 1, 1, 0, 0, 0, TimeSpan.Zero)))
+        );
         await host.StartAsync(token);
         for (var i = 0; i < 20; i++)
         {

@@ -6,7 +6,6 @@ namespace DistCache.Tests.Hosting;
 /// <summary>On real threads, so each wait is for something that comes.</summary>
 public sealed class DedicatedThreadTimeProviderTests
 {
-
     private static readonly TimeSpan Never = Timeout.InfiniteTimeSpan;
 
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(1);
@@ -25,7 +24,10 @@ public sealed class DedicatedThreadTimeProviderTests
                     ((CountdownEvent)state!).Signal();
                 }
             },
-            thrice, Soon, Soon);
+            thrice,
+            Soon,
+            Soon
+        );
 
         Assert.That(thrice.Wait(Patience.Time));
         timer.Dispose();
@@ -45,7 +47,10 @@ public sealed class DedicatedThreadTimeProviderTests
                 thread = Thread.CurrentThread;
                 came.Set();
             },
-            null, Soon, Never);
+            null,
+            Soon,
+            Never
+        );
         Assert.That(came.Wait(Patience.Time));
 
         timer.Dispose();
@@ -68,7 +73,10 @@ public sealed class DedicatedThreadTimeProviderTests
                 timer!.Dispose();
                 came.Set();
             },
-            null, Soon, Soon);
+            null,
+            Soon,
+            Soon
+        );
         isKnown.Set();
 
         Assert.That(came.Wait(Patience.Time));

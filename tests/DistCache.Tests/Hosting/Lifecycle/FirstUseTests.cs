@@ -35,7 +35,11 @@ public sealed class FirstUseTests
     public async Task Read_InAProviderWithoutAHost_FindsWhatTheClusterHolds([Values] bool blocks, CancellationToken token)
     {
         await using var services = new ServiceCollection().AddNode(_seed).BuildServiceProvider();
-        Assert.That((await services.HealthAsync(token)).Status, Is.EqualTo(Microsoft.Extensions.Diagnostics.HealthChecks.HealthStatus.Unhealthy), "before the first use");
+        Assert.That(
+            (await services.HealthAsync(token)).Status,
+            Is.EqualTo(Microsoft.Extensions.Diagnostics.HealthChecks.HealthStatus.Unhealthy),
+            "before the first use"
+        );
 
         Assert.That(blocks ? services.Cache().Get("user") : await services.Cache().GetAsync("user", token), Is.EqualTo(Bytes("42")));
 
@@ -64,7 +68,9 @@ public sealed class FirstUseTests
         var log = new LineLogger();
         await using var services = new ServiceCollection().AddNode(_seed, log).BuildServiceProvider();
 
-        var reads = await Task.WhenAll(Enumerable.Range(0, 50).Select(_ => Task.Run(() => services.Cache().GetAsync("user", token), token)));
+        var reads = await Task.WhenAll(
+            Enumerable.Range(0, 50).Select(_ => Task.Run(() => services.Cache().GetAsync("user", token), token))
+        );
 
         Assert.That(reads, Is.All.EqualTo(Bytes("42")));
         Assert.That(log.Lines.Where(line => line.Contains("has joined the cluster", StringComparison.Ordinal)), Has.Exactly(1).Items);
@@ -97,11 +103,16 @@ public sealed class FirstUseTests
     public async Task Read_UnderWebHost_FindsWhatTheClusterHolds(CancellationToken token)
     {
 #pragma warning disable ASPDEPR004, ASPDEPR008 // It is what is tested: applications have it still.
-        using var host = new WebHostBuilder().UseKestrel().UseUrls("http://127.0.0.1:0").Configure(static _ => { }).ConfigureServices(services =>
-        {
-            services.AddHostedService<ReadsWhenStarted>();
-            services.AddNode(_seed);
-        }).Build();
+        using var host = new WebHostBuilder()
+            .UseKestrel()
+            .UseUrls("http://127.0.0.1:0")
+            .Configure(static _ => { })
+            .ConfigureServices(services =>
+            {
+                services.AddHostedService<ReadsWhenStarted>();
+                services.AddNode(_seed);
+            })
+            .Build();
 #pragma warning restore ASPDEPR004, ASPDEPR008
         await host.StartAsync(token);
         Assert.That(host.Services.GetServices<IHostedService>().OfType<ReadsWhenStarted>().Single().Found, Is.EqualTo(Bytes("42")));

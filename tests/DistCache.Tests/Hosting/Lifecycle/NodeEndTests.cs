@@ -39,12 +39,17 @@ public sealed class NodeEndTests
     /// nodes stands still, so nothing ends by running out.
     /// </summary>
     [Test]
-    public async Task Idle_WhereTheCallerGoesOn_IsTrueAlready([Values] bool isSettled, [Values(ReadFrom.Primary, ReadFrom.Majority)] ReadFrom readFrom, CancellationToken token)
+    public async Task Idle_WhereTheCallerGoesOn_IsTrueAlready(
+        [Values] bool isSettled,
+        [Values(ReadFrom.Primary, ReadFrom.Majority)] ReadFrom readFrom,
+        CancellationToken token
+    )
     {
         using var other = BuildHost(seed: null);
         await other.StartAsync(token);
         await using var services = new ServiceCollection()
-            .AddNode(other.Services.Address(), configure: options => options.Replication.ReadFrom = readFrom).BuildServiceProvider();
+            .AddNode(other.Services.Address(), configure: options => options.Replication.ReadFrom = readFrom)
+            .BuildServiceProvider();
         await services.Cache().GetAsync("key", token);
         await WaitAsync(() => !isSettled || (Owners(services) == 2 && Owners(other.Services) == 2), token);
         var engine = services.GetRequiredService<DistCache.Hosting.Node>().Engine;
@@ -65,7 +70,9 @@ public sealed class NodeEndTests
     {
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
-        using var host = BuildHost(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5));
+        using var host = BuildHost(silent.LocalEndpoint.ToString(), configure: static options =>
+            options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5)
+        );
         var start = host.StartAsync(token);
         Assert.That(start.IsCompleted, Is.False);
 
@@ -80,7 +87,9 @@ public sealed class NodeEndTests
     {
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
-        using var host = BuildHost(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5));
+        using var host = BuildHost(silent.LocalEndpoint.ToString(), configure: static options =>
+            options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5)
+        );
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(token);
         var start = host.StartAsync(patience.Token);
 
@@ -95,12 +104,19 @@ public sealed class NodeEndTests
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
         var services = new ServiceCollection()
-            .AddNode(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5)).BuildServiceProvider();
+            .AddNode(silent.LocalEndpoint.ToString(), configure: static options => options.Cluster.JoinTimeout = TimeSpan.FromMinutes(5))
+            .BuildServiceProvider();
         var read = services.Cache().GetAsync("key", token);
 
         await services.DisposeAsync();
 
-        Assert.That(() => read, Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped before it had joined").Or.InstanceOf<ObjectDisposedException>());
+        Assert.That(
+            () => read,
+            Throws
+                .TypeOf<DistCacheUnavailableException>()
+                .With.Message.Contains("stopped before it had joined")
+                .Or.InstanceOf<ObjectDisposedException>()
+        );
     }
 
     [Test]
@@ -124,11 +140,15 @@ public sealed class NodeEndTests
             seed: null,
             log,
             static options => options.Memory.Eviction = Eviction.None,
-            static services => services.Configure<HostOptions>(static options => options.ShutdownTimeout = TimeSpan.FromSeconds(1)));
+            static services => services.Configure<HostOptions>(static options => options.ShutdownTimeout = TimeSpan.FromSeconds(1))
+        );
         await host.StartAsync(token);
-        await Task.WhenAll(Enumerable.Range(0, 3).Select(i => host.Services.Cache().SetAsync($"key{i}", new byte[3 << 20], Forever, token)));
-        using var other = BuildHost(
-            host.Services.Address(), configure: static options => (options.Memory.Eviction, options.Memory.SizeLimit) = (Eviction.None, 2 << 20));
+        await Task.WhenAll(
+            Enumerable.Range(0, 3).Select(i => host.Services.Cache().SetAsync($"key{i}", new byte[3 << 20], Forever, token))
+        );
+        using var other = BuildHost(host.Services.Address(), configure: static options =>
+            (options.Memory.Eviction, options.Memory.SizeLimit) = (Eviction.None, 2 << 20)
+        );
         await other.StartAsync(token);
         await WaitAsync(() => Owners(host.Services) == 2, token);
 
@@ -144,7 +164,8 @@ public sealed class NodeEndTests
         options.Cluster.LeaveTimeout = Patience.Time;
     }
 
-    private static int Owners(IServiceProvider services) => services.View().Members.Count(member => member is { State: MemberState.Alive, ShareOfSlots: > 0 });
+    private static int Owners(IServiceProvider services) =>
+        services.View().Members.Count(member => member is { State: MemberState.Alive, ShareOfSlots: > 0 });
 
     private sealed class ReadsWhenStopped(IDistributedCache cache) : IHostedService
     {

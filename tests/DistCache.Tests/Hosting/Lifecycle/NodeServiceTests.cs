@@ -12,14 +12,19 @@ public sealed class NodeServiceTests
     [TestCase(4, 1_000)]
     [TestCase(3_600, 9_000)]
     [TestCase(-1, 9_000)]
-    public async Task Stop_WhereAWriteNeverEnds_WaitsForAQuarterOfTheHostsTime(int allowedSeconds, int waitsMilliseconds, CancellationToken token)
+    public async Task Stop_WhereAWriteNeverEnds_WaitsForAQuarterOfTheHostsTime(
+        int allowedSeconds,
+        int waitsMilliseconds,
+        CancellationToken token
+    )
     {
         var time = new ManualTime();
         var allowed = allowedSeconds < 0 ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(allowedSeconds);
         await using var services = new ServiceCollection()
             .AddSingleton(provider => new Node(provider.GetRequiredService<IOptions<DistCacheOptions>>(), time, time))
             .Configure<HostOptions>(host => host.ShutdownTimeout = allowed)
-            .AddDistCache(options => options.Cluster.Listen = "127.0.0.1:0").Services.BuildServiceProvider();
+            .AddDistCache(options => options.Cluster.Listen = "127.0.0.1:0")
+            .Services.BuildServiceProvider();
         var service = services.GetServices<IHostedService>().OfType<NodeService>().Single();
         var node = services.GetRequiredService<Node>();
         await service.StartingAsync(token);

@@ -36,7 +36,10 @@ public sealed class PassiveProviderTests
     [Test]
     public void Provider_WithNothingButATimeProvider_ResolvesAWorkingCache()
     {
-        using var services = new ServiceCollection().AddSingleton<TimeProvider>(new ManualTime()).AddDistCache().Services.BuildServiceProvider();
+        using var services = new ServiceCollection()
+            .AddSingleton<TimeProvider>(new ManualTime())
+            .AddDistCache()
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         cache.Set("key", [1, 2], new DistributedCacheEntryOptions());
         Assert.Multiple(() =>
@@ -80,9 +83,7 @@ public sealed class PassiveProviderTests
     }
 
     /// <summary>Of this process only: other processes come and go. 0 where the system does not tell.</summary>
-    private static int Sockets() => Directory.Exists("/proc/self/fd")
-        ? Directory.EnumerateFiles("/proc/self/fd").Count(IsSocket)
-        : 0;
+    private static int Sockets() => Directory.Exists("/proc/self/fd") ? Directory.EnumerateFiles("/proc/self/fd").Count(IsSocket) : 0;
 
     private static bool IsSocket(string file)
     {
@@ -106,10 +107,15 @@ public sealed class PassiveProviderTests
     [Test]
     public void Set_OnALoneNode_WithTwoMinimumMembers_IsRefusedWithBothNumbers()
     {
-        using var services = new ServiceCollection().AddDistCache(options => options.Replication.MinimumMembers = 2).Services.BuildServiceProvider();
+        using var services = new ServiceCollection()
+            .AddDistCache(options => options.Replication.MinimumMembers = 2)
+            .Services.BuildServiceProvider();
         var cache = services.GetRequiredService<IDistributedCache>();
         Assert.That(
             () => cache.Set("key", [1], new DistributedCacheEntryOptions()),
-            Throws.InstanceOf<DistCacheUnavailableException>().With.Message.Contains("1 members are reachable, 2 are required (Replication.MinimumMembers)"));
+            Throws
+                .InstanceOf<DistCacheUnavailableException>()
+                .With.Message.Contains("1 members are reachable, 2 are required (Replication.MinimumMembers)")
+        );
     }
 }

@@ -52,7 +52,10 @@ public sealed class SeveralProvidersTests
         Assert.That(await host.Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 1 }));
         Assert.That(beside.Listens(), Is.False);
         Assert.That((await beside.HealthAsync(token)).Status, Is.EqualTo(HealthStatus.Degraded));
-        Assert.That(log.Lines.Where(line => line.Contains(Warning, StringComparison.Ordinal)), Has.Exactly(1).Items.And.All.Contains("host.Services"));
+        Assert.That(
+            log.Lines.Where(line => line.Contains(Warning, StringComparison.Ordinal)),
+            Has.Exactly(1).Items.And.All.Contains("host.Services")
+        );
         await host.StopAsync(token);
     }
 
@@ -66,8 +69,9 @@ public sealed class SeveralProvidersTests
         var log = new LineLogger();
         var builder = Host.CreateEmptyApplicationBuilder(null);
         var address = OwnAddress;
-        builder.Services.AddNode(
-            other.Services.Address(), log, options => (options.Cluster.Listen, options.Persistence.Folder) = (address, isPersistent ? folder : null));
+        builder.Services.AddNode(other.Services.Address(), log, options =>
+            (options.Cluster.Listen, options.Persistence.Folder) = (address, isPersistent ? folder : null)
+        );
         await using var early = builder.Services.BuildServiceProvider();
         await early.Cache().SetAsync("key", [1], Forever, token);
         address = early.Address();
@@ -76,7 +80,11 @@ public sealed class SeveralProvidersTests
         await host.StartAsync(token);
 
         Assert.That(host.Services.Address(), Is.EqualTo(address));
-        Assert.That(await host.Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 1 }), "what was written before was handed over");
+        Assert.That(
+            await host.Services.Cache().GetAsync("key", token),
+            Is.EqualTo(new byte[] { 1 }),
+            "what was written before was handed over"
+        );
         Assert.That(log.Lines.Where(line => line.Contains(Warning, StringComparison.Ordinal)), Has.Exactly(1).Items);
         Assert.That(early.Cache().Get("key"), Is.Null);
         early.Cache().Set("key", [2], Forever);

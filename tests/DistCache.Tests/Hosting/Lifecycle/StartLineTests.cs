@@ -36,7 +36,10 @@ public sealed class StartLineTests
         await host.StartAsync(token);
 
         var address = host.Services.Address();
-        Assert.That(_log.Lines, Has.Exactly(1).Contains($"listens on {address} and has joined the cluster shop. Seeds: {seed}. Members: 2."));
+        Assert.That(
+            _log.Lines,
+            Has.Exactly(1).Contains($"listens on {address} and has joined the cluster shop. Seeds: {seed}. Members: 2.")
+        );
         Assert.That(LocalLines, Is.Empty);
         await host.StopAsync(token);
         await other.StopAsync(token);
@@ -69,7 +72,10 @@ public sealed class StartLineTests
 
         await host.StartAsync(token);
 
-        Assert.That(LocalLines, Is.EqualTo(new[] { $"{Local}Cluster.Listen is not set, and the configuration section Caching:DistCash has no keys." }));
+        Assert.That(
+            LocalLines,
+            Is.EqualTo(new[] { $"{Local}Cluster.Listen is not set, and the configuration section Caching:DistCash has no keys." })
+        );
         await host.StopAsync(token);
     }
 
@@ -85,7 +91,9 @@ public sealed class StartLineTests
             }
             else
             {
-                services.AddDistributedMemoryCache().AddScoped<IDistributedCache>(static _ => throw new InvalidOperationException("Not now."));
+                services
+                    .AddDistributedMemoryCache()
+                    .AddScoped<IDistributedCache>(static _ => throw new InvalidOperationException("Not now."));
             }
         });
 
@@ -103,10 +111,13 @@ public sealed class StartLineTests
         using var host = BuildHost(seed: null, _log, add: services =>
         {
             var ours = services.Last(static service => service.ServiceType == typeof(IDistributedCache));
-            services.Add(new ServiceDescriptor(
-                typeof(IDistributedCache),
-                provider => new Decorator((IDistributedCache)ours.ImplementationFactory!(provider)),
-                isScoped ? ServiceLifetime.Scoped : ServiceLifetime.Singleton));
+            services.Add(
+                new ServiceDescriptor(
+                    typeof(IDistributedCache),
+                    provider => new Decorator((IDistributedCache)ours.ImplementationFactory!(provider)),
+                    isScoped ? ServiceLifetime.Scoped : ServiceLifetime.Singleton
+                )
+            );
         });
 
         await host.StartAsync(token);
@@ -189,6 +200,7 @@ public sealed class StartLineTests
 
         public void Set(string key, byte[] value, DistributedCacheEntryOptions options) => inner.Set(key, value, options);
 
-        public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) => inner.SetAsync(key, value, options, token);
+        public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
+            inner.SetAsync(key, value, options, token);
     }
 }

@@ -94,7 +94,11 @@ public sealed class AddressTests
             port = port == 0 ? FreePort(address) : port;
             options.Cluster.Listen = $"{address}:{port}";
             options.Cluster.Advertise = advertise;
-            _nodes.ForEach(node => options.Cluster.Seeds.Add(node.Host.Services.GetRequiredService<Microsoft.Extensions.Options.IOptions<DistCacheOptions>>().Value.Cluster.Listen!));
+            _nodes.ForEach(node =>
+                options.Cluster.Seeds.Add(
+                    node.Host.Services.GetRequiredService<Microsoft.Extensions.Options.IOptions<DistCacheOptions>>().Value.Cluster.Listen!
+                )
+            );
         });
         await host.StartAsync(token);
         _nodes.Add((host, log));
@@ -111,7 +115,10 @@ public sealed class AddressTests
     /// <summary>Only those own slots, by the view of each; and what one writes all read.</summary>
     private async Task AssertServesAllAsync(int[] owners, CancellationToken token)
     {
-        await WaitAsync(() => Enumerable.Range(0, _nodes.Count).All(index => Sees(_nodes[index].Host, owners.Length, isOwner: owners.Contains(index))), token);
+        await WaitAsync(
+            () => Enumerable.Range(0, _nodes.Count).All(index => Sees(_nodes[index].Host, owners.Length, isOwner: owners.Contains(index))),
+            token
+        );
         foreach (var (writer, _) in _nodes)
         {
             for (var i = 0; i < 20; i++)
@@ -136,9 +143,13 @@ public sealed class AddressTests
     private async Task AssertWarnedOnceAsync(CancellationToken token)
     {
         await WaitAsync(() => _nodes.All(node => Warnings(node.Log) > 0), token);
-        Assert.That(_nodes.Select(node => Warnings(node.Log)), Is.All.EqualTo(1), () => string.Join('\n', _nodes.SelectMany(static node => node.Log.Lines)));
+        Assert.That(_nodes.Select(node => Warnings(node.Log)), Is.All.EqualTo(1), () =>
+            string.Join('\n', _nodes.SelectMany(static node => node.Log.Lines))
+        );
     }
 
-    private int Warnings(LineLogger log) => log.Lines.Count(
-        line => line.Contains("Cluster.Advertise", StringComparison.Ordinal) && line.Contains(_wrongAddress, StringComparison.Ordinal));
+    private int Warnings(LineLogger log) =>
+        log.Lines.Count(line =>
+            line.Contains("Cluster.Advertise", StringComparison.Ordinal) && line.Contains(_wrongAddress, StringComparison.Ordinal)
+        );
 }

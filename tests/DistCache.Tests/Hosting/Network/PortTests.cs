@@ -61,14 +61,19 @@ public sealed class PortTests
     }
 
     [Test]
-    public async Task Use_WhileThePortIsTaken_FailsAsTheOptionsSayAndTheNodeJoinsLater([Values] OnReadFailure onFailure, CancellationToken token)
+    public async Task Use_WhileThePortIsTaken_FailsAsTheOptionsSayAndTheNodeJoinsLater(
+        [Values] OnReadFailure onFailure,
+        CancellationToken token
+    )
     {
         var address = TakePorts(1);
-        await using var services = new ServiceCollection().AddNode(_seed, _log, options =>
-        {
-            options.Cluster.Listen = address;
-            options.Replication.OnReadFailure = onFailure;
-        }).BuildServiceProvider();
+        await using var services = new ServiceCollection()
+            .AddNode(_seed, _log, options =>
+            {
+                options.Cluster.Listen = address;
+                options.Replication.OnReadFailure = onFailure;
+            })
+            .BuildServiceProvider();
         var cache = services.Cache();
 
         Assert.That(() => cache.Set("key", [1], Forever), IsRefused(address));
@@ -143,7 +148,10 @@ public sealed class PortTests
         await host.StopAsync(token);
 
         Assert.That((await host.Services.HealthAsync(token)).Status, Is.EqualTo(HealthStatus.Unhealthy));
-        Assert.That(() => host.Services.Cache().Get("user"), Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped before it had joined"));
+        Assert.That(
+            () => host.Services.Cache().Get("user"),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped before it had joined")
+        );
     }
 
     /// <summary>As the replicas that an application host starts on one machine, all with the same settings.</summary>
@@ -158,10 +166,16 @@ public sealed class PortTests
 
         await Task.WhenAll(hosts.Select(host => host.StartAsync(token)));
 
-        await WaitAsync(() => hosts.All(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 3), token);
+        await WaitAsync(
+            () => hosts.All(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 3),
+            token
+        );
         await hosts[0].Services.Cache().SetAsync("key", [1], Forever, token);
         Assert.That(await hosts[2].Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 1 }));
-        Assert.That(hosts.Select(static host => host.Services.Address()), Is.Unique.And.All.StartsWith("127.0.0.5:").And.None.EqualTo(first));
+        Assert.That(
+            hosts.Select(static host => host.Services.Address()),
+            Is.Unique.And.All.StartsWith("127.0.0.5:").And.None.EqualTo(first)
+        );
         foreach (var host in hosts)
         {
             await host.StopAsync(token);
@@ -191,7 +205,8 @@ public sealed class PortTests
     private static Constraint IsRefused(string range) =>
         Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains(range).And.Message.Contains("already in use");
 
-    private IEnumerable<string> Warnings() => _log.Lines.Where(static line => line.Contains("tries again every second", StringComparison.Ordinal));
+    private IEnumerable<string> Warnings() =>
+        _log.Lines.Where(static line => line.Contains("tries again every second", StringComparison.Ordinal));
 
     private Task WaitUntilJoinedAsync(CancellationToken token) =>
         WaitAsync(() => _log.Lines.Any(static line => line.Contains("has joined the cluster", StringComparison.Ordinal)), token);

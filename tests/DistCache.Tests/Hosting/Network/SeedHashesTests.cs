@@ -7,7 +7,12 @@ internal sealed class SeedHashesTests
 {
     [TestCase("localhost:7600", "127.0.0.1:7600", ExpectedResult = true)]
     [TestCase("127.0.0.1:7600-7609", "127.0.0.1:7605", ExpectedResult = true)]
-    [TestCase("Cache.invalid:7600", "cache.invalid:7600", ExpectedResult = true, Description = "as written, whether or not there is such a name")]
+    [TestCase(
+        "Cache.invalid:7600",
+        "cache.invalid:7600",
+        ExpectedResult = true,
+        Description = "as written, whether or not there is such a name"
+    )]
     [TestCase("127.0.0.1:7600", "127.0.0.1:7601", ExpectedResult = false)]
     [TestCase("127.0.0.1:7600", "127.0.0.2:7600", ExpectedResult = false)]
     public async Task<bool> Lists_WithOneAddressInCommon_HaveAHashInCommon(string one, string other) =>

@@ -12,7 +12,9 @@ public sealed class CircularDependencyTests
 {
     [Test]
     public async Task Build_WhereTheNodeNeedsWhatNeedsTheCache_FailsAsWithAnyCircle(
-        [Values(typeof(NeedsCache), typeof(NeedsCluster), typeof(NeedsCacheForItsLoggers))] Type loggerProvider, [Values] bool listens)
+        [Values(typeof(NeedsCache), typeof(NeedsCluster), typeof(NeedsCacheForItsLoggers))] Type loggerProvider,
+        [Values] bool listens
+    )
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddSingleton(typeof(ILoggerProvider), loggerProvider);
@@ -25,7 +27,9 @@ public sealed class CircularDependencyTests
     public async Task Cache_WhoseOptionsNeedTheCache_FailsAsWithAnyCircle()
     {
         await using var services = new ServiceCollection()
-            .AddSingleton<IConfigureOptions<DistCacheOptions>, NeedsCacheToConfigure>().AddDistCache().Services.BuildServiceProvider();
+            .AddSingleton<IConfigureOptions<DistCacheOptions>, NeedsCacheToConfigure>()
+            .AddDistCache()
+            .Services.BuildServiceProvider();
 
         await AssertFailsAsync(() => services.GetRequiredService<IDistributedCache>());
     }
@@ -33,7 +37,11 @@ public sealed class CircularDependencyTests
     [Test]
     public void Cache_WhoseLoggerProviderHasANodeOfItsOwn_IsNoCircle()
     {
-        using var services = new ServiceCollection().AddLogging().AddSingleton<ILoggerProvider, HasOwnNode>().AddDistCache().Services.BuildServiceProvider();
+        using var services = new ServiceCollection()
+            .AddLogging()
+            .AddSingleton<ILoggerProvider, HasOwnNode>()
+            .AddDistCache()
+            .Services.BuildServiceProvider();
 
         Assert.That(services.GetRequiredService<IDistributedCache>().Get("key"), Is.Null);
     }
@@ -45,29 +53,40 @@ public sealed class CircularDependencyTests
         await built.WaitAsync(Patience.Time).ContinueWith(static _ => { }, TaskScheduler.Default);
 
         Assert.That(built.IsCompleted, "it hangs");
-        Assert.That(built.Exception?.GetBaseException(), Is.TypeOf<InvalidOperationException>().With.Message.Contains("circular dependency").IgnoreCase.And.Message.Contains("IDistributedCache"));
+        Assert.That(
+            built.Exception?.GetBaseException(),
+            Is.TypeOf<InvalidOperationException>()
+                .With.Message.Contains("circular dependency")
+                .IgnoreCase.And.Message.Contains("IDistributedCache")
+        );
     }
 
     private sealed class NeedsCache(IDistributedCache cache) : Provider
     {
-        public override ILogger CreateLogger(string categoryName) => cache.Get(categoryName) is null ? new LineLogger() : throw new NotSupportedException();
+        public override ILogger CreateLogger(string categoryName) =>
+            cache.Get(categoryName) is null ? new LineLogger() : throw new NotSupportedException();
     }
 
     private sealed class NeedsCluster(DistCacheCluster cluster) : Provider
     {
-        public override ILogger CreateLogger(string categoryName) => cluster.View.Members.Length > 0 ? new LineLogger() : throw new NotSupportedException();
+        public override ILogger CreateLogger(string categoryName) =>
+            cluster.View.Members.Length > 0 ? new LineLogger() : throw new NotSupportedException();
     }
 
     private sealed class NeedsCacheForItsLoggers(IServiceProvider services) : Provider
     {
-        public override ILogger CreateLogger(string categoryName) => services.GetRequiredService<IDistributedCache>() is not null ? new LineLogger() : throw new NotSupportedException();
+        public override ILogger CreateLogger(string categoryName) =>
+            services.GetRequiredService<IDistributedCache>() is not null ? new LineLogger() : throw new NotSupportedException();
     }
 
     private sealed class HasOwnNode : Provider
     {
         private readonly ServiceProvider _services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
 
-        public override ILogger CreateLogger(string categoryName) => _services.GetRequiredService<IDistributedCache>().Get(categoryName) is null ? new LineLogger() : throw new NotSupportedException();
+        public override ILogger CreateLogger(string categoryName) =>
+            _services.GetRequiredService<IDistributedCache>().Get(categoryName) is null
+                ? new LineLogger()
+                : throw new NotSupportedException();
 
         public override void Dispose() => _services.Dispose();
     }
@@ -76,9 +95,7 @@ public sealed class CircularDependencyTests
     {
         public abstract ILogger CreateLogger(string categoryName);
 
-        public virtual void Dispose()
-        {
-        }
+        public virtual void Dispose() { }
     }
 
     private sealed class NeedsCacheToConfigure(IDistributedCache cache) : IConfigureOptions<DistCacheOptions>

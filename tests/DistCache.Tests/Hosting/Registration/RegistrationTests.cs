@@ -12,8 +12,9 @@ public sealed class RegistrationTests
     public void AddDistCache_Twice_ConfiguresTheSameNode()
     {
         using var services = new ServiceCollection()
-            .AddDistCache(options => options.Memory.SizeLimit = 32 << 20).Services
-            .AddDistCache(options => options.Replication.ReplicaCount = 2).Services.BuildServiceProvider();
+            .AddDistCache(options => options.Memory.SizeLimit = 32 << 20)
+            .Services.AddDistCache(options => options.Replication.ReplicaCount = 2)
+            .Services.BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<DistCacheOptions>>().Value;
         Assert.Multiple(() =>
         {
@@ -25,12 +26,23 @@ public sealed class RegistrationTests
 
     [TestCase("shop", null, "stock", null, "Cluster.Name \"shop\" by \"stock\"")]
     [TestCase(null, "127.0.0.1:1", null, "127.0.0.1:0", "Cluster.Listen \"127.0.0.1:1\" by \"127.0.0.1:0\"")]
-    [TestCase("shop", "127.0.0.1:1", "stock", "127.0.0.1:0", "Cluster.Name \"shop\" by \"stock\", Cluster.Listen \"127.0.0.1:1\" by \"127.0.0.1:0\"")]
+    [TestCase(
+        "shop",
+        "127.0.0.1:1",
+        "stock",
+        "127.0.0.1:0",
+        "Cluster.Name \"shop\" by \"stock\", Cluster.Listen \"127.0.0.1:1\" by \"127.0.0.1:0\""
+    )]
     [TestCase("shop", "127.0.0.1:0", "shop", "127.0.0.1:0", null)]
     [TestCase("shop", "127.0.0.1:0", null, null, null)]
     [TestCase(null, null, "shop", "127.0.0.1:0", null)]
     public void AddDistCache_ThatReplacesNameOrAddressOfAnEarlierCall_WarnsOnceWithBothValues(
-        string? earlierName, string? earlierListen, string? laterName, string? laterListen, string? expected)
+        string? earlierName,
+        string? earlierListen,
+        string? laterName,
+        string? laterListen,
+        string? expected
+    )
     {
         foreach (var isInCode in new[] { false, true })
         {
@@ -50,12 +62,21 @@ public sealed class RegistrationTests
             {
                 if (isInCode)
                 {
-                    registrations.AddDistCache(options => (options.Cluster.Name, options.Cluster.Listen) = (name ?? options.Cluster.Name, listen ?? options.Cluster.Listen));
+                    registrations.AddDistCache(options =>
+                        (options.Cluster.Name, options.Cluster.Listen) = (name ?? options.Cluster.Name, listen ?? options.Cluster.Listen)
+                    );
                     return;
                 }
 
-                var keys = new Dictionary<string, string?> { ["Cluster:Name"] = name, ["Cluster:Listen"] = listen, ["Memory:SizeLimit"] = "33554432" };
-                registrations.AddDistCache(new ConfigurationBuilder().AddInMemoryCollection(keys.Where(static key => key.Value is not null)).Build());
+                var keys = new Dictionary<string, string?>
+                {
+                    ["Cluster:Name"] = name,
+                    ["Cluster:Listen"] = listen,
+                    ["Memory:SizeLimit"] = "33554432",
+                };
+                registrations.AddDistCache(
+                    new ConfigurationBuilder().AddInMemoryCollection(keys.Where(static key => key.Value is not null)).Build()
+                );
             }
         }
     }
@@ -64,7 +85,11 @@ public sealed class RegistrationTests
     public void LastRegistration_Wins_InBothDirections()
     {
         using var ours = new ServiceCollection().AddDistributedMemoryCache().AddDistCache().Services.BuildServiceProvider();
-        using var again = new ServiceCollection().AddDistCache().Services.AddSingleton<IDistributedCache, Other>().AddDistCache().Services.BuildServiceProvider();
+        using var again = new ServiceCollection()
+            .AddDistCache()
+            .Services.AddSingleton<IDistributedCache, Other>()
+            .AddDistCache()
+            .Services.BuildServiceProvider();
         using var theirs = new ServiceCollection().AddDistCache().Services.AddSingleton<IDistributedCache, Other>().BuildServiceProvider();
         Assert.Multiple(() =>
         {
@@ -77,18 +102,22 @@ public sealed class RegistrationTests
     [Test]
     public void Configuration_IsBound()
     {
-        var configuration = new ConfigurationBuilder().AddInMemoryCollection(new Dictionary<string, string?>
-        {
-            ["Cluster:Name"] = "shop",
-            ["Cluster:Listen"] = "127.0.0.1:0",
-            ["Cluster:Seeds:0"] = "10.0.0.5:7600",
-            ["Cluster:Seeds:1"] = "10.0.0.6:7600",
-            ["Cluster:Profile"] = "Fast",
-            ["Memory:SizeLimit"] = "33554432",
-            ["Memory:DefaultExpiration"] = "00:10:00",
-            ["Replication:WriteAck"] = "All",
-            ["Replication:Timeout"] = "00:00:00.5",
-        }).Build();
+        var configuration = new ConfigurationBuilder()
+            .AddInMemoryCollection(
+                new Dictionary<string, string?>
+                {
+                    ["Cluster:Name"] = "shop",
+                    ["Cluster:Listen"] = "127.0.0.1:0",
+                    ["Cluster:Seeds:0"] = "10.0.0.5:7600",
+                    ["Cluster:Seeds:1"] = "10.0.0.6:7600",
+                    ["Cluster:Profile"] = "Fast",
+                    ["Memory:SizeLimit"] = "33554432",
+                    ["Memory:DefaultExpiration"] = "00:10:00",
+                    ["Replication:WriteAck"] = "All",
+                    ["Replication:Timeout"] = "00:00:00.5",
+                }
+            )
+            .Build();
         using var services = new ServiceCollection().AddDistCache(configuration).Services.BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<DistCacheOptions>>().Value;
         Assert.Multiple(() =>
@@ -108,7 +137,13 @@ public sealed class RegistrationTests
     {
         var services = new ServiceCollection();
         services.AddDistCache().AddSession().AddSingleton("text");
-        Assert.That(services, Has.Some.Property("ServiceType").EqualTo(typeof(string)).And.Some.Property("ServiceType").EqualTo(typeof(Microsoft.AspNetCore.Session.ISessionStore)));
+        Assert.That(
+            services,
+            Has.Some.Property("ServiceType")
+                .EqualTo(typeof(string))
+                .And.Some.Property("ServiceType")
+                .EqualTo(typeof(Microsoft.AspNetCore.Session.ISessionStore))
+        );
     }
 
     [Test]
@@ -129,23 +164,18 @@ public sealed class RegistrationTests
 
         public Task<byte[]?> GetAsync(string key, CancellationToken token = default) => Task.FromResult<byte[]?>(null);
 
-        public void Refresh(string key)
-        {
-        }
+        public void Refresh(string key) { }
 
         public Task RefreshAsync(string key, CancellationToken token = default) => Task.CompletedTask;
 
-        public void Remove(string key)
-        {
-        }
+        public void Remove(string key) { }
 
         public Task RemoveAsync(string key, CancellationToken token = default) => Task.CompletedTask;
 
-        public void Set(string key, byte[] value, DistributedCacheEntryOptions options)
-        {
-        }
+        public void Set(string key, byte[] value, DistributedCacheEntryOptions options) { }
 
-        public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) => Task.CompletedTask;
+        public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
+            Task.CompletedTask;
     }
 
     [Test]
@@ -156,11 +186,17 @@ public sealed class RegistrationTests
             .AddKeyedDistCache("catalog", "catalog:")
             .AddKeyedDistCache("prices", "prices:")
             .Services.BuildServiceProvider();
-        var (catalog, prices) = (services.GetRequiredKeyedService<IDistCache>("catalog"), services.GetRequiredKeyedService<IDistributedCache>("prices"));
+        var (catalog, prices) = (
+            services.GetRequiredKeyedService<IDistCache>("catalog"),
+            services.GetRequiredKeyedService<IDistributedCache>("prices")
+        );
         await catalog.SetAsync("1", new byte[] { 1 });
         await prices.SetAsync("1", [2], new DistributedCacheEntryOptions());
         var plain = services.GetRequiredService<IDistributedCache>();
-        Assert.That((plain.Get("1"), plain.Get("catalog:1"), plain.Get("prices:1")), Is.EqualTo(((byte[]?)null, new byte[] { 1 }, new byte[] { 2 })));
+        Assert.That(
+            (plain.Get("1"), plain.Get("catalog:1"), plain.Get("prices:1")),
+            Is.EqualTo(((byte[]?)null, new byte[] { 1 }, new byte[] { 2 }))
+        );
         Assert.That((await catalog.GetManyAsync(["1", "2"])).Keys, Is.EqualTo(new[] { "1" }));
         await using var held = await catalog.TryLockAsync("job", TimeSpan.FromMinutes(1));
         Assert.That(await services.GetRequiredService<IDistCache>().TryLockAsync("job", TimeSpan.FromMinutes(1)), Is.Not.Null);
@@ -171,6 +207,9 @@ public sealed class RegistrationTests
     [TestCase("other", "cat")]
     [TestCase("other", "catalog:more:")]
     [TestCase("other", "")]
-    public void AddKeyedDistCache_ThatWouldShareEntries_Throws(string serviceKey, string prefix) => Assert.That(
-        () => new ServiceCollection().AddKeyedDistCache("catalog", "catalog:").AddKeyedDistCache(serviceKey, prefix), Throws.InstanceOf<ArgumentException>());
+    public void AddKeyedDistCache_ThatWouldShareEntries_Throws(string serviceKey, string prefix) =>
+        Assert.That(
+            () => new ServiceCollection().AddKeyedDistCache("catalog", "catalog:").AddKeyedDistCache(serviceKey, prefix),
+            Throws.InstanceOf<ArgumentException>()
+        );
 }

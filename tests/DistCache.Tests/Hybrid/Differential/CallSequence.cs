@@ -68,7 +68,12 @@ internal class CallSequence(int seed, ManualTime time)
 
     /// <summary>Asks the cache. <paramref name="flags"/> are those that count for the result.</summary>
     protected virtual ValueTask<T> AskAsync<T>(
-        string key, Func<CancellationToken, ValueTask<T>> factory, HybridCacheEntryOptions? options, ref HybridCacheEntryFlags flags, CancellationToken token) =>
+        string key,
+        Func<CancellationToken, ValueTask<T>> factory,
+        HybridCacheEntryOptions? options,
+        ref HybridCacheEntryFlags flags,
+        CancellationToken token
+    ) =>
         _random.Next(2) == 0
             ? Cache.GetOrCreateAsync(key, factory, options, TagsOf(key), token)
             : Cache.GetOrCreateAsync(key.AsSpan(), factory, options, TagsOf(key), token);
@@ -76,21 +81,26 @@ internal class CallSequence(int seed, ManualTime time)
     /// <summary>Row "tags": all calls for a key give the same tags.</summary>
     protected static string[] TagsOf(string key) => [.. Tags.Where((_, index) => ((key.Length + key[0]) >> index & 1) == 1)];
 
-    private static HybridCacheOptions OptionsOf(int seed) => new()
-    {
-        MaximumKeyLength = seed % 2 == 0 ? 10 : 1024,
-        DefaultEntryOptions = (seed % 4) switch
+    private static HybridCacheOptions OptionsOf(int seed) =>
+        new()
         {
-            0 => null,
-            1 => new() { Expiration = TimeSpan.FromMinutes(8) },
-            2 => new() { Expiration = TimeSpan.FromMinutes(8), LocalCacheExpiration = TimeSpan.FromMinutes(2) },
-            _ => new() { Flags = (HybridCacheEntryFlags)(seed / 4 % 16) },
-        },
-    };
+            MaximumKeyLength = seed % 2 == 0 ? 10 : 1024,
+            DefaultEntryOptions = (seed % 4) switch
+            {
+                0 => null,
+                1 => new() { Expiration = TimeSpan.FromMinutes(8) },
+                2 => new() { Expiration = TimeSpan.FromMinutes(8), LocalCacheExpiration = TimeSpan.FromMinutes(2) },
+                _ => new() { Flags = (HybridCacheEntryFlags)(seed / 4 % 16) },
+            },
+        };
 
     private async Task<string> StepAsync<T>(string key, Func<int, T> make)
     {
-        var (value, options, tag) = (make(_random.Next(1, 60_000)), NextOptions(), _random.Next(8) == 0 ? "*" : Tags[_random.Next(Tags.Length)]);
+        var (value, options, tag) = (
+            make(_random.Next(1, 60_000)),
+            NextOptions(),
+            _random.Next(8) == 0 ? "*" : Tags[_random.Next(Tags.Length)]
+        );
         var call = $"{key} {FlagsOf(options)} {options?.Expiration}/{options?.LocalCacheExpiration}";
         switch (_random.Next(20))
         {
@@ -130,7 +140,11 @@ internal class CallSequence(int seed, ManualTime time)
     }
 
     private async Task<string> GetAsync<T>(
-        string key, HybridCacheEntryOptions? options, Func<CancellationToken, ValueTask<T>> factory, CancellationToken token = default)
+        string key,
+        HybridCacheEntryOptions? options,
+        Func<CancellationToken, ValueTask<T>> factory,
+        CancellationToken token = default
+    )
     {
         var (written, flags, hasMade) = (Microsoft?.NextWrite, FlagsOf(options), false);
         var result = await PrintAsync(() => AskAsync(key, CountAsync, options, ref flags, token));
@@ -155,7 +169,8 @@ internal class CallSequence(int seed, ManualTime time)
     {
         var (secondOptions, leaving) = (_random.Next(2) == 0 ? options : NextOptions(), _random.Next(4));
         var (runs, mayEnd, hasEnded) = (Signal(), Signal(), Signal());
-        using CancellationTokenSource firstCaller = new(), secondCaller = new();
+        using CancellationTokenSource firstCaller = new(),
+            secondCaller = new();
         var written = Microsoft?.NextWrite;
         var first = PrintAsync(() => Cache.GetOrCreateAsync(key, SlowAsync, options, TagsOf(key), firstCaller.Token));
         if (await Task.WhenAny(first, runs.Task) == first)
@@ -236,10 +251,18 @@ internal class CallSequence(int seed, ManualTime time)
             2 => (HybridCacheEntryFlags)_random.Next(64),
             _ => (HybridCacheEntryFlags)(1 << _random.Next(7) >> 1),
         };
-        return _random.Next(5) == 0 ? null : new() { Expiration = expiration, LocalCacheExpiration = local, Flags = flags };
+        return _random.Next(5) == 0
+            ? null
+            : new()
+            {
+                Expiration = expiration,
+                LocalCacheExpiration = local,
+                Flags = flags,
+            };
     }
 
-    private HybridCacheEntryFlags FlagsOf(HybridCacheEntryOptions? options) => options?.Flags ?? _defaults.DefaultEntryOptions?.Flags ?? None;
+    private HybridCacheEntryFlags FlagsOf(HybridCacheEntryOptions? options) =>
+        options?.Flags ?? _defaults.DefaultEntryOptions?.Flags ?? None;
 
     private bool IsValid(string key) => !string.IsNullOrWhiteSpace(key) && key.Length <= _defaults.MaximumKeyLength;
 
@@ -261,15 +284,16 @@ internal class CallSequence(int seed, ManualTime time)
         }
     }
 
-    private static string Print<T>(T value) => value switch
-    {
-        null => "null",
-        byte[] bytes => Convert.ToHexString(bytes),
-        int[] numbers => string.Join(',', numbers),
-        Mutable mutable => $"{mutable.Id}",
-        Immutable immutable => $"{immutable.Id} {(immutable.IsOriginal ? "itself" : "as a copy")}",
-        _ => $"{value}",
-    };
+    private static string Print<T>(T value) =>
+        value switch
+        {
+            null => "null",
+            byte[] bytes => Convert.ToHexString(bytes),
+            int[] numbers => string.Join(',', numbers),
+            Mutable mutable => $"{mutable.Id}",
+            Immutable immutable => $"{immutable.Id} {(immutable.IsOriginal ? "itself" : "as a copy")}",
+            _ => $"{value}",
+        };
 
     private sealed class Mutable
     {
@@ -279,9 +303,7 @@ internal class CallSequence(int seed, ManualTime time)
     [ImmutableObject(true)]
     private sealed record Immutable
     {
-        public Immutable()
-        {
-        }
+        public Immutable() { }
 
         public Immutable(int id) => (Id, IsOriginal) = (id, true);
 

@@ -14,12 +14,20 @@ internal sealed class DifferentialTests
     {
         for (var seed = group * SeedsOfACase; seed < (group + 1) * SeedsOfACase; seed++)
         {
-            await CompareAsync(seed, static (seed, time, cache, microsoft) => new(seed, time) { Cache = cache, Microsoft = microsoft }, token);
+            await CompareAsync(
+                seed,
+                static (seed, time, cache, microsoft) => new(seed, time) { Cache = cache, Microsoft = microsoft },
+                token
+            );
         }
     }
 
     /// <summary>Runs the sequence of a seed on both caches.</summary>
-    public static async Task CompareAsync(int seed, Func<int, ManualTime, HybridCache, MicrosoftCache?, CallSequence> create, CancellationToken token)
+    public static async Task CompareAsync(
+        int seed,
+        Func<int, ManualTime, HybridCache, MicrosoftCache?, CallSequence> create,
+        CancellationToken token
+    )
     {
         var (theirTime, ourTime) = (new ManualTime(), new ManualTime());
         using var microsoft = new MicrosoftCache(theirTime, options => CallSequence.Configure(seed, options));
@@ -38,6 +46,7 @@ internal sealed class DifferentialTests
         Assert.That(
             ours.ElementAtOrDefault(agreeing),
             Is.EqualTo(theirs.ElementAtOrDefault(agreeing)),
-            $"Seed {seed}, after:\n{string.Join('\n', theirs.Take(agreeing + 1).TakeLast(30))}");
+            $"Seed {seed}, after:\n{string.Join('\n', theirs.Take(agreeing + 1).TakeLast(30))}"
+        );
     }
 }

@@ -17,7 +17,10 @@ internal sealed class MicrosoftCache : IDisposable
     {
         var clock = new Clock(time);
         _backend = new Backend(new MemoryDistributedCache(Options.Create(new MemoryDistributedCacheOptions { Clock = clock })));
-        var services = new ServiceCollection().AddSingleton(time).AddSingleton<IDistributedCache>(_backend).AddMemoryCache(options => options.Clock = clock);
+        var services = new ServiceCollection()
+            .AddSingleton(time)
+            .AddSingleton<IDistributedCache>(_backend)
+            .AddMemoryCache(options => options.Clock = clock);
         services.AddHybridCache(configure);
         _provider = services.BuildServiceProvider();
         Cache = _provider.GetRequiredService<HybridCache>();

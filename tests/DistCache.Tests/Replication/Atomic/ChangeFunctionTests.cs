@@ -23,14 +23,26 @@ internal sealed class ChangeFunctionTests
     public void Increment_OfANumberOrNothing_StoresTheSumAsText(string? held, long by, long sum)
     {
         var (next, outcome, number) = Apply(new IncrementRequest(default, by, RemainingTime.Unlimited, 0), held);
-        Assert.That((outcome, number, Encoding.UTF8.GetString(next.Value.Span), next.Version), Is.EqualTo((ChangeOutcome.Changed, sum, $"{sum}", New)));
+        Assert.That(
+            (outcome, number, Encoding.UTF8.GetString(next.Value.Span), next.Version),
+            Is.EqualTo((ChangeOutcome.Changed, sum, $"{sum}", New))
+        );
     }
 
     /// <summary>It only asks. A tombstone would have a higher version than an entry whose owners are away.</summary>
     [Test]
     public void Removal_OfNothing_LeavesNoTombstone()
     {
-        var request = new CompareAndSetRequest(default, ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
+        var request = new CompareAndSetRequest(
+            default,
+            ChangeCondition.Nothing,
+            default,
+            Remove: true,
+            KeepsExpiration: false,
+            default,
+            default,
+            0
+        );
         var (next, outcome, _) = Apply(request, held: null);
         Assert.That((outcome, next.Version), Is.EqualTo((ChangeOutcome.Changed, Nothing.Version)));
     }
@@ -83,5 +95,10 @@ internal sealed class ChangeFunctionTests
         new(default, condition, expected, Remove: false, KeepsExpiration: false, new RemainingTime(5_000, 0, 0), new byte[] { 1 }, 0);
 
     private static (ChangeState Next, ChangeOutcome Outcome, long Number) Apply(ChangeRequest request, string? held) =>
-        ChangeFunction.Apply(request, held is null ? Nothing : new ChangeState(Old, Exists: true, InAMinute, Encoding.UTF8.GetBytes(held)), New, Now);
+        ChangeFunction.Apply(
+            request,
+            held is null ? Nothing : new ChangeState(Old, Exists: true, InAMinute, Encoding.UTF8.GetBytes(held)),
+            New,
+            Now
+        );
 }

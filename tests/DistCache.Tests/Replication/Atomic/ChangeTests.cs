@@ -37,7 +37,11 @@ internal sealed class ChangeTests
 
         arrives.SetResult();
         Assert.That((await write).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
-        Assert.That(cluster.OwnersOf(key).Select(owner => Text(owner.Held(key))), Is.All.EqualTo("101"), "the write does not undo the increment");
+        Assert.That(
+            cluster.OwnersOf(key).Select(owner => Text(owner.Held(key))),
+            Is.All.EqualTo("101"),
+            "the write does not undo the increment"
+        );
     }
 
     [Test]
@@ -65,7 +69,10 @@ internal sealed class ChangeTests
         var increment = IncrementAsync(caller, key);
         cluster.Time.Advance(cluster.Options.Timeout);
 
-        Assert.That((await increment).Outcome, Is.EqualTo(kind == FaultKind.Unsupported ? ChangeOutcome.NotUpgraded : ChangeOutcome.Unknown));
+        Assert.That(
+            (await increment).Outcome,
+            Is.EqualTo(kind == FaultKind.Unsupported ? ChangeOutcome.NotUpgraded : ChangeOutcome.Unknown)
+        );
         Assert.That(Text(primary.Held(key)), Is.EqualTo("1"));
     }
 
@@ -74,7 +81,10 @@ internal sealed class ChangeTests
     {
         using var cluster = new InMemoryCluster("a", "b");
         var (leader, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
-        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0) { Id = new EntryVersion(caller.Clock.Next(), 5) };
+        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0)
+        {
+            Id = new EntryVersion(caller.Clock.Next(), 5),
+        };
         var first = await leader.Engine.Handle(caller.Identity, request)!.Value;
         var second = await leader.Engine.Handle(caller.Identity, request)!.Value;
         Assert.That(((ChangeReply)first).Number, Is.EqualTo(1));
@@ -88,7 +98,8 @@ internal sealed class ChangeTests
         var (primary, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
         var key = cluster.KeyOfOthers(caller, primary);
         PeerRequest? late = null;
-        cluster.Fault = (_, _, request) => request is ChangeRequest && (late = request) is not null ? new PeerFault(FaultKind.Unreachable, "Test.") : null;
+        cluster.Fault = (_, _, request) =>
+            request is ChangeRequest && (late = request) is not null ? new PeerFault(FaultKind.Unreachable, "Test.") : null;
         var increment = IncrementAsync(caller, key);
         Assert.That(increment.IsCompleted, Is.False);
         cluster.Time.Advance(cluster.Options.Timeout);
@@ -107,7 +118,10 @@ internal sealed class ChangeTests
     {
         using var cluster = new InMemoryCluster("a", "b");
         var (leader, caller) = (cluster.Nodes[0], cluster.Nodes[1]);
-        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0) { Id = new(caller.Clock.Next(), 5) };
+        var request = new IncrementRequest(InMemoryCluster.KeyLedBy(leader, leader), 1, RemainingTime.Unlimited, 0)
+        {
+            Id = new(caller.Clock.Next(), 5),
+        };
         cluster.Time.Advance(TimeSpan.FromSeconds(secondsLate));
 
         Assert.That(((ChangeReply)await leader.Engine.Handle(caller.Identity, request)!.Value).Outcome, Is.EqualTo(expected));
@@ -122,7 +136,10 @@ internal sealed class ChangeTests
         primary.Clock.TryMerge(HybridClock.Add(primary.Clock.Current, TimeSpan.FromHours(1)));
 
         Assert.That((await IncrementAsync(caller, key)).Number, Is.EqualTo(1));
-        Assert.That(cluster.Delivered.Where(static sent => sent.Request is IncrementRequest).Select(static sent => sent.To), Is.EqualTo(new[] { primary.Identity.Name, primary.Identity.Name }));
+        Assert.That(
+            cluster.Delivered.Where(static sent => sent.Request is IncrementRequest).Select(static sent => sent.To),
+            Is.EqualTo(new[] { primary.Identity.Name, primary.Identity.Name })
+        );
     }
 
     [Test]
@@ -140,10 +157,20 @@ internal sealed class ChangeTests
         using var cluster = new InMemoryCluster("a", "b");
         byte[] key = [.. EntryKey.RecordMark, 1];
         var (primary, leader) = (cluster.OwnersOf(key).First(), cluster.OwnersOf(key).Last());
-        cluster.Fault = static (_, _, request) => request is CompareAndSetRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;
+        cluster.Fault = static (_, _, request) =>
+            request is CompareAndSetRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;
 
         // More than a new record may take, and less than a copy.
-        var request = new CompareAndSetRequest(key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, new byte[leader.Store.SizeLimit * 7 / 100], 0);
+        var request = new CompareAndSetRequest(
+            key,
+            ChangeCondition.Always,
+            default,
+            false,
+            false,
+            RemainingTime.Unlimited,
+            new byte[leader.Store.SizeLimit * 7 / 100],
+            0
+        );
         var reply = await leader.Engine.Changes.ChangeAsync(request, CancellationToken.None);
         Assert.That((reply.Outcome, primary.Store.Statistics.Entries), Is.EqualTo((ChangeOutcome.Unknown, 1L)));
     }
@@ -155,9 +182,12 @@ internal sealed class ChangeTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         using var later = new InMemoryCluster("a", "b");
         var (primary, leader) = (cluster.Nodes[0], cluster.Nodes[1]);
-        var key = Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(leader, primary, skip))
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(skip => InMemoryCluster.KeyLedBy(leader, primary, skip))
             .First(key => cluster.OwnersOf(key).Contains(leader) && InMemoryCluster.IsLedBy(later.Nodes[0], later.Nodes[0], key));
-        cluster.Fault = static (_, _, request) => request is IncrementRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;
+        cluster.Fault = static (_, _, request) =>
+            request is IncrementRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;
         var arrives = new TaskCompletionSource();
         cluster.HoldReply = (from, reply) => from == leader && reply is ReplicateReply ? arrives.Task : null;
         var increment = IncrementAsync(leader, key);

@@ -70,7 +70,8 @@ public sealed class AccessSyncTests
         Assert.That(firstPage, Is.InRange(1, Entries - 1));
         Assert.That(Told(), Is.EqualTo(stops ? firstPage : Entries));
 
-        int Told() => cluster.Delivered.Select(static delivery => delivery.Request).OfType<TouchRequest>().Sum(static touch => touch.Renewals.Count);
+        int Told() =>
+            cluster.Delivered.Select(static delivery => delivery.Request).OfType<TouchRequest>().Sum(static touch => touch.Renewals.Count);
     }
 
     [Test]
@@ -163,20 +164,12 @@ public sealed class AccessSyncTests
 
         public void Used(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess) => Count++;
 
-        public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
-        {
-        }
+        public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value) { }
 
-        public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version)
-        {
-        }
+        public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version) { }
 
-        public void Cleared(in PrefixClear clear)
-        {
-        }
+        public void Cleared(in PrefixClear clear) { }
 
-        public void ClearedAll()
-        {
-        }
+        public void ClearedAll() { }
     }
 }

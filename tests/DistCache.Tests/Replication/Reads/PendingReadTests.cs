@@ -132,16 +132,17 @@ public sealed class PendingReadTests
         var waiting = 2;
         var bothWentOn = new TaskCompletionSource();
         var callers = keys.Select(async key =>
-        {
-            await Asker.GetAsync(key);
-            if (Interlocked.Decrement(ref waiting) == 0)
             {
-                bothWentOn.SetResult();
-            }
+                await Asker.GetAsync(key);
+                if (Interlocked.Decrement(ref waiting) == 0)
+                {
+                    bothWentOn.SetResult();
+                }
 
-            // Of a thread that waits for a task the pool knows, and gives another one at once.
-            Assert.That(bothWentOn.Task.Wait(Patience.Milliseconds, token), "the other caller waits for this one");
-        }).ToArray();
+                // Of a thread that waits for a task the pool knows, and gives another one at once.
+                Assert.That(bothWentOn.Task.Wait(Patience.Milliseconds, token), "the other caller waits for this one");
+            })
+            .ToArray();
         _cluster.Time.Run = callback => ThreadPool.QueueUserWorkItem(_ => callback());
         _cluster.Time.Advance(HedgeDelay);
         while (!Task.WhenAll(callers).IsCompleted)
@@ -212,16 +213,17 @@ public sealed class PendingReadTests
         _cluster = new InMemoryCluster(new ReplicationOptions { WriteAck = ack }, "a", "b");
     }
 
-    private void HoldReads() => _cluster.Hold = (_, _, request) =>
-    {
-        if (request is not ReadRequest)
+    private void HoldReads() =>
+        _cluster.Hold = (_, _, request) =>
         {
-            return null;
-        }
+            if (request is not ReadRequest)
+            {
+                return null;
+            }
 
-        _held.Add(new TaskCompletionSource());
-        return _held[^1].Task;
-    };
+            _held.Add(new TaskCompletionSource());
+            return _held[^1].Task;
+        };
 
     private async Task<byte[]> SetAsync(byte value)
     {

@@ -47,7 +47,16 @@ public sealed class ReadCoordinatorTests
         Assert.That(restarted.Engine.Routing.Current.SlotMap.Hash, Is.EqualTo(hash), "or nothing is tested");
 
         var read = await newcomer.Engine.Reads.ReadAsync([1], Slot.Of([1]), renew: false, withValue: true, CancellationToken.None);
-        var write = new WriteRequest(new byte[] { 1 }, false, new EntryVersion(1, 1), RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, hash, false);
+        var write = new WriteRequest(
+            new byte[] { 1 },
+            false,
+            new EntryVersion(1, 1),
+            RemainingTime.Unlimited,
+            new byte[] { 1 },
+            WriteAck.Majority,
+            hash,
+            false
+        );
         var written = (WriteReply)await restarted.Engine.Handle(newcomer.Identity, write)!.Value;
 
         Assert.That((read?.Outcome, written.Outcome), Is.EqualTo(((ReadOutcome?)null, WriteOutcome.NotMine)));
@@ -78,7 +87,10 @@ public sealed class ReadCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         await cluster.Nodes[0].SetAsync(key, new byte[valueBytes]);
 
-        return cluster.Nodes[0].Engine.Reads.Handle(new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline }) == PeerFault.ForBulk;
+        return cluster
+                .Nodes[0]
+                .Engine.Reads.Handle(new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline })
+            == PeerFault.ForBulk;
     }
 
     /// <summary>The others go on without it: what it holds may be overwritten by now.</summary>
@@ -101,14 +113,27 @@ public sealed class ReadCoordinatorTests
     {
         using var cluster = new InMemoryCluster("a", "b", "c");
         var survivor = cluster.Nodes[0];
-        var key = Enumerable.Range(0, 100).Select(static i => $"key{i}")
-            .First(key => cluster.OwnersOf(Encoding.UTF8.GetBytes(key)).First() != survivor && cluster.OwnersOf(Encoding.UTF8.GetBytes(key)).Contains(survivor) == isReplica);
+        var key = Enumerable
+            .Range(0, 100)
+            .Select(static i => $"key{i}")
+            .First(key =>
+                cluster.OwnersOf(Encoding.UTF8.GetBytes(key)).First() != survivor
+                && cluster.OwnersOf(Encoding.UTF8.GetBytes(key)).Contains(survivor) == isReplica
+            );
         survivor.See(cluster.Nodes, node => node == survivor ? MemberState.Alive : MemberState.Dead);
         var options = new DistCacheOptions { Replication = { OnReadFailure = OnReadFailure.Throw } };
         options.Cluster.Listen = "127.0.0.1:1";
         var engine = survivor.Engine;
         using var cache = new DistributedCache(
-            engine.Routing, survivor.Store, engine.Reads, engine.Writes, survivor.Clock, cluster.Time, options, NullLogger.Instance);
+            engine.Routing,
+            survivor.Store,
+            engine.Reads,
+            engine.Writes,
+            survivor.Clock,
+            cluster.Time,
+            options,
+            NullLogger.Instance
+        );
         survivor.Unanswered = reason => DistributedCache.Unanswered(options.Replication, reason);
         if (hasStopped)
         {
@@ -123,8 +148,14 @@ public sealed class ReadCoordinatorTests
         Assert.That(await cache.GetAsync(key), Is.Null);
 
         // Whoever comes back may hold it.
-        Assert.That(survivor.Store.Read(Encoding.UTF8.GetBytes(key), [], renew: false, out var info, out _), Is.EqualTo(LookupOutcome.Tombstone));
-        Assert.That(info.Expiration.AbsoluteAt, Is.EqualTo((cluster.Time.GetUtcNow() + options.Replication.TombstoneLifetime).ToUnixTimeMilliseconds()));
+        Assert.That(
+            survivor.Store.Read(Encoding.UTF8.GetBytes(key), [], renew: false, out var info, out _),
+            Is.EqualTo(LookupOutcome.Tombstone)
+        );
+        Assert.That(
+            info.Expiration.AbsoluteAt,
+            Is.EqualTo((cluster.Time.GetUtcNow() + options.Replication.TombstoneLifetime).ToUnixTimeMilliseconds())
+        );
     }
 
     /// <summary>They come back in the settle window, and have asked for what they missed before the survivor hears of them and is alone no more.</summary>
@@ -140,7 +171,15 @@ public sealed class ReadCoordinatorTests
         options.Cluster.Listen = "127.0.0.1:1";
         var engine = survivor.Engine;
         using var cache = new DistributedCache(
-            engine.Routing, survivor.Store, engine.Reads, engine.Writes, survivor.Clock, cluster.Time, options, NullLogger.Instance);
+            engine.Routing,
+            survivor.Store,
+            engine.Reads,
+            engine.Writes,
+            survivor.Clock,
+            cluster.Time,
+            options,
+            NullLogger.Instance
+        );
         if (removes)
         {
             await cache.RemoveAsync(Encoding.UTF8.GetString(key));
@@ -150,7 +189,8 @@ public sealed class ReadCoordinatorTests
             await cache.SetAsync(Encoding.UTF8.GetString(key), [2], new DistributedCacheEntryOptions());
         }
 
-        cluster.Fault = static (_, _, request) => request is DigestRequest or TransferRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+        cluster.Fault = static (_, _, request) =>
+            request is DigestRequest or TransferRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         survivor.See(cluster.Nodes, _ => MemberState.Alive);
         cluster.Time.Advance(2 * HintedHandoff.Interval);
         Assert.That(await other.GetAsync(key), Is.EqualTo(removes ? null : new byte[] { 2 }));
@@ -208,7 +248,11 @@ public sealed class ReadCoordinatorTests
         await reader.SetAsync(key, [1]);
         cluster.Silent.Add(primary);
         var slowest = TimeSpan.Zero;
-        for (var end = cluster.Time.GetUtcNow() + TimeSpan.FromSeconds(7); cluster.Time.GetUtcNow() < end; cluster.Time.Advance(TimeSpan.FromMilliseconds(37)))
+        for (
+            var end = cluster.Time.GetUtcNow() + TimeSpan.FromSeconds(7);
+            cluster.Time.GetUtcNow() < end;
+            cluster.Time.Advance(TimeSpan.FromMilliseconds(37))
+        )
         {
             var startedAt = cluster.Time.GetUtcNow();
             var get = reader.GetAsync(key);
@@ -235,7 +279,13 @@ public sealed class ReadCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], primary);
         var reader = cluster.Nodes.Except(cluster.OwnersOf(key)).First();
         await reader.SetAsync(key, [1]);
-        var newer = new EntryRecord(key, new EntryVersion(reader.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 });
+        var newer = new EntryRecord(
+            key,
+            new EntryVersion(reader.Clock.Next(), 5),
+            RemainingTime.Unlimited,
+            EntryFlags.None,
+            new byte[] { 2 }
+        );
         foreach (var owner in cluster.OwnersOf(key).Where((_, position) => position != behind))
         {
             owner.Engine.ReplicaWrites.Take(newer, out _);
@@ -334,7 +384,10 @@ public sealed class ReadCoordinatorTests
         var (behind, ahead) = (cluster.OwnersOf(key).ElementAt(1), cluster.OwnersOf(key).ElementAt(2));
         var reader = cluster.Nodes.Except(cluster.OwnersOf(key)).Single();
         await reader.SetAsync(key, [1]);
-        ahead.Engine.ReplicaWrites.Take(new EntryRecord(key, new EntryVersion(reader.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }), out _);
+        ahead.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(reader.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
+            out _
+        );
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         cluster.Silent.Add(primary);
 
@@ -352,18 +405,34 @@ public sealed class ReadCoordinatorTests
     [Test]
     public async Task Get_ByMajority_DoesNotCountAnOwnerThatImports()
     {
-        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 2, ReadFrom = ReadFrom.Majority }, "a", "b", "c", "d", "e");
+        using var cluster = new InMemoryCluster(
+            new ReplicationOptions { ReplicaCount = 2, ReadFrom = ReadFrom.Majority },
+            "a",
+            "b",
+            "c",
+            "d",
+            "e"
+        );
         using var later = new InMemoryCluster(cluster.Options, "a", "b", "c", "d", "e", "f");
-        var key = Enumerable.Range(0, 1_000).Select(static i => Encoding.UTF8.GetBytes($"key{i}"))
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(static i => Encoding.UTF8.GetBytes($"key{i}"))
             .First(key => later.OwnersOf(key).First().Identity.Name == later.Nodes[5].Identity.Name);
         await cluster.Nodes[0].SetAsync(key, [1]);
         var before = cluster.OwnersOf(key).ToArray();
-        cluster.Fault = static (_, _, request) => request is TransferRequest or CompareRequest or ReplicateRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+        cluster.Fault = static (_, _, request) =>
+            request is TransferRequest or CompareRequest or ReplicateRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         cluster.Nodes.Add(cluster.Add("f", 5_000));
         cluster.Settle();
         cluster.Time.Advance(TimeSpan.FromSeconds(1));
         var owners = cluster.OwnersOf(key).ToArray();
-        var newer = new EntryRecord(key, new EntryVersion(cluster.Nodes[0].Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 });
+        var newer = new EntryRecord(
+            key,
+            new EntryVersion(cluster.Nodes[0].Clock.Next(), 5),
+            RemainingTime.Unlimited,
+            EntryFlags.None,
+            new byte[] { 2 }
+        );
         foreach (var node in before.Except([owners[1]]))
         {
             node.Engine.ReplicaWrites.Take(newer, out _);
@@ -382,7 +451,10 @@ public sealed class ReadCoordinatorTests
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 1, ReadFrom = ReadFrom.Majority }, "a", "b");
         var (reader, other) = (cluster.Nodes[0], cluster.Nodes[1]);
         var key = InMemoryCluster.KeyLedBy(reader, reader);
-        other.Engine.ReplicaWrites.Take(new EntryRecord(key, new EntryVersion(other.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }), out _);
+        other.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(other.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
+            out _
+        );
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         var answer = new TaskCompletionSource();
         cluster.Hold = (_, to, request) => to == other && request is ReadRequest ? answer.Task : null;
@@ -399,7 +471,10 @@ public sealed class ReadCoordinatorTests
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 2, ReadFrom = ReadFrom.Majority }, "a", "b", "c");
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         var second = cluster.OwnersOf(key).ElementAt(1);
-        second.Engine.ReplicaWrites.Take(new EntryRecord(key, new EntryVersion(second.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }), out _);
+        second.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(second.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
+            out _
+        );
         await cluster.Nodes[0].GetAsync(key);
         Assert.That(cluster.Nodes[0].Held(key), Is.Null);
     }
@@ -437,7 +512,12 @@ public sealed class ReadCoordinatorTests
 
     /// <summary>A refresh takes no value, and a large one does not fit into the room that is there at first: both are uses.</summary>
     [Test]
-    public async Task SlidingEntry_UsedInAnyWay_LivesOnAtTheReplica([Values] bool isLarge, [Values] bool withValue, [Values] bool isRemote, [Values(5, 60)] int window)
+    public async Task SlidingEntry_UsedInAnyWay_LivesOnAtTheReplica(
+        [Values] bool isLarge,
+        [Values] bool withValue,
+        [Values] bool isRemote,
+        [Values(5, 60)] int window
+    )
     {
         using var cluster = new InMemoryCluster("a", "b", "c");
         var primary = cluster.Nodes[0];
@@ -449,7 +529,15 @@ public sealed class ReadCoordinatorTests
         {
             cluster.Time.Advance(TimeSpan.FromSeconds(window * 2 / 3.0));
             using var cache = new DistributedCache(
-                user.Engine.Routing, user.Store, user.Engine.Reads, user.Engine.Writes, user.Clock, cluster.Time, new DistCacheOptions(), NullLogger.Instance);
+                user.Engine.Routing,
+                user.Store,
+                user.Engine.Reads,
+                user.Engine.Writes,
+                user.Clock,
+                cluster.Time,
+                new DistCacheOptions(),
+                NullLogger.Instance
+            );
             if (withValue)
             {
                 Assert.That(await cache.GetAsync(Encoding.UTF8.GetString(key)), Is.Not.Null);
@@ -526,7 +614,13 @@ public sealed class ReadCoordinatorTests
         await cluster.Nodes[0].SetAsync(key, [1], new RemainingTime(Expiration.Never, 9_999, 0));
         cluster.Time.Advance(TimeSpan.FromMilliseconds(1));
         await cluster.Nodes[0].GetAsync(key);
-        Assert.That(cluster.Delivered.Select(static delivery => delivery.Request).OfType<TouchRequest>().Where(static touch => touch.Renewals.Count > 0), Is.Not.Empty);
+        Assert.That(
+            cluster
+                .Delivered.Select(static delivery => delivery.Request)
+                .OfType<TouchRequest>()
+                .Where(static touch => touch.Renewals.Count > 0),
+            Is.Not.Empty
+        );
     }
 
     [Test]
@@ -541,7 +635,10 @@ public sealed class ReadCoordinatorTests
             Assert.That(await cluster.Nodes[0].GetAsync(key), Is.Not.Null);
         }
 
-        Assert.That(cluster.Delivered.Sum(delivery => delivery.Request is TouchRequest touch ? touch.Renewals.Count : 0), Is.InRange(119, 120));
+        Assert.That(
+            cluster.Delivered.Sum(delivery => delivery.Request is TouchRequest touch ? touch.Renewals.Count : 0),
+            Is.InRange(119, 120)
+        );
     }
 
     private static (InMemoryCluster Cluster, InMemoryNode Asker, byte[] Key) OfTwoTables(out InMemoryNode holder)
@@ -549,8 +646,12 @@ public sealed class ReadCoordinatorTests
         var cluster = new InMemoryCluster("a", "b", "c");
         using var later = new InMemoryCluster("a", "b", "c", "d");
         var (asker, primary, replica) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
-        var key = Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(asker, primary, skip))
-            .First(key => cluster.OwnersOf(key).Last() == replica && !later.OwnersOf(key).Any(owner => owner.Identity.Name == replica.Identity.Name));
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(skip => InMemoryCluster.KeyLedBy(asker, primary, skip))
+            .First(key =>
+                cluster.OwnersOf(key).Last() == replica && !later.OwnersOf(key).Any(owner => owner.Identity.Name == replica.Identity.Name)
+            );
         Assert.That(asker.SetAsync(key, [1]).IsCompletedSuccessfully);
         var newcomer = cluster.Add("d", 5_000);
         cluster.Nodes.Add(newcomer);

@@ -22,10 +22,19 @@ public sealed class ChangingTableTests : IDisposable
     [SetUp]
     public void FindTheKey()
     {
-        (_writer, _oldPrimary, _oldReplica, _newPrimary) = (_cluster.Nodes[0], _cluster.Nodes[1], _cluster.Nodes[2], _cluster.Add("d", 5_000));
+        (_writer, _oldPrimary, _oldReplica, _newPrimary) = (
+            _cluster.Nodes[0],
+            _cluster.Nodes[1],
+            _cluster.Nodes[2],
+            _cluster.Add("d", 5_000)
+        );
         using var later = new InMemoryCluster("a", "b", "c", "d");
-        _key = Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(_writer, _oldPrimary, skip))
-            .First(key => !_cluster.OwnersOf(key).Contains(_writer) && later.OwnersOf(key).First().Identity.Name == _newPrimary.Identity.Name);
+        _key = Enumerable
+            .Range(0, 1_000)
+            .Select(skip => InMemoryCluster.KeyLedBy(_writer, _oldPrimary, skip))
+            .First(key =>
+                !_cluster.OwnersOf(key).Contains(_writer) && later.OwnersOf(key).First().Identity.Name == _newPrimary.Identity.Name
+            );
         _cluster.Nodes.Add(_newPrimary);
     }
 
@@ -66,7 +75,8 @@ public sealed class ChangingTableTests : IDisposable
     /// <summary>The copies stay on their way. A writer that does not reach an owner asks the primary to lead.</summary>
     private Task<WriteReply> Begin(bool directly)
     {
-        _cluster.Fault = (from, to, request) => request is TransferRequest || (!directly && from == _writer && to == _oldReplica) ? PeerFault.TimedOut : null;
+        _cluster.Fault = (from, to, request) =>
+            request is TransferRequest || (!directly && from == _writer && to == _oldReplica) ? PeerFault.TimedOut : null;
         _cluster.Hold = (from, _, request) => request is ReplicateRequest && (directly || from == _oldPrimary) ? _onTheirWay.Task : null;
         var write = _writer.SetAsync(_key, [1]);
         Assert.That(write.IsCompleted, Is.False);

@@ -92,7 +92,9 @@ public sealed class SafeShutdownCheckTests
 
     /// <summary>What was so when the others were asked need not be so when they have answered.</summary>
     [Test]
-    public async Task SafeToStop_IsNotSaid_WhereThatEndedWhileTheOthersWereAsked([Values("a member is suspect", "a copy is owed", "another table")] string change)
+    public async Task SafeToStop_IsNotSaid_WhereThatEndedWhileTheOthersWereAsked(
+        [Values("a member is suspect", "a copy is owed", "another table")] string change
+    )
     {
         using var cluster = new InMemoryCluster("a", "b", "c");
         var (a, b, c) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
@@ -143,7 +145,9 @@ public sealed class SafeShutdownCheckTests
     private static byte[] FindKeyKeptBy(InMemoryNode node)
     {
         using var later = new InMemoryCluster("a", "b", "c", "d");
-        return Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(node, node, skip))
+        return Enumerable
+            .Range(0, 1_000)
+            .Select(skip => InMemoryCluster.KeyLedBy(node, node, skip))
             .First(key => later.OwnersOf(key).Select(owner => owner.Identity.Name.ToString()).Order().SequenceEqual(["b", "d"]));
     }
 }

@@ -56,6 +56,9 @@ public sealed class SlotHandoffTests
         Assert.That(((CompareReply)owner.Engine.Handle(cluster.Nodes[1].Identity, offer)!.Value.Result).IsOwner, Is.False);
     }
 
-    private static void Hold(InMemoryNode node) => node.Engine.ReplicaWrites.Take(
-        new EntryRecord(Key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
+    private static void Hold(InMemoryNode node) =>
+        node.Engine.ReplicaWrites.Take(
+            new EntryRecord(Key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
+            out _
+        );
 }

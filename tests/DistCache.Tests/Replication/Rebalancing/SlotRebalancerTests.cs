@@ -201,7 +201,10 @@ public sealed class SlotRebalancerTests
         cluster.Nodes.Insert(0, joining);
         cluster.Settle();
         cluster.Time.Advance(TimeSpan.FromSeconds(15));
-        Assert.That(cluster.Delivered.Where(delivery => delivery.From == joining.Identity.Name).Select(delivery => delivery.To), Has.Some.EqualTo(last.Identity.Name));
+        Assert.That(
+            cluster.Delivered.Where(delivery => delivery.From == joining.Identity.Name).Select(delivery => delivery.To),
+            Has.Some.EqualTo(last.Identity.Name)
+        );
     }
 
     [Test]
@@ -234,7 +237,11 @@ public sealed class SlotRebalancerTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         var (asleep, key) = await SleepThroughAWriteAsync(cluster);
         Assert.That(asleep.Held(key), Is.EqualTo(new byte[] { 1 }), "it slept through the second write");
-        Assert.That(asleep.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.False, "before any timer had its turn, and with nobody to compare with");
+        Assert.That(
+            asleep.Engine.Reads.CanReadLocally(Slot.Of(key)),
+            Is.False,
+            "before any timer had its turn, and with nobody to compare with"
+        );
 
         cluster.Fault = static (_, _, _) => null;
 
@@ -345,7 +352,12 @@ public sealed class SlotRebalancerTests
         Take(standIn, key, 2);
         cluster.Settle(others);
         cluster.Time.Advance(TimeSpan.FromSeconds(1));
-        Assert.That(cluster.Nodes.Where(node => others.Contains(node) && node.Engine.Reads.CanReadLocally(Slot.Of(key))).Select(node => node.Held(key)), Is.EqualTo(new[] { new byte[] { 2 } }));
+        Assert.That(
+            cluster
+                .Nodes.Where(node => others.Contains(node) && node.Engine.Reads.CanReadLocally(Slot.Of(key)))
+                .Select(node => node.Held(key)),
+            Is.EqualTo(new[] { new byte[] { 2 } })
+        );
     }
 
     /// <summary>It came with what the owner has to fetch, and is silent; then the table changes once more, and nothing about this key.</summary>
@@ -488,7 +500,16 @@ public sealed class SlotRebalancerTests
         var reborn = cluster.Add("b", 5_000, isOpen: false);
         var request = new ReadRequest(key, hash, Renew: true, WithValue: true, AsHolder: false);
         Assert.That(((ReadReply)await reborn.Engine.Handle(reborn.Identity, request)!.Value).Outcome, Is.EqualTo(ReadOutcome.NotMine));
-        var write = new WriteRequest(key, false, new EntryVersion(reborn.Clock.Next(), 1), RemainingTime.Unlimited, new byte[] { 2 }, WriteAck.Primary, hash, SkipsPrimary: false);
+        var write = new WriteRequest(
+            key,
+            false,
+            new EntryVersion(reborn.Clock.Next(), 1),
+            RemainingTime.Unlimited,
+            new byte[] { 2 },
+            WriteAck.Primary,
+            hash,
+            SkipsPrimary: false
+        );
         Assert.That(((WriteReply)await reborn.Engine.Handle(reborn.Identity, write)!.Value).Outcome, Is.EqualTo(WriteOutcome.NotMine));
         Assert.That(reborn.Held(key), Is.Null);
         reborn.Engine.Open();
@@ -496,8 +517,17 @@ public sealed class SlotRebalancerTests
         Assert.That(DistCache.Replication.QuorumRead.IsSettledBy(reply, hash, cluster.Options), Is.False, "a miss under another table");
     }
 
-    private static void Take(InMemoryNode node, byte[] key, byte value, RemainingTime? remaining = null) => node.Engine.ReplicaWrites.Take(
-        new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), remaining ?? RemainingTime.Unlimited, EntryFlags.None, new[] { value }), out _);
+    private static void Take(InMemoryNode node, byte[] key, byte value, RemainingTime? remaining = null) =>
+        node.Engine.ReplicaWrites.Take(
+            new EntryRecord(
+                key,
+                new EntryVersion(node.Clock.Next(), 1),
+                remaining ?? RemainingTime.Unlimited,
+                EntryFlags.None,
+                new[] { value }
+            ),
+            out _
+        );
 
     /// <summary>The first node stands still for three seconds, in which the second one writes a key that it leads; nobody reaches it yet.</summary>
     private static async Task<(InMemoryNode Asleep, byte[] Key)> SleepThroughAWriteAsync(InMemoryCluster cluster)

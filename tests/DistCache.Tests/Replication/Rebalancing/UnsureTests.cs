@@ -29,7 +29,11 @@ public sealed class UnsureTests
         Assert.That(await Unsure.GetAsync(key), Is.Null, "read there");
         Assert.That(await _cluster.Nodes[1].GetAsync(key), Is.Null, "read elsewhere");
         var request = new ReadRequest(key, Unsure.Engine.Routing.Current.SlotMap.Hash, Renew: false, WithValue: true, AsHolder: true);
-        Assert.That(((ReadReply)await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, request)!.Value).Outcome, Is.EqualTo(ReadOutcome.NotMine), "read as from a holder");
+        Assert.That(
+            ((ReadReply)await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, request)!.Value).Outcome,
+            Is.EqualTo(ReadOutcome.NotMine),
+            "read as from a holder"
+        );
     }
 
     [Test]
@@ -80,7 +84,10 @@ public sealed class UnsureTests
     {
         _cluster.Fault = static (_, _, request) => request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         _cluster.Time.Jump(TimeSpan.FromHours(8));
-        Assert.That(await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000))!.Value, Is.TypeOf<PeerFault>());
+        Assert.That(
+            await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000))!.Value,
+            Is.TypeOf<PeerFault>()
+        );
     }
 
     /// <summary>Two that stood still come back to one that went on without them, and cannot ask it; it hears from both that they stood still.</summary>
@@ -91,13 +98,16 @@ public sealed class UnsureTests
         var key = InMemoryCluster.KeyLedBy(wentOn, wentOn);
         Take(wentOn, key);
         wentOn.See(_cluster.Nodes, node => node == wentOn ? MemberState.Alive : MemberState.Dead);
-        _cluster.Fault = (from, to, request) => from != wentOn && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+        _cluster.Fault = (from, to, request) =>
+            from != wentOn && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         for (var minute = 0; minute < 55; minute++)
         {
             _cluster.Time.Advance(TimeSpan.FromMinutes(1));
         }
 
-        Array.ForEach(sleepers, static node => node.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { }));
+        Array.ForEach(sleepers, static node =>
+            node.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { })
+        );
         wentOn.See(_cluster.Nodes, static _ => MemberState.Alive);
         Assert.That(wentOn.Engine.Routing.Current.SlotMap.Nodes.Length, Is.EqualTo(1), "they are strangers");
         _cluster.Time.Advance(TimeSpan.FromSeconds(15));
@@ -114,7 +124,8 @@ public sealed class UnsureTests
         Take(sleeper, key);
         Take(wentOn, keyOfOther);
         wentOn.See(_cluster.Nodes, node => node == wentOn ? MemberState.Alive : MemberState.Dead);
-        _cluster.Fault = (from, to, _) => from == gone || to == gone || from == sleeper ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+        _cluster.Fault = (from, to, _) =>
+            from == gone || to == gone || from == sleeper ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         for (var minute = 0; minute < 55; minute++)
         {
             _cluster.Time.Advance(TimeSpan.FromMinutes(1));
@@ -151,14 +162,19 @@ public sealed class UnsureTests
 
     private void BecomeUnsure()
     {
-        _cluster.Fault = (from, _, request) => from == Unsure && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+        _cluster.Fault = (from, _, request) =>
+            from == Unsure && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         Unsure.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
     }
 
-    private IEnumerable<PeerRequest> CopiesSentByUnsure => _cluster.Delivered
-        .Where(delivery => delivery.From == Unsure.Identity.Name && delivery.Request is CompareRequest or ReplicateRequest)
-        .Select(delivery => delivery.Request);
+    private IEnumerable<PeerRequest> CopiesSentByUnsure =>
+        _cluster
+            .Delivered.Where(delivery => delivery.From == Unsure.Identity.Name && delivery.Request is CompareRequest or ReplicateRequest)
+            .Select(delivery => delivery.Request);
 
-    private static void Take(InMemoryNode node, byte[] key) => node.Engine.ReplicaWrites.Take(
-        new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
+    private static void Take(InMemoryNode node, byte[] key) =>
+        node.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
+            out _
+        );
 }

@@ -149,7 +149,10 @@ public sealed class AntiEntropyTests
         Assert.Multiple(() =>
         {
             Assert.That(cluster.Nodes[1].Held(key), Is.Null);
-            Assert.That(cluster.Delivered.Select(delivery => delivery.Request), Is.All.InstanceOf<DigestRequest>().Or.InstanceOf<SlotInventoryRequest>());
+            Assert.That(
+                cluster.Delivered.Select(delivery => delivery.Request),
+                Is.All.InstanceOf<DigestRequest>().Or.InstanceOf<SlotInventoryRequest>()
+            );
             Assert.That(cluster.Delivered, Is.Not.Empty);
         });
     }
@@ -160,7 +163,10 @@ public sealed class AntiEntropyTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         cluster.Delivered.Clear();
         cluster.Time.Advance(AntiEntropy.Interval);
-        Assert.That(cluster.Delivered.Select(delivery => delivery.Request), Is.All.InstanceOf<DigestRequest>().Or.InstanceOf<SlotInventoryRequest>());
+        Assert.That(
+            cluster.Delivered.Select(delivery => delivery.Request),
+            Is.All.InstanceOf<DigestRequest>().Or.InstanceOf<SlotInventoryRequest>()
+        );
         Assert.That(cluster.Delivered, Has.Count.EqualTo(12));
     }
 
@@ -168,7 +174,11 @@ public sealed class AntiEntropyTests
     public void AnotherTable_IsNotComparedWith()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        var reply = (DigestReply)cluster.Nodes[0].Engine.Handle(cluster.Nodes[1].Identity, new DigestRequest(SlotSet.All(), new long[Slot.Count], 1))!.Value.Result;
+        var reply = (DigestReply)
+            cluster
+                .Nodes[0]
+                .Engine.Handle(cluster.Nodes[1].Identity, new DigestRequest(SlotSet.All(), new long[Slot.Count], 1))!
+                .Value.Result;
         Assert.Multiple(() =>
         {
             Assert.That(reply.IsSameTable, Is.False);
@@ -178,7 +188,9 @@ public sealed class AntiEntropyTests
 
     /// <summary>Each keeps the watermark down by a rule of its own: no agreement, no answer, something held by one who does not own it.</summary>
     [Test]
-    public void AnOlderCopyElsewhere_DoesNotReturn_WhenTheNewerOneHasExpired([Values("not compared", "not answering", "a stray")] string elsewhere)
+    public void AnOlderCopyElsewhere_DoesNotReturn_WhenTheNewerOneHasExpired(
+        [Values("not compared", "not answering", "a stray")] string elsewhere
+    )
     {
         using var cluster = new InMemoryCluster("a", "b", "c");
         var key = Encoding.UTF8.GetBytes("key");
@@ -191,7 +203,9 @@ public sealed class AntiEntropyTests
         }
 
         cluster.Fault = (from, to, request) =>
-            (from == behind || to == behind) && (elsewhere == "not answering" || request is not SlotInventoryRequest) ? PeerFault.TimedOut : null;
+            (from == behind || to == behind) && (elsewhere == "not answering" || request is not SlotInventoryRequest)
+                ? PeerFault.TimedOut
+                : null;
         cluster.Time.Advance(TimeSpan.FromSeconds(150));
         Assert.That(behind.Held(key), Is.EqualTo(new byte[] { 1 }), "it still has it");
 
@@ -259,7 +273,14 @@ public sealed class AntiEntropyTests
         var key = Encoding.UTF8.GetBytes("key");
         cluster.Time.Advance(TwoRounds);
         cluster.Delivered.Clear();
-        for (var waited = 0; waited < 40 && !cluster.Delivered.Exists(delivery => delivery.Request is DigestRequest && delivery.From == cluster.Nodes[0].Identity.Name); waited++)
+        for (
+            var waited = 0;
+            waited < 40
+                && !cluster.Delivered.Exists(delivery =>
+                    delivery.Request is DigestRequest && delivery.From == cluster.Nodes[0].Identity.Name
+                );
+            waited++
+        )
         {
             cluster.Time.Advance(TimeSpan.FromSeconds(1));
         }
@@ -279,8 +300,11 @@ public sealed class AntiEntropyTests
     private static ulong Old(InMemoryCluster cluster) =>
         (ulong)cluster.Time.GetUtcNow().AddSeconds(-6).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
 
-    private static void Apply(InMemoryNode node, byte[] key, ulong clock, byte value, RemainingTime? remaining = null) => node.Engine.ReplicaWrites.Take(
-        new EntryRecord(key, new EntryVersion(clock, 1), remaining ?? RemainingTime.Unlimited, EntryFlags.None, new[] { value }), out _);
+    private static void Apply(InMemoryNode node, byte[] key, ulong clock, byte value, RemainingTime? remaining = null) =>
+        node.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(clock, 1), remaining ?? RemainingTime.Unlimited, EntryFlags.None, new[] { value }),
+            out _
+        );
 
     [Test]
     public void WhereOneEntryOfABatchDidNotArrive_ItIsOfferedAgain()
@@ -289,7 +313,8 @@ public sealed class AntiEntropyTests
         var (arrives, fails) = (Encoding.UTF8.GetBytes("key1"), Encoding.UTF8.GetBytes("key2"));
         Apply(cluster.Nodes[0], arrives, Old(cluster), 1);
         Apply(cluster.Nodes[0], fails, Old(cluster), 1);
-        cluster.Fault = (_, _, request) => request is ReplicateRequest copy && copy.Entry.Key.Span.SequenceEqual(fails) ? PeerFault.TimedOut : null;
+        cluster.Fault = (_, _, request) =>
+            request is ReplicateRequest copy && copy.Entry.Key.Span.SequenceEqual(fails) ? PeerFault.TimedOut : null;
         cluster.Time.Advance(TwoRounds);
         cluster.Fault = static (_, _, _) => null;
         cluster.Time.Advance(TwoRounds);

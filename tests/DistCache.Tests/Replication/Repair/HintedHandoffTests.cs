@@ -72,7 +72,10 @@ public sealed class HintedHandoffTests : IDisposable
         var key = KeyOf(Debtor, Owner);
         await OweAsync(key);
         HoldThePayment();
-        Owner.Engine.ReplicaWrites.Take(new EntryRecord(key, new EntryVersion(Debtor.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }), out _);
+        Owner.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(Debtor.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
+            out _
+        );
         Assert.That(await Debtor.Engine.IsSafeToStopAsync(default), Is.False, "it may still be owed");
 
         _onItsWay.SetResult();
@@ -119,7 +122,10 @@ public sealed class HintedHandoffTests : IDisposable
     public async Task Debts_BeyondWhatIsRemembered_AreNoneOnlyAfterAComparison()
     {
         var tag = Encoding.UTF8.GetString(KeyOf(Debtor, Owner));
-        var keys = Enumerable.Range(0, DistCache.Replication.HintedHandoff.MaximumHints + 1).Select(number => Encoding.UTF8.GetBytes($"{{{tag}}}{number}")).ToArray();
+        var keys = Enumerable
+            .Range(0, DistCache.Replication.HintedHandoff.MaximumHints + 1)
+            .Select(number => Encoding.UTF8.GetBytes($"{{{tag}}}{number}"))
+            .ToArray();
         _cluster.Fault = (_, to, request) => to == Owner && request is ReplicateRequest ? Refused : null;
         foreach (var key in keys)
         {
@@ -159,13 +165,19 @@ public sealed class HintedHandoffTests : IDisposable
 
     /// <summary>A key that the first leads and the second has a copy of.</summary>
     private byte[] KeyOf(InMemoryNode primary, InMemoryNode replica, int skip = 0) =>
-        Enumerable.Range(0, 1_000).Select(number => InMemoryCluster.KeyLedBy(primary, primary, number)).Where(key => _cluster.OwnersOf(key).Last() == replica).Skip(skip).First();
+        Enumerable
+            .Range(0, 1_000)
+            .Select(number => InMemoryCluster.KeyLedBy(primary, primary, number))
+            .Where(key => _cluster.OwnersOf(key).Last() == replica)
+            .Skip(skip)
+            .First();
 
     /// <summary>The owner does not take what is written.</summary>
     private async Task OweAsync(byte[] key, InMemoryNode? owner = null)
     {
         owner ??= Owner;
-        _cluster.Fault = (_, to, request) => to == owner && request is ReplicateRequest copy && copy.Entry.Key.Span.SequenceEqual(key) ? Refused : null;
+        _cluster.Fault = (_, to, request) =>
+            to == owner && request is ReplicateRequest copy && copy.Entry.Key.Span.SequenceEqual(key) ? Refused : null;
         await Debtor.SetAsync(key, [1]);
         Assert.That(owner.Held(key), Is.Null);
         _cluster.Fault = static (_, _, _) => null;

@@ -57,7 +57,10 @@ public sealed class CoordinatorSelectorTests
         cluster.Settle(cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2], cluster.Nodes[3]);
 
         var length = isLarge ? PeerLimits.InlineBytes + 1 : 1;
-        cluster.Time.Advance((DistCache.Replication.WriteCoordinator.TimeoutFor(length, cluster.Options) / 2) + DistCache.Replication.WriteCoordinator.ExtraTimeFor(length));
+        cluster.Time.Advance(
+            (DistCache.Replication.WriteCoordinator.TimeoutFor(length, cluster.Options) / 2)
+                + DistCache.Replication.WriteCoordinator.ExtraTimeFor(length)
+        );
 
         Assert.That(write.IsCompleted);
         Assert.That((await write).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
@@ -71,7 +74,8 @@ public sealed class CoordinatorSelectorTests
         var writer = cluster.Nodes[0];
         var key = KeyWhere(key => !cluster.OwnersOf(key).Contains(writer));
         var owners = cluster.OwnersOf(key).ToArray();
-        cluster.Fault = (from, _, request) => owners.Contains(from) && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+        cluster.Fault = (from, _, request) =>
+            owners.Contains(from) && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         foreach (var owner in owners)
         {
             owner.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
@@ -94,12 +98,13 @@ public sealed class CoordinatorSelectorTests
     {
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 1 }, Names(24));
         var writer = LetManyJoin(cluster);
-        cluster.Replied = static reply => reply switch
-        {
-            WriteReply write => write with { Outcome = WriteOutcome.NotMine, SlotMapHash = 1 },
-            ReplicateReply copy => copy with { Outcome = ReplicateOutcome.NotMine, SlotMapHash = 1 },
-            _ => reply,
-        };
+        cluster.Replied = static reply =>
+            reply switch
+            {
+                WriteReply write => write with { Outcome = WriteOutcome.NotMine, SlotMapHash = 1 },
+                ReplicateReply copy => copy with { Outcome = ReplicateOutcome.NotMine, SlotMapHash = 1 },
+                _ => reply,
+            };
         var write = writer.SetAsync(KeyWhere(key => !cluster.OwnersOf(key).Contains(writer)), [1]);
         var rounds = 0;
         do
@@ -108,8 +113,7 @@ public sealed class CoordinatorSelectorTests
             cluster.Delivered.Clear();
             cluster.Time.Advance(Step);
             rounds++;
-        }
-        while (rounds < 18);
+        } while (rounds < 18);
 
         cluster.Time.Advance(cluster.Options.Timeout);
         Assert.That((await write).Outcome, Is.EqualTo(WriteOutcome.Unavailable));
@@ -121,8 +125,11 @@ public sealed class CoordinatorSelectorTests
     {
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 0 }, Names(24));
         var joining = cluster.Nodes.Skip(12).Select(node => node.Identity.Name).ToArray();
-        var keys = Enumerable.Range(0, 400).Select(static i => Encoding.UTF8.GetBytes($"key{i}"))
-            .Where(key => joining.Contains(cluster.OwnersOf(key).First().Identity.Name)).ToArray();
+        var keys = Enumerable
+            .Range(0, 400)
+            .Select(static i => Encoding.UTF8.GetBytes($"key{i}"))
+            .Where(key => joining.Contains(cluster.OwnersOf(key).First().Identity.Name))
+            .ToArray();
         Assert.That(keys, Has.Length.GreaterThan(100));
         var writer = LetManyJoin(cluster);
         foreach (var key in keys.Where(key => WriteCoordinatorTests.OwnerBy(writer, key) != writer.Identity.Name))
@@ -146,8 +153,14 @@ public sealed class CoordinatorSelectorTests
 
         writer.See([writer, owner], [.. cluster.Nodes.Skip(2)], node => node == newcomer ? MemberState.Alive : MemberState.Leaving);
         cluster.Delivered.Clear();
-        var keys = Enumerable.Range(0, 400).Select(static i => Encoding.UTF8.GetBytes($"key{i}"))
-            .Where(key => WriteCoordinatorTests.OwnerBy(writer, key) == owner.Identity.Name && WriteCoordinatorTests.OwnerBy(owner, key) == newcomer.Identity.Name).ToArray();
+        var keys = Enumerable
+            .Range(0, 400)
+            .Select(static i => Encoding.UTF8.GetBytes($"key{i}"))
+            .Where(key =>
+                WriteCoordinatorTests.OwnerBy(writer, key) == owner.Identity.Name
+                && WriteCoordinatorTests.OwnerBy(owner, key) == newcomer.Identity.Name
+            )
+            .ToArray();
         Assert.That(keys, Has.Length.GreaterThan(20));
         foreach (var key in keys)
         {
@@ -230,7 +243,8 @@ public sealed class CoordinatorSelectorTests
         {
             HoldLater(request, to == primary && others++ < 6 ? primary : null);
             return to == replica && otherIsSilent ? PeerFault.TimedOut
-                : from == replica && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
+                : from == replica && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.")
+                : null;
         };
         if (!otherIsSilent)
         {
@@ -279,13 +293,25 @@ public sealed class CoordinatorSelectorTests
         if (request is WriteRequest write)
         {
             at?.Engine.ReplicaWrites.Take(
-                new EntryRecord(write.Key, new EntryVersion(write.Version.Clock + 1_000, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }), out _);
+                new EntryRecord(
+                    write.Key,
+                    new EntryVersion(write.Version.Clock + 1_000, 7),
+                    RemainingTime.Unlimited,
+                    EntryFlags.None,
+                    new byte[] { 9 }
+                ),
+                out _
+            );
         }
     }
 
     /// <summary>To whom the node sent a write that he was to lead, in order.</summary>
     private static List<NodeName> AskedBy(InMemoryCluster cluster, InMemoryNode writer) =>
-        [.. cluster.Delivered.Where(delivery => delivery.From == writer.Identity.Name && delivery.Request is WriteRequest).Select(static delivery => delivery.To)];
+        [
+            .. cluster
+                .Delivered.Where(delivery => delivery.From == writer.Identity.Name && delivery.Request is WriteRequest)
+                .Select(static delivery => delivery.To),
+        ];
 
     /// <summary>Lets as much time pass as the write may take, if its value is not much longer than a small one.</summary>
     private static void Pass(InMemoryCluster cluster, Task write)
@@ -310,8 +336,13 @@ public sealed class CoordinatorSelectorTests
     {
         var (writer, other, newcomer) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         writer.SeeLeaving([writer, other], newcomer, MemberState.Alive);
-        var key = Enumerable.Range(0, 1_000).Select(i => Encoding.UTF8.GetBytes($"key{i}"))
-            .First(key => WriteCoordinatorTests.OwnerBy(writer, key) == other.Identity.Name && WriteCoordinatorTests.OwnerBy(other, key) == newcomer.Identity.Name);
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(i => Encoding.UTF8.GetBytes($"key{i}"))
+            .First(key =>
+                WriteCoordinatorTests.OwnerBy(writer, key) == other.Identity.Name
+                && WriteCoordinatorTests.OwnerBy(other, key) == newcomer.Identity.Name
+            );
         return (writer, newcomer, key);
     }
 }

@@ -25,7 +25,9 @@ public sealed class PendingWriteTests
             Assert.That(reply.Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
             Assert.That(cluster.Delivered.Select(sent => sent.Request), Is.All.TypeOf<ReplicateRequest>());
             Assert.That(
-                cluster.Delivered.Select(sent => sent.To), Is.EqualTo(cluster.OwnersOf(key).Select(owner => owner.Identity.Name).Where(name => name != cluster.Nodes[0].Identity.Name)));
+                cluster.Delivered.Select(sent => sent.To),
+                Is.EqualTo(cluster.OwnersOf(key).Select(owner => owner.Identity.Name).Where(name => name != cluster.Nodes[0].Identity.Name))
+            );
         }
     }
 
@@ -45,7 +47,9 @@ public sealed class PendingWriteTests
             Assert.That(reply.Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
             Assert.That(reply.Copies, Is.EqualTo(2), "the primary's and a stand-in's");
             Assert.That(
-                cluster.Delivered.Select(sent => sent.Request).OfType<ReplicateRequest>().Select(copy => copy.Entry.Version), Is.All.EqualTo(led.Version));
+                cluster.Delivered.Select(sent => sent.Request).OfType<ReplicateRequest>().Select(copy => copy.Entry.Version),
+                Is.All.EqualTo(led.Version)
+            );
         });
     }
 
@@ -133,7 +137,11 @@ public sealed class PendingWriteTests
 
         await writer.SetAsync(key, [1]);
 
-        Assert.That(cluster.Delivered.Select(sent => sent.Request).OfType<WriteRequest>().Count(), Is.EqualTo(1), "the primary leads, by its own table");
+        Assert.That(
+            cluster.Delivered.Select(sent => sent.Request).OfType<WriteRequest>().Count(),
+            Is.EqualTo(1),
+            "the primary leads, by its own table"
+        );
     }
 
     [Test]
@@ -184,25 +192,41 @@ public sealed class PendingWriteTests
     public async Task Writes_OfManyThreads_EndOnceEachWithTheirOwnValue(int seed, CancellationToken token)
     {
         using var cluster = new InMemoryCluster(ThreeOwners, "a", "b", "c", "d") { KeepsDelivered = false };
-        cluster.Hold = static (_, _, _) => Random.Shared.Next(2) == 0 ? null : Task.Run(static () => Thread.SpinWait(Random.Shared.Next(2_000)));
+        cluster.Hold = static (_, _, _) =>
+            Random.Shared.Next(2) == 0 ? null : Task.Run(static () => Thread.SpinWait(Random.Shared.Next(2_000)));
 
         // Not of the primary: one that fails is passed over, and gets its copy later.
-        cluster.Fault = (_, to, request) => request is ReplicateRequest copy && Random.Shared.Next(50) == 0 && cluster.OwnersOf(copy.Entry.Key.ToArray()).First() != to
-            ? new PeerFault(FaultKind.Failed, "sometimes")
-            : null;
-        await Task.WhenAll(Enumerable.Range(0, 8).Select(caller => Task.Run(
-            async () =>
-            {
-                var random = new Random((seed * 100) + caller);
-                var givenUp = new HashSet<int>();
-                for (var i = 0; i < 400; i++)
-                {
-                    await WriteOnceAsync(cluster, cluster.Nodes[random.Next(4)], caller, givenUp, random, token);
-                }
-            },
-            token)));
+        cluster.Fault = (_, to, request) =>
+            request is ReplicateRequest copy && Random.Shared.Next(50) == 0 && cluster.OwnersOf(copy.Entry.Key.ToArray()).First() != to
+                ? new PeerFault(FaultKind.Failed, "sometimes")
+                : null;
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 8)
+                .Select(caller =>
+                    Task.Run(
+                        async () =>
+                        {
+                            var random = new Random((seed * 100) + caller);
+                            var givenUp = new HashSet<int>();
+                            for (var i = 0; i < 400; i++)
+                            {
+                                await WriteOnceAsync(cluster, cluster.Nodes[random.Next(4)], caller, givenUp, random, token);
+                            }
+                        },
+                        token
+                    )
+                )
+        );
 
-        static async Task WriteOnceAsync(InMemoryCluster cluster, InMemoryNode writer, int caller, HashSet<int> givenUp, Random random, CancellationToken token)
+        static async Task WriteOnceAsync(
+            InMemoryCluster cluster,
+            InMemoryNode writer,
+            int caller,
+            HashSet<int> givenUp,
+            Random random,
+            CancellationToken token
+        )
         {
             var number = random.Next(40);
             byte[] key = [(byte)caller, (byte)number];
@@ -235,7 +259,9 @@ public sealed class PendingWriteTests
     }
 
     /// <summary>What the writer sends to the third owner stays on its way.</summary>
-    private static (InMemoryNode Writer, byte[] Key, InMemoryNode Third, TaskCompletionSource IsOnItsWay) HoldTheThirdCopy(InMemoryCluster cluster)
+    private static (InMemoryNode Writer, byte[] Key, InMemoryNode Third, TaskCompletionSource IsOnItsWay) HoldTheThirdCopy(
+        InMemoryCluster cluster
+    )
     {
         var (writer, key) = FindStranger(cluster);
         var third = cluster.OwnersOf(key).Last();

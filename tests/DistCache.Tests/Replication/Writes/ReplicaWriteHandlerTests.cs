@@ -23,9 +23,25 @@ public sealed class ReplicaWriteHandlerTests
         }
 
         var version = new EntryVersion(cluster.Nodes[1].Clock.Next(), 1);
-        var reply = await cluster.Nodes[0].Engine.ReplicaWrites.HandleAsync(new WriteRequest(key, false, version, RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, SlotMapHash: 0, SkipsPrimary: false));
+        var reply = await cluster
+            .Nodes[0]
+            .Engine.ReplicaWrites.HandleAsync(
+                new WriteRequest(
+                    key,
+                    false,
+                    version,
+                    RemainingTime.Unlimited,
+                    new byte[] { 1 },
+                    WriteAck.Majority,
+                    SlotMapHash: 0,
+                    SkipsPrimary: false
+                )
+            );
 
-        Assert.That(reply, Is.TypeOf<WriteReply>().With.Property("Outcome").EqualTo(closes ? WriteOutcome.NotMine : WriteOutcome.Acknowledged));
+        Assert.That(
+            reply,
+            Is.TypeOf<WriteReply>().With.Property("Outcome").EqualTo(closes ? WriteOutcome.NotMine : WriteOutcome.Acknowledged)
+        );
     }
 
     /// <summary>The others reach the primary, and reads of theirs ask nobody else.</summary>
@@ -34,7 +50,11 @@ public sealed class ReplicaWriteHandlerTests
     [TestCase(1, WriteAck.Primary, false)]
     [TestCase(1, WriteAck.Majority, false)]
     [TestCase(2, WriteAck.Majority, false)]
-    public async Task Write_LedPastAPrimaryThatOnlyItsWriterDoesNotReach_IsAcknowledgedWhenThePrimaryHasIt(int replicaCount, WriteAck ack, bool isKnown)
+    public async Task Write_LedPastAPrimaryThatOnlyItsWriterDoesNotReach_IsAcknowledgedWhenThePrimaryHasIt(
+        int replicaCount,
+        WriteAck ack,
+        bool isKnown
+    )
     {
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = replicaCount, WriteAck = ack }, "a", "b", "c", "d");
         var (writer, primary) = (cluster.Nodes[0], cluster.Nodes[1]);
@@ -86,7 +106,16 @@ public sealed class ReplicaWriteHandlerTests
         var node = cluster.Nodes[1];
         var key = InMemoryCluster.KeyLedBy(node, node);
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
-        var request = new WriteRequest(key, false, new EntryVersion(future, 1), RemainingTime.Unlimited, new byte[] { 1 }, WriteAck.Majority, SlotMapHash: 0, SkipsPrimary: false);
+        var request = new WriteRequest(
+            key,
+            false,
+            new EntryVersion(future, 1),
+            RemainingTime.Unlimited,
+            new byte[] { 1 },
+            WriteAck.Majority,
+            SlotMapHash: 0,
+            SkipsPrimary: false
+        );
 
         var reply = (WriteReply)await node.Engine.ReplicaWrites.HandleAsync(request);
 
@@ -109,10 +138,16 @@ public sealed class ReplicaWriteHandlerTests
         var entry = new EntryRecord(key, new EntryVersion(1, 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 });
         Assert.Multiple(() =>
         {
-            Assert.That(stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: false)).Outcome, Is.EqualTo(ReplicateOutcome.NotMine));
+            Assert.That(
+                stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: false)).Outcome,
+                Is.EqualTo(ReplicateOutcome.NotMine)
+            );
             Assert.That(stranger.Held(key), Is.Null);
             Assert.That(counted["distcache.replication.refused/not_mine"], Is.EqualTo(1));
-            Assert.That(stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: true)).Outcome, Is.EqualTo(ReplicateOutcome.Applied));
+            Assert.That(
+                stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: true)).Outcome,
+                Is.EqualTo(ReplicateOutcome.Applied)
+            );
         });
     }
 
@@ -123,21 +158,44 @@ public sealed class ReplicaWriteHandlerTests
         using var cluster = new InMemoryCluster("a");
         var node = cluster.Nodes[0];
         var life = areSliding ? new RemainingTime(Expiration.Never, 60_000, 30_000) : new RemainingTime(30_000, 0, 0);
-        EntryRecord[] batch = [.. Enumerable.Range(0, 50).Select(i => new EntryRecord(
-            Encoding.UTF8.GetBytes($"key{i}"), new EntryVersion(node.Clock.Next(), 1), i % 5 == 0 ? new RemainingTime(60_000, 0, 0) : life, i % 5 == 0 ? EntryFlags.Tombstone : EntryFlags.None, i % 5 == 0 ? default : new byte[] { 1 }))];
+        EntryRecord[] batch =
+        [
+            .. Enumerable
+                .Range(0, 50)
+                .Select(i => new EntryRecord(
+                    Encoding.UTF8.GetBytes($"key{i}"),
+                    new EntryVersion(node.Clock.Next(), 1),
+                    i % 5 == 0 ? new RemainingTime(60_000, 0, 0) : life,
+                    i % 5 == 0 ? EntryFlags.Tombstone : EntryFlags.None,
+                    i % 5 == 0 ? default : new byte[] { 1 }
+                )),
+        ];
         Take(late: TimeSpan.Zero);
         cluster.Time.Advance(TimeSpan.FromSeconds(15));
         var before = (node.Store.Statistics.Entries, node.Store.Statistics.Tombstones, node.Store.Statistics.Bytes, Digests());
         Take(late: TimeSpan.FromSeconds(15));
-        Assert.That((node.Store.Statistics.Entries, node.Store.Statistics.Tombstones, node.Store.Statistics.Bytes, Digests()), Is.EqualTo(before));
+        Assert.That(
+            (node.Store.Statistics.Entries, node.Store.Statistics.Tombstones, node.Store.Statistics.Bytes, Digests()),
+            Is.EqualTo(before)
+        );
         cluster.Time.Advance(TimeSpan.FromSeconds(14));
         Assert.That(Array.FindAll(batch, entry => node.Held(entry.Key.ToArray()) is not null), Has.Length.EqualTo(40));
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         Assert.That(Array.FindAll(batch, entry => node.Held(entry.Key.ToArray()) is not null), Is.Empty);
 
         // What remained when it was sent; of a window what was idle by then, which whoever sends it again counts on.
-        void Take(TimeSpan late) => Array.ForEach(
-            batch, entry => node.Engine.ReplicaWrites.Take(areSliding ? entry with { Remaining = entry.Remaining with { Idle = entry.Remaining.Idle + (long)late.TotalMilliseconds } } : entry, out _));
+        void Take(TimeSpan late) =>
+            Array.ForEach(batch, entry =>
+                node.Engine.ReplicaWrites.Take(
+                    areSliding
+                        ? entry with
+                        {
+                            Remaining = entry.Remaining with { Idle = entry.Remaining.Idle + (long)late.TotalMilliseconds },
+                        }
+                        : entry,
+                    out _
+                )
+            );
 
         long Digests() => batch.Aggregate(0L, (sum, entry) => sum ^ node.Store.DigestOf(Slot.Of(entry.Key.Span)));
     }
@@ -152,7 +210,10 @@ public sealed class ReplicaWriteHandlerTests
         var (older, newer) = (new EntryVersion(node.Clock.Next(), 1), new EntryVersion(node.Clock.Next(), 1));
         node.Engine.ReplicaWrites.Take(new EntryRecord(key, older, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
         var tooLarge = new EntryRecord(key, newer, RemainingTime.Unlimited, EntryFlags.None, new byte[node.Store.SizeLimit]);
-        Assert.That(node.Engine.ReplicaWrites.Handle(new ReplicateRequest(tooLarge, 0, IsTemporary: false)).Outcome, Is.EqualTo(ReplicateOutcome.Refused));
+        Assert.That(
+            node.Engine.ReplicaWrites.Handle(new ReplicateRequest(tooLarge, 0, IsTemporary: false)).Outcome,
+            Is.EqualTo(ReplicateOutcome.Refused)
+        );
         Assert.That(node.Held(key), Is.Null);
     }
 }

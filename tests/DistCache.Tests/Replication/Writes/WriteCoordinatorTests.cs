@@ -108,7 +108,10 @@ public sealed class WriteCoordinatorTests
     [TestCase(2, new[] { 0, 2 }, true)]
     public async Task Set_OfALargeValue_WhereOwnersAreSilent_IsAcknowledged(int replicaCount, int[] silent, bool writerOwnsIt)
     {
-        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = replicaCount }, "a", "b", "c", "d", "e") { KeepsDelivered = false };
+        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = replicaCount }, "a", "b", "c", "d", "e")
+        {
+            KeepsDelivered = false,
+        };
         var key = "k"u8.ToArray();
         var owners = cluster.OwnersOf(key).ToArray();
         cluster.Silent.UnionWith(silent.Select(position => owners[position]));
@@ -125,7 +128,10 @@ public sealed class WriteCoordinatorTests
     [Test]
     public async Task Set_OfALargeValue_WhereTwoOfThreeOwnersAreSilent_IsLedByTheThird()
     {
-        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 2 }, "a", "b", "c", "d", "e") { KeepsDelivered = false };
+        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 2 }, "a", "b", "c", "d", "e")
+        {
+            KeepsDelivered = false,
+        };
         var value = new byte[1 << 20];
         var key = "k"u8.ToArray();
         var owners = cluster.OwnersOf(key).ToArray();
@@ -140,10 +146,19 @@ public sealed class WriteCoordinatorTests
 
     /// <summary>That its copy is late says nothing about an owner, as the value is large; that a small question is not answered meanwhile does.</summary>
     [Test]
-    public async Task Set_OfALargeValue_WhereAnOwnerIsSilentAndNobodyCanStandIn_NeedsOnlyTheCopiesThatAreReachable([Values(2, 3)] int nodes, [Range(0, 2)] int silent)
+    public async Task Set_OfALargeValue_WhereAnOwnerIsSilentAndNobodyCanStandIn_NeedsOnlyTheCopiesThatAreReachable(
+        [Values(2, 3)] int nodes,
+        [Range(0, 2)] int silent
+    )
     {
         Assume.That(silent, Is.LessThan(nodes));
-        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = nodes - 1, WriteAck = WriteAck.All }, [.. "abc".Take(nodes).Select(static name => $"{name}")]) { KeepsDelivered = false };
+        using var cluster = new InMemoryCluster(
+            new ReplicationOptions { ReplicaCount = nodes - 1, WriteAck = WriteAck.All },
+            [.. "abc".Take(nodes).Select(static name => $"{name}")]
+        )
+        {
+            KeepsDelivered = false,
+        };
         var key = "k"u8.ToArray();
         var owners = cluster.OwnersOf(key).ToArray();
         cluster.Silent.Add(owners[silent]);
@@ -158,11 +173,18 @@ public sealed class WriteCoordinatorTests
 
     /// <summary>On a busy machine a burst of large values waits in a queue; the clients of other caches wait for seconds then.</summary>
     [Test]
-    public async Task Set_WhoseValueIsOnItsWayForSeconds_IsAcknowledgedIfTheValueIsLarge([Values] bool isLarge, [Values(0, 1)] int replicaCount)
+    public async Task Set_WhoseValueIsOnItsWayForSeconds_IsAcknowledgedIfTheValueIsLarge(
+        [Values] bool isLarge,
+        [Values(0, 1)] int replicaCount
+    )
     {
-        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = replicaCount }, "a", "b", "c") { KeepsDelivered = false };
+        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = replicaCount }, "a", "b", "c")
+        {
+            KeepsDelivered = false,
+        };
         var key = cluster.KeyOfOthers(cluster.Nodes[0], cluster.Nodes[1]);
-        cluster.Hold = (_, _, request) => request is WriteRequest or ReplicateRequest ? Task.Delay(TimeSpan.FromSeconds(1.2), cluster.Time) : null;
+        cluster.Hold = (_, _, request) =>
+            request is WriteRequest or ReplicateRequest ? Task.Delay(TimeSpan.FromSeconds(1.2), cluster.Time) : null;
 
         var write = cluster.Nodes[0].SetAsync(key, isLarge ? LargeValue : [1]);
         cluster.Time.Advance(TimeSpan.FromSeconds(5));
@@ -199,9 +221,7 @@ public sealed class WriteCoordinatorTests
             {
                 await writes.WriteAsync(key, remove: false, RemainingTime.Unlimited, new(LargeValue), caller.Token);
             }
-            catch (OperationCanceledException)
-            {
-            }
+            catch (OperationCanceledException) { }
 
             return writes.InFlight.EndOf(key);
         }
@@ -210,7 +230,18 @@ public sealed class WriteCoordinatorTests
     [Test]
     public async Task Set_OfALargeValue_WhereNobodyAnswers_EndsInItsTime([Values] bool writerOwnsIt)
     {
-        using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All }, "a", "b", "c", "d", "e", "f") { KeepsDelivered = false };
+        using var cluster = new InMemoryCluster(
+            new ReplicationOptions { ReplicaCount = 2, WriteAck = WriteAck.All },
+            "a",
+            "b",
+            "c",
+            "d",
+            "e",
+            "f"
+        )
+        {
+            KeepsDelivered = false,
+        };
         var key = "k"u8.ToArray();
         var writer = writerOwnsIt ? cluster.OwnersOf(key).ElementAt(1) : cluster.Nodes.Except(cluster.OwnersOf(key)).First();
         cluster.Silent.UnionWith(cluster.Nodes.Where(node => node != writer));
@@ -281,7 +312,8 @@ public sealed class WriteCoordinatorTests
         var (writer, primary) = (cluster.Nodes[0], cluster.Nodes[writerLeads ? 0 : 1]);
         var key = InMemoryCluster.KeyLedBy(writer, primary);
         var isFailing = true;
-        cluster.Fault = (_, _, request) => isFailing && request is ReplicateRequest ? new PeerFault(FaultKind.Failed, "its life ended") : null;
+        cluster.Fault = (_, _, request) =>
+            isFailing && request is ReplicateRequest ? new PeerFault(FaultKind.Failed, "its life ended") : null;
 
         await AssertIsAcknowledgedAfterARestAsync(cluster, writer.SetAsync(key, [1]), () => isFailing = false);
         Assert.That(cluster.OwnersOf(key).Select(owner => owner.Held(key)), Is.All.EqualTo(new byte[] { 1 }));
@@ -324,7 +356,12 @@ public sealed class WriteCoordinatorTests
         using var cluster = new InMemoryCluster("a", "b") { KeepsDelivered = false };
         var (questions, isOnItsWay) = (0, new TaskCompletionSource());
         cluster.Hold = (_, _, request) => request is ReplicateRequest ? isOnItsWay.Task : null;
-        cluster.Fault = (_, _, request) => request is TouchRequest ? ++questions < Limit ? PeerFault.TimedOut : Refused : null;
+        cluster.Fault = (_, _, request) =>
+            request is TouchRequest
+                ? ++questions < Limit
+                    ? PeerFault.TimedOut
+                    : Refused
+                : null;
 
         var write = cluster.Nodes[0].SetAsync("k"u8.ToArray(), LargeValue);
         Assert.That(questions, Is.EqualTo(1));
@@ -344,7 +381,9 @@ public sealed class WriteCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(writer, writer);
         var (isFailing, isTemporary) = (true, false);
         cluster.Fault = (_, _, request) =>
-            (isTemporary = request is ReplicateRequest { IsTemporary: true }) && isFailing ? new PeerFault(FaultKind.Failed, "its life ended") : null;
+            (isTemporary = request is ReplicateRequest { IsTemporary: true }) && isFailing
+                ? new PeerFault(FaultKind.Failed, "its life ended")
+                : null;
         cluster.Replied = reply => reply is ReplicateReply copy && !isTemporary ? copy with { Outcome = ReplicateOutcome.Refused } : reply;
 
         await AssertIsAcknowledgedAfterARestAsync(cluster, writer.SetAsync(key, [1]), () => isFailing = false);
@@ -391,8 +430,10 @@ public sealed class WriteCoordinatorTests
         var writer = cluster.Nodes[0];
         var key = cluster.KeyOfOthers(writer, cluster.Nodes[1]);
         var replica = cluster.OwnersOf(key).Last();
-        cluster.Fault = (_, to, request) => to == replica && request is ReplicateRequest ? new PeerFault(FaultKind.Failed, "a defect") : null;
-        cluster.Replied = static reply => reply is WriteReply ? new WriteReply(WriteOutcome.Unavailable, 0, NeededCopies: 1, Copies: 0) : reply;
+        cluster.Fault = (_, to, request) =>
+            to == replica && request is ReplicateRequest ? new PeerFault(FaultKind.Failed, "a defect") : null;
+        cluster.Replied = static reply =>
+            reply is WriteReply ? new WriteReply(WriteOutcome.Unavailable, 0, NeededCopies: 1, Copies: 0) : reply;
 
         var write = writer.SetAsync(key, [1]);
 
@@ -422,7 +463,9 @@ public sealed class WriteCoordinatorTests
         var ahead = (ulong)cluster.Time.GetUtcNow().AddHours(1).ToUnixTimeMilliseconds() << 16;
         var replica = cluster.OwnersOf(key).ElementAt(1);
         replica.Engine.ReplicaWrites.Take(
-            new EntryRecord(key, new EntryVersion(ahead, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }), out _);
+            new EntryRecord(key, new EntryVersion(ahead, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }),
+            out _
+        );
 
         var reply = await cluster.Nodes[0].SetAsync(key, [1]);
 
@@ -442,7 +485,9 @@ public sealed class WriteCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(writer, primary);
         var ahead = (ulong)cluster.Time.GetUtcNow().AddHours(1).ToUnixTimeMilliseconds() << 16;
         primary.Engine.ReplicaWrites.Take(
-            new EntryRecord(key, new EntryVersion(ahead, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }), out _);
+            new EntryRecord(key, new EntryVersion(ahead, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }),
+            out _
+        );
         var value = new byte[PeerLimits.InlineBytes + 1];
 
         var reply = await writer.SetAsync(key, value);
@@ -465,8 +510,7 @@ public sealed class WriteCoordinatorTests
         await cluster.Nodes[2].RemoveAsync(key);
         foreach (var owner in cluster.OwnersOf(key))
         {
-            Assert.That(
-                owner.Store.Read(key, [], renew: false, out _, out _), Is.EqualTo(DistCache.Storage.LookupOutcome.Tombstone));
+            Assert.That(owner.Store.Read(key, [], renew: false, out _, out _), Is.EqualTo(DistCache.Storage.LookupOutcome.Tombstone));
         }
 
         Assert.That(await cluster.Nodes[0].GetAsync(key), Is.Null);
@@ -501,7 +545,9 @@ public sealed class WriteCoordinatorTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         using var later = new InMemoryCluster("a", "b", "c", "d");
         var (writer, newcomer) = (cluster.Nodes[0], cluster.Add("d", 5_000));
-        var key = Enumerable.Range(0, 1_000).Select(skip => InMemoryCluster.KeyLedBy(writer, writer, skip))
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(skip => InMemoryCluster.KeyLedBy(writer, writer, skip))
             .First(key => later.OwnersOf(key).First().Identity.Name == newcomer.Identity.Name);
         cluster.Fault = static (_, _, request) => request is TransferRequest ? PeerFault.TimedOut : null;
         var held = new TaskCompletionSource();
@@ -559,8 +605,16 @@ public sealed class WriteCoordinatorTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         var owners = cluster.OwnersOf(key).ToArray();
-        var node = holder switch { "its primary" => owners[0], "its replica" => owners[1], _ => cluster.Nodes.Except(owners).Single() };
-        node.Engine.ReplicaWrites.Take(new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
+        var node = holder switch
+        {
+            "its primary" => owners[0],
+            "its replica" => owners[1],
+            _ => cluster.Nodes.Except(owners).Single(),
+        };
+        node.Engine.ReplicaWrites.Take(
+            new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
+            out _
+        );
         Assert.That((await cluster.Nodes[2].RemoveAsync(key)).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         foreach (var reader in cluster.Nodes)
@@ -580,7 +634,9 @@ public sealed class WriteCoordinatorTests
         b.See([b, c], static _ => MemberState.Alive);
         c.SeeLeaving([a], c);
         cluster.Time.Advance(TimeSpan.FromSeconds(10));
-        var key = Enumerable.Range(0, 1_000).Select(i => Encoding.UTF8.GetBytes($"key{i}"))
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(i => Encoding.UTF8.GetBytes($"key{i}"))
             .First(key => OwnerBy(a, key) == b.Identity.Name && OwnerBy(b, key) == c.Identity.Name);
         Assert.That(OwnerBy(c, key), Is.EqualTo(a.Identity.Name));
         cluster.Delivered.Clear();
@@ -596,8 +652,16 @@ public sealed class WriteCoordinatorTests
         var asked = cluster.Delivered.Where(delivery => delivery.Request is ReadRequest or WriteRequest).ToList();
         Assert.That(asked, Is.Not.Empty);
         Assert.That(asked.Select(delivery => delivery.From), Is.All.EqualTo(a.Identity.Name));
-        Assert.That(asked.Count(delivery => delivery.Request is ReadRequest), Is.LessThanOrEqualTo(4), "once and two retries, and what else there may be");
-        Assert.That(asked.Count(delivery => delivery.Request is WriteRequest), Is.LessThanOrEqualTo(cluster.Options.Timeout / Step), "not without a rest");
+        Assert.That(
+            asked.Count(delivery => delivery.Request is ReadRequest),
+            Is.LessThanOrEqualTo(4),
+            "once and two retries, and what else there may be"
+        );
+        Assert.That(
+            asked.Count(delivery => delivery.Request is WriteRequest),
+            Is.LessThanOrEqualTo(cluster.Options.Timeout / Step),
+            "not without a rest"
+        );
         Assert.That(cluster.Nodes.Select(node => node.Held(key)), Is.All.Null, "nobody leads a write of what it does not own");
     }
 
@@ -608,7 +672,9 @@ public sealed class WriteCoordinatorTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         var (primary, joining) = (cluster.Nodes[0], cluster.Nodes[2]);
         joining.See(cluster.Nodes.Skip(1).ToArray(), static _ => MemberState.Alive);
-        var key = Enumerable.Range(0, 1_000).Select(i => Encoding.UTF8.GetBytes($"key{i}"))
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(i => Encoding.UTF8.GetBytes($"key{i}"))
             .First(key => OwnerBy(primary, key) == primary.Identity.Name && OwnerBy(joining, key) == joining.Identity.Name);
         var arrival = new TaskCompletionSource();
         cluster.Hold = (_, _, request) => request is ReplicateRequest ? arrival.Task : null;

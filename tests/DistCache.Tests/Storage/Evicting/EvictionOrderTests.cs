@@ -35,7 +35,10 @@ internal sealed class EvictionOrderTests
 
         StoreConsistencyCheck.Verify(_tier.Memory!);
         Assert.That(stored, Is.InRange(4_000, 14_000), "a tenth of 4 MiB");
-        Assert.That(Enumerable.Range(0, stored).Count(i => _tier.Get([EntryKey.LockMark, .. TierFace.Key($"{i}")]) is not null), Is.EqualTo(stored));
+        Assert.That(
+            Enumerable.Range(0, stored).Count(i => _tier.Get([EntryKey.LockMark, .. TierFace.Key($"{i}")]) is not null),
+            Is.EqualTo(stored)
+        );
         _tier.Clear();
         Assert.That(_tier.Statistics.Entries, Is.Zero);
     }
@@ -131,5 +134,6 @@ internal sealed class EvictionOrderTests
         }
     }
 
-    private int[] Held(int size, int of) => [.. Enumerable.Range(0, of).Where(number => _tier.Get(Key(size, number), renew: false) is not null)];
+    private int[] Held(int size, int of) =>
+        [.. Enumerable.Range(0, of).Where(number => _tier.Get(Key(size, number), renew: false) is not null)];
 }

@@ -17,8 +17,10 @@ internal sealed class HotEntryTests(Eviction eviction)
     private const int RoundsBetweenBursts = 500;
 
     [Test]
-    public void Counters_BesideAnIdleEntryOfTheirSize_AreNotEvictedWithIt([Values(1_000, 8_000)] int valueBytes, [Values(0, 3_000)] int burst) =>
-        Assert.That(CountMisses(3_670_016, valueBytes, burst), Is.Zero);
+    public void Counters_BesideAnIdleEntryOfTheirSize_AreNotEvictedWithIt(
+        [Values(1_000, 8_000)] int valueBytes,
+        [Values(0, 3_000)] int burst
+    ) => Assert.That(CountMisses(3_670_016, valueBytes, burst), Is.Zero);
 
     /// <summary>Such a value is charged only as far as it fills its page, so its eviction makes no room for a whole one.</summary>
     [Test]

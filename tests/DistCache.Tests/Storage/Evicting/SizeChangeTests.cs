@@ -23,9 +23,10 @@ internal sealed class SizeChangeTests
         Assert.That(HitRatio(store, newKeys, Next), Is.GreaterThan(0.85));
         StoreConsistencyCheck.Verify(store.Memory!);
 
-        (string, int) Next(int i) => oldKeysStillInUse > 0 && i % 20 == 0
-            ? ($"old{random.Next(oldKeysStillInUse)}", oldBytes)
-            : ($"new{random.Next(newKeys)}", newBytes);
+        (string, int) Next(int i) =>
+            oldKeysStillInUse > 0 && i % 20 == 0
+                ? ($"old{random.Next(oldKeysStillInUse)}", oldBytes)
+                : ($"new{random.Next(newKeys)}", newBytes);
     }
 
     [Test]

@@ -11,8 +11,16 @@ internal sealed class TraceTests
 {
     private static readonly (string Trace, int Capacity, double Lru)[] Table =
     [
-        ("glimpse", 500, 0.95), ("glimpse", 1_000, 11.21), ("multi2", 1_000, 47.80), ("multi2", 3_000, 71.18), ("sprite", 500, 78.30),
-        ("sprite", 1_000, 90.64), ("two_pools", 100, 21.95), ("two_pools", 1_000, 54.41), ("loop", 512, 0.00), ("web07", 512, 45.74),
+        ("glimpse", 500, 0.95),
+        ("glimpse", 1_000, 11.21),
+        ("multi2", 1_000, 47.80),
+        ("multi2", 3_000, 71.18),
+        ("sprite", 500, 78.30),
+        ("sprite", 1_000, 90.64),
+        ("two_pools", 100, 21.95),
+        ("two_pools", 1_000, 54.41),
+        ("loop", 512, 0.00),
+        ("web07", 512, 45.74),
         ("web07", 2_048, 55.66),
     ];
 

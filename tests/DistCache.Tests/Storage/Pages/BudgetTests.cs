@@ -148,7 +148,11 @@ internal sealed class BudgetTests
                 ofThisSize = Enumerable.Range(0, 3).Sum(thread => Count(tier, thread, size, 2 * budget / 3)) * (size + 40L);
             }
 
-            Assert.That(ofThisSize, Is.GreaterThan(budget * fairPercent / 100), $"of {tier.Statistics.PayloadBytes} bytes held, those of the values of {size}");
+            Assert.That(
+                ofThisSize,
+                Is.GreaterThan(budget * fairPercent / 100),
+                $"of {tier.Statistics.PayloadBytes} bytes held, those of the values of {size}"
+            );
         }
 
         StoreConsistencyCheck.Verify(tier.Memory!);
@@ -213,17 +217,16 @@ internal sealed class BudgetTests
 
         public override MemoryHandle Pin(int elementIndex = 0) => throw new NotSupportedException();
 
-        public override void Unpin()
-        {
-        }
+        public override void Unpin() { }
 
-        protected override void Dispose(bool disposing)
-        {
-        }
+        protected override void Dispose(bool disposing) { }
     }
 
     private static IEnumerable<string> KeysOf(EntryStore tier, int shard) =>
-        Enumerable.Range(0, int.MaxValue).Select(i => $"key{i}").Where(key => tier.Memory!.ShardOf(tier.Memory.Hash.Compute(TierFace.Key(key))).Number == shard);
+        Enumerable
+            .Range(0, int.MaxValue)
+            .Select(i => $"key{i}")
+            .Where(key => tier.Memory!.ShardOf(tier.Memory.Hash.Compute(TierFace.Key(key))).Number == shard);
 
     private static void FillShard(EntryStore tier, int shard, long bytes)
     {
@@ -267,17 +270,20 @@ internal sealed class BudgetTests
     private static void InThreads(int count, Action<int> work)
     {
         Exception? failure = null;
-        var threads = Enumerable.Range(0, count).Select(number => new Thread(() =>
-        {
-            try
+        var threads = Enumerable
+            .Range(0, count)
+            .Select(number => new Thread(() =>
             {
-                work(number);
-            }
-            catch (Exception e)
-            {
-                failure = e;
-            }
-        })).ToArray();
+                try
+                {
+                    work(number);
+                }
+                catch (Exception e)
+                {
+                    failure = e;
+                }
+            }))
+            .ToArray();
         Array.ForEach(threads, thread => thread.Start());
         Array.ForEach(threads, thread => Assert.That(thread.Join(Patience.Time), "a thread hangs"));
         Assert.That(failure, Is.Null);

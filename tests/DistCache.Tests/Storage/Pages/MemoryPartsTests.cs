@@ -22,7 +22,10 @@ internal sealed class MemoryPartsTests
         {
             var sizeClass = classes.ClassOf(bytes);
             var chunk = classes.ChunkBytes(sizeClass);
-            Assert.That(chunk, Is.GreaterThanOrEqualTo(bytes).And.LessThanOrEqualTo(unitBytes + (bytes > pageBytes / 32 ? bytes * 3 / 2 : bytes * 17 / 16)));
+            Assert.That(
+                chunk,
+                Is.GreaterThanOrEqualTo(bytes).And.LessThanOrEqualTo(unitBytes + (bytes > pageBytes / 32 ? bytes * 3 / 2 : bytes * 17 / 16))
+            );
             Assert.That(chunk % unitBytes, Is.Zero);
             Assert.That(sizeClass == 0 || classes.ChunkBytes(sizeClass - 1) < bytes, "there is a smaller class that takes it");
         }
@@ -43,7 +46,11 @@ internal sealed class MemoryPartsTests
         var pages = (long)geometry.FirstPageOf(geometry.MaximumRegions);
         Assert.That(geometry.UnitBytes, Is.EqualTo(unitBytes));
         Assert.That(geometry.AddressBytes >> geometry.UnitShift, Is.LessThanOrEqualTo(1UL << 32));
-        Assert.That(pages * PageGeometry.PageInfoBytes, Is.LessThanOrEqualTo((long)geometry.FirstPage << geometry.PageShift), "the infos have room");
+        Assert.That(
+            pages * PageGeometry.PageInfoBytes,
+            Is.LessThanOrEqualTo((long)geometry.FirstPage << geometry.PageShift),
+            "the infos have room"
+        );
         Assert.That((long)geometry.AddressBytes, Is.GreaterThanOrEqualTo(Math.Min(2 * budget, PageGeometry.MaximumBudget - (64 << 20))));
     }
 
@@ -62,7 +69,20 @@ internal sealed class MemoryPartsTests
         var (first, end) = (memory.HandleOf(geometry.FirstPage, 0), memory.HandleOf(memory.PageCount, 0));
         var last = end - (uint)(geometry.PageBytes / 2 / geometry.UnitBytes);
         new Random(1).NextBytes(memory.Page(memory.PageCount - 1));
-        foreach (var handle in new[] { 0u, 1u, first - 1, last + 1, end - 1, end, end + 1, memory.HandleOf(geometry.FirstPageOf(geometry.MaximumRegions), 0), uint.MaxValue })
+        foreach (
+            var handle in new[]
+            {
+                0u,
+                1u,
+                first - 1,
+                last + 1,
+                end - 1,
+                end,
+                end + 1,
+                memory.HandleOf(geometry.FirstPageOf(geometry.MaximumRegions), 0),
+                uint.MaxValue,
+            }
+        )
         {
             Assert.That(memory.TryGlance(handle, out _, out _), Is.False, $"{handle}");
         }
@@ -255,11 +275,23 @@ internal sealed class MemoryPartsTests
     {
         var bytes = TierFace.Key(key);
         var keyHash = state.Hash.Compute(bytes);
-        Assert.That(store.TryPut(new EntryWrite(keyHash, bytes, TierFace.Info(1, flags: flags), new ReadOnlySequence<byte>(value ?? []), ReplaceCondition.None), held: 0));
+        Assert.That(
+            store.TryPut(
+                new EntryWrite(
+                    keyHash,
+                    bytes,
+                    TierFace.Info(1, flags: flags),
+                    new ReadOnlySequence<byte>(value ?? []),
+                    ReplaceCondition.None
+                ),
+                held: 0
+            )
+        );
         return store.Find(keyHash, bytes);
     }
 
-    private static uint Find(ShardEntries store, StoreState state, string key) => store.Find(state.Hash.Compute(TierFace.Key(key)), TierFace.Key(key));
+    private static uint Find(ShardEntries store, StoreState state, string key) =>
+        store.Find(state.Hash.Compute(TierFace.Key(key)), TierFace.Key(key));
 
     private static int[] UseOther(FrequencySketch sketch, int uses, ulong[] keys)
     {

@@ -36,11 +36,10 @@ internal sealed class PagePoolTests
             StoreConsistencyCheck.VerifyPool(pool, 0, limit);
         }
     }
+
     private static int TakeAll(PagePool pool, bool isLarge, List<int> taken)
     {
-        while (isLarge
-            ? pool.TryTakeLarge(LargeBytes, PageState.LargeTail, 0, out var page)
-            : pool.TryTake(PageState.Slab, 0, out page))
+        while (isLarge ? pool.TryTakeLarge(LargeBytes, PageState.LargeTail, 0, out var page) : pool.TryTake(PageState.Slab, 0, out page))
         {
             taken.Add(page);
         }

@@ -15,7 +15,8 @@ internal sealed class PageScanTests
     private EntryStore _tier = null!;
 
     [SetUp]
-    public void SetUp() => _tier = new EntryStore(64 << 20, Eviction.Lru, new ManualTime(DateTimeOffset.UnixEpoch), null, new StoreTestOptions(2));
+    public void SetUp() =>
+        _tier = new EntryStore(64 << 20, Eviction.Lru, new ManualTime(DateTimeOffset.UnixEpoch), null, new StoreTestOptions(2));
 
     [TearDown]
     public void TearDown()
@@ -65,7 +66,9 @@ internal sealed class PageScanTests
     private int DuePage(out int shard)
     {
         var state = _tier.Memory!;
-        var page = Enumerable.Range(0, state.Pool.PageCount).Single(page => state.Shards.Any(shard => state.Pool.Memory.Info(page).MayBeDue(shard.Number, Due)));
+        var page = Enumerable
+            .Range(0, state.Pool.PageCount)
+            .Single(page => state.Shards.Any(shard => state.Pool.Memory.Info(page).MayBeDue(shard.Number, Due)));
         shard = state.Pool.Memory.Info(page).Shard;
         return page;
     }

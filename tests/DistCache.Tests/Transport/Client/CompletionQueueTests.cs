@@ -65,12 +65,14 @@ internal sealed class CompletionQueueTests
     {
         var (writer, written) = StartWriter();
         var length = 0L;
-        _completions.Add(new Caller(() =>
-        {
-            writer.Append(1, TestNode.Read("key"));
-            _completions.Wake(writer);
-            length = written.Length;
-        }));
+        _completions.Add(
+            new Caller(() =>
+            {
+                writer.Append(1, TestNode.Read("key"));
+                _completions.Wake(writer);
+                length = written.Length;
+            })
+        );
 
         _completions.Drain();
 
@@ -84,11 +86,18 @@ internal sealed class CompletionQueueTests
         const int Threads = 4;
         const int Batches = 400_000;
         var written = new long[5];
-        var writers = written.Select((_, index) => StartWriter((batch, _) =>
-        {
-            Volatile.Write(ref written[index], written[index] + batch.Bytes.Length);
-            return Task.CompletedTask;
-        })).ToArray();
+        var writers = written
+            .Select(
+                (_, index) =>
+                    StartWriter(
+                        (batch, _) =>
+                        {
+                            Volatile.Write(ref written[index], written[index] + batch.Bytes.Length);
+                            return Task.CompletedTask;
+                        }
+                    )
+            )
+            .ToArray();
         var appended = new long[writers.Length];
         writers[0].Append(1, MessageKind.AskOnBulk);
         writers[0].Wake();

@@ -38,7 +38,8 @@ public sealed class HappyEyeballsTests
                 await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _time, token);
                 return attempt.Socket;
             },
-            _time);
+            _time
+        );
         var connecting = race.RunAsync([First], CancellationToken.None);
 
         _time.Advance(TimeSpan.FromMilliseconds(milliseconds));
@@ -60,12 +61,16 @@ public sealed class HappyEyeballsTests
                 await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _time, token);
                 throw new SocketException((int)SocketError.ConnectionRefused);
             },
-            _time);
+            _time
+        );
         var connecting = race.RunAsync([First], CancellationToken.None);
 
         _time.Advance(TimeSpan.FromMilliseconds(milliseconds));
 
-        Assert.That(() => connecting.WaitAsync(TestNode.Patience), Throws.TypeOf<SocketException>().With.Property(nameof(SocketException.SocketErrorCode)).EqualTo(SocketError.ConnectionRefused));
+        Assert.That(
+            () => connecting.WaitAsync(TestNode.Patience),
+            Throws.TypeOf<SocketException>().With.Property(nameof(SocketException.SocketErrorCode)).EqualTo(SocketError.ConnectionRefused)
+        );
     }
 
     [Test]
@@ -92,7 +97,10 @@ public sealed class HappyEyeballsTests
 
         _time.Advance(TimeSpan.FromSeconds(1));
 
-        Assert.That(_attempts.Select(attempt => attempt.Addresses), Is.EqualTo(new IPAddress[][] { [First, Second], [Second, First], [First, Second] }));
+        Assert.That(
+            _attempts.Select(attempt => attempt.Addresses),
+            Is.EqualTo(new IPAddress[][] { [First, Second], [Second, First], [First, Second] })
+        );
     }
 
     [Test]
@@ -110,14 +118,16 @@ public sealed class HappyEyeballsTests
     }
 
     /// <summary>Of attempts that end when the test says so, whether they are wanted or not.</summary>
-    private HappyEyeballs Race() => new(
-        (addresses, token) =>
-        {
-            var attempt = new Attempt(addresses, token);
-            _attempts.Add(attempt);
-            return attempt.Answer.Task;
-        },
-        _time);
+    private HappyEyeballs Race() =>
+        new(
+            (addresses, token) =>
+            {
+                var attempt = new Attempt(addresses, token);
+                _attempts.Add(attempt);
+                return attempt.Answer.Task;
+            },
+            _time
+        );
 
     private static bool IsClosed(Socket socket) => socket.SafeHandle.IsClosed;
 

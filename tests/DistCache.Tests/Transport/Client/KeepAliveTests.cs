@@ -17,7 +17,10 @@ internal sealed class KeepAliveTests
         await using var here = TestNode.Create("here", keepAlive: Soon);
         var broken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         here.Transport.Broken += _ => broken.TrySetResult();
-        Assert.That(await here.Transport.SendAsync(relay.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None), Is.TypeOf<ReadReply>());
+        Assert.That(
+            await here.Transport.SendAsync(relay.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None),
+            Is.TypeOf<ReadReply>()
+        );
 
         relay.Cut();
 

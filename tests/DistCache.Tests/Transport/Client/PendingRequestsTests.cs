@@ -27,9 +27,13 @@ internal sealed class PendingRequestsTests
     [Test]
     public void Requests_ThatCanHaveALargeValue_CountTowardsTheBytesInFlight()
     {
-        var withValues = MessageFormat.All.Select(static format => format.Type)
+        var withValues = MessageFormat
+            .All.Select(static format => format.Type)
             .Where(static type => type.GetProperty(nameof(PeerRequest.ExtraTime))?.DeclaringType == type);
-        var weighed = SampleMessages.Requests().Where(static request => PendingRequests.WeightOf(request) > 0).Select(static request => request.GetType());
+        var weighed = SampleMessages
+            .Requests()
+            .Where(static request => PendingRequests.WeightOf(request) > 0)
+            .Select(static request => request.GetType());
 
         Assert.That(withValues, Is.Not.Empty.And.SubsetOf(weighed.Distinct()));
     }
@@ -181,7 +185,8 @@ internal sealed class PendingRequestsTests
         Assert.That(_table.Remove(staying.Id), Is.SameAs(staying));
     }
 
-    private static WriteRequest Write(int valueBytes) => new(default, false, default, default, new byte[valueBytes], WriteAck.All, 0, false);
+    private static WriteRequest Write(int valueBytes) =>
+        new(default, false, default, default, new byte[valueBytes], WriteAck.All, 0, false);
 
     private static bool IsSent(PeerCall call) => call.Weight is not null;
 
@@ -189,7 +194,10 @@ internal sealed class PendingRequestsTests
 
     private PendingRequest Add(PeerRequest? request = null, TimeSpan? timeout = null)
     {
-        var call = new PendingRequest(request ?? TestNode.Read("key")) { Deadline = _time.GetTimestamp() + timeout?.Ticks ?? long.MaxValue };
+        var call = new PendingRequest(request ?? TestNode.Read("key"))
+        {
+            Deadline = _time.GetTimestamp() + timeout?.Ticks ?? long.MaxValue,
+        };
         Send(call);
         return call;
     }

@@ -34,7 +34,7 @@ internal sealed class RequestStreamTests
             await gate.Task;
             var buffer = new byte[4 << 10];
             long count = 0;
-            for (int read; (read = await http.Request.Body.ReadAsync(buffer)) > 0;)
+            for (int read; (read = await http.Request.Body.ReadAsync(buffer)) > 0; )
             {
                 count += read;
                 if (count == expected)
@@ -45,11 +45,16 @@ internal sealed class RequestStreamTests
         });
         BufferedSocketStream? socket = null;
         var inner = new DuplexContent(() => ReadOnlyMemory<byte>.Empty);
-        using var client = new HttpMessageInvoker(new SocketsHttpHandler
-        {
-            UseProxy = false,
-            ConnectCallback = async (context, stop) => socket = new BufferedSocketStream(await HappyEyeballs.ConnectAsync([IPAddress.Loopback], context.DnsEndPoint.Port, stop)),
-        });
+        using var client = new HttpMessageInvoker(
+            new SocketsHttpHandler
+            {
+                UseProxy = false,
+                ConnectCallback = async (context, stop) =>
+                    socket = new BufferedSocketStream(
+                        await HappyEyeballs.ConnectAsync([IPAddress.Loopback], context.DnsEndPoint.Port, stop)
+                    ),
+            }
+        );
         using var request = new HttpRequestMessage(HttpMethod.Post, peer.Urls.Single())
         {
             Version = HttpVersion.Version20,
@@ -98,12 +103,17 @@ internal sealed class RequestStreamTests
     private static async Task<WebApplication> StartAsync(RequestDelegate handle)
     {
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
-        {
-            (kestrel.Limits.Http2.InitialStreamWindowSize, kestrel.Limits.Http2.InitialConnectionWindowSize) = (WindowBytes, WindowBytes);
-            kestrel.Limits.MinRequestBodyDataRate = null;
-            kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = HttpProtocols.Http2);
-        });
+        builder
+            .WebHost.UseKestrelCore()
+            .ConfigureKestrel(kestrel =>
+            {
+                (kestrel.Limits.Http2.InitialStreamWindowSize, kestrel.Limits.Http2.InitialConnectionWindowSize) = (
+                    WindowBytes,
+                    WindowBytes
+                );
+                kestrel.Limits.MinRequestBodyDataRate = null;
+                kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = HttpProtocols.Http2);
+            });
         var web = builder.Build();
         web.Run(handle);
         await web.StartAsync();

@@ -17,27 +17,36 @@ internal sealed class CodecFuzzTests
 
     [Test]
     public void Message_ThatIsSpoiled_IsReadOrRefused([Values] bool isRequest) =>
-        Fuzz(isRequest ? MessageFuzzer.Requests() : [.. SampleMessages.Replies().Select(static reply => MessageFuzzer.Encode(reply))], message =>
-        {
-            var reader = new BodyReader(message);
-            if (MessageCodec.Read(reader.ReadHead(), ref reader) is not { } read)
+        Fuzz(
+            isRequest ? MessageFuzzer.Requests() : [.. SampleMessages.Replies().Select(static reply => MessageFuzzer.Encode(reply))],
+            message =>
             {
-                return null;
-            }
+                var reader = new BodyReader(message);
+                if (MessageCodec.Read(reader.ReadHead(), ref reader) is not { } read)
+                {
+                    return null;
+                }
 
-            reader.End();
-            return () =>
-            {
-                var buffer = new MessageBuffer();
-                MessageCodec.Write(buffer, 1, 1, read);
-                return buffer.Written.ToArray();
-            };
-        });
+                reader.End();
+                return () =>
+                {
+                    var buffer = new MessageBuffer();
+                    MessageCodec.Write(buffer, 1, 1, read);
+                    return buffer.Written.ToArray();
+                };
+            }
+        );
 
     [Test]
     public void Greeting_ThatIsSpoiled_IsReadOrRefused()
     {
-        var hello = ControlCodec.Write(new Hello(1, "test", SampleMessages.Identity, new byte[Hello.NonceBytes], 1, PeerChannel.Data, true) { Application = "shop", SeedHashes = [7, 8] });
+        var hello = ControlCodec.Write(
+            new Hello(1, "test", SampleMessages.Identity, new byte[Hello.NonceBytes], 1, PeerChannel.Data, true)
+            {
+                Application = "shop",
+                SeedHashes = [7, 8],
+            }
+        );
         Fuzz([hello, ControlCodec.WriteProof(1, new byte[SharedSecretProof.Bytes])], message =>
         {
             if (message.Length >= hello.Length / 2)
@@ -72,7 +81,10 @@ internal sealed class CodecFuzzTests
                 }
 
                 var whole = fuzzer.Pick([1, 4_096, 8_192, 12_288, 0, 1 << 20]);
-                chunks.Add(id, new Chunk(whole, fuzzer.Pick([0, 4_096, 8_192, whole, int.MaxValue]), part.AsMemory(0, fuzzer.Pick([0, 1, 4_096]))));
+                chunks.Add(
+                    id,
+                    new Chunk(whole, fuzzer.Pick([0, 4_096, 8_192, whole, int.MaxValue]), part.AsMemory(0, fuzzer.Pick([0, 1, 4_096])))
+                );
             }
             catch (ProtocolViolationException)
             {
@@ -134,7 +146,10 @@ internal sealed class CodecFuzzTests
                     Assert.Fail($"what was read cannot be read again: {Which()}");
                 }
             }
-            catch (Exception exception) when (ProtocolViolationException.IsUnreadable(exception) && exception is not ProtocolViolationException { Status: StatusCode.ResourceExhausted })
+            catch (Exception exception)
+                when (ProtocolViolationException.IsUnreadable(exception)
+                    && exception is not ProtocolViolationException { Status: StatusCode.ResourceExhausted }
+                )
             {
                 refused++;
             }

@@ -59,7 +59,12 @@ internal sealed class CodecTests
     {
         TestContext.Out.WriteLine($"seed {seed}");
         var random = new Random(seed);
-        var samples = SampleMessages.ReleasedRequests().Select(Write).Concat(SampleMessages.ReleasedReplies().Select(Write)).Where(bytes => bytes.Length < 3_000).ToArray();
+        var samples = SampleMessages
+            .ReleasedRequests()
+            .Select(Write)
+            .Concat(SampleMessages.ReleasedReplies().Select(Write))
+            .Where(bytes => bytes.Length < 3_000)
+            .ToArray();
         var taken = 0;
         for (var i = 0; i < 50_000; i++)
         {
@@ -88,7 +93,15 @@ internal sealed class CodecTests
     [TestCase(PeerFeatures.Batches)]
     public void Hello_IsReadByAReleasedNode_AndItsOwnHere(object features)
     {
-        var hello = new Hello(TransportLimits.ProtocolVersion, "test", SampleMessages.Identity, new byte[Hello.NonceBytes], Clock, PeerChannel.Bulk, HasSecret: true)
+        var hello = new Hello(
+            TransportLimits.ProtocolVersion,
+            "test",
+            SampleMessages.Identity,
+            new byte[Hello.NonceBytes],
+            Clock,
+            PeerChannel.Bulk,
+            HasSecret: true
+        )
         {
             Features = (PeerFeatures)features,
             Application = "shop",
@@ -102,10 +115,16 @@ internal sealed class CodecTests
         var here = ControlCodec.ReadHello(written);
         var ofReleased = ControlCodec.ReadHello(released.Written);
 
-        Assert.That((there.Identity, there.Clock, there.Lane, there.HasSecret), Is.EqualTo((hello.Identity, hello.Clock, hello.Channel, hello.HasSecret)));
+        Assert.That(
+            (there.Identity, there.Clock, there.Lane, there.HasSecret),
+            Is.EqualTo((hello.Identity, hello.Clock, hello.Channel, hello.HasSecret))
+        );
         Assert.That((here.Features, here.Application), Is.EqualTo((hello.Features, hello.Application)));
         Assert.That(here.SeedHashes, Is.EqualTo(hello.SeedHashes));
-        Assert.That((ofReleased.Identity, ofReleased.Features, ofReleased.Application), Is.EqualTo((SampleMessages.Identity, PeerFeatures.None, "")));
+        Assert.That(
+            (ofReleased.Identity, ofReleased.Features, ofReleased.Application),
+            Is.EqualTo((SampleMessages.Identity, PeerFeatures.None, ""))
+        );
     }
 
     /// <summary>An unauthenticated client may send one: a skip that recurses would end the process.</summary>
@@ -131,7 +150,16 @@ internal sealed class CodecTests
     public void LargeValue_LeftWhereItIs_IsMissingAtItsPlaceOnly()
     {
         var value = new byte[PeerLimits.SentChunkBytes + 1];
-        var request = new WriteRequest("key"u8.ToArray(), false, SampleMessages.Version, SampleMessages.Remaining, value, WriteAck.All, 7, false);
+        var request = new WriteRequest(
+            "key"u8.ToArray(),
+            false,
+            SampleMessages.Version,
+            SampleMessages.Remaining,
+            value,
+            WriteAck.All,
+            7,
+            false
+        );
         var buffer = new MessageBuffer(leavesOutValue: true);
 
         MessageCodec.Write(buffer, Id, Clock, request);
@@ -142,7 +170,8 @@ internal sealed class CodecTests
         Assert.That(written[..buffer.ValueAt].Concat(value).Concat(written[buffer.ValueAt..]), Is.EqualTo(Write(request)));
     }
 
-    private static TestCaseData Named(object message, int number) => new TestCaseData(message).SetArgDisplayNames($"{number} {message.GetType().Name}");
+    private static TestCaseData Named(object message, int number) =>
+        new TestCaseData(message).SetArgDisplayNames($"{number} {message.GetType().Name}");
 
     private static byte[] Write(object message)
     {

@@ -33,9 +33,12 @@ internal sealed class MessageCodecTests
     [Test]
     public void Samples_AgainstTheRecordsOfPeers_LeaveNoneOut()
     {
-        var all = typeof(PeerRequest).Assembly.GetTypes()
+        var all = typeof(PeerRequest)
+            .Assembly.GetTypes()
             .Where(type => !type.IsAbstract && (type.IsSubclassOf(typeof(PeerRequest)) || type.IsSubclassOf(typeof(PeerReply))));
-        var sampled = SampleMessages.Requests().Select(request => request.GetType())
+        var sampled = SampleMessages
+            .Requests()
+            .Select(request => request.GetType())
             .Concat(SampleMessages.Replies().Select(reply => reply.GetType()))
             .Distinct();
 
@@ -45,7 +48,11 @@ internal sealed class MessageCodecTests
     [Test]
     public void ReplyKind_OfEachRequest_IsOneThatDecodes() =>
         Assert.That(
-            SampleMessages.Requests().Select(request => MessageCodec.ReplyTo(request) is var kind && (uint)kind % 2 == 1 && MessageCodec.IsKnown(kind)), Has.All.True);
+            SampleMessages
+                .Requests()
+                .Select(request => MessageCodec.ReplyTo(request) is var kind && (uint)kind % 2 == 1 && MessageCodec.IsKnown(kind)),
+            Has.All.True
+        );
 
     [TestCaseSource(nameof(SmallMessages))]
     public void Message_CutAnywhere_IsMalformed(byte[] message)
@@ -54,7 +61,10 @@ internal sealed class MessageCodecTests
         {
             var cut = message[..length];
             Assert.That(
-                () => Decode(cut), Throws.TypeOf<ProtocolViolationException>().With.Property("Status").EqualTo(StatusCode.InvalidArgument), $"at {length}");
+                () => Decode(cut),
+                Throws.TypeOf<ProtocolViolationException>().With.Property("Status").EqualTo(StatusCode.InvalidArgument),
+                $"at {length}"
+            );
         }
     }
 
@@ -65,7 +75,29 @@ internal sealed class MessageCodecTests
 
         // An extension and [1, {"a": 2.5}], in an array with a length of 16 bits.
         byte[] newer =
-            [0xDC, 0, (byte)(message[0] - 0x90 + 2), .. message[1..], 0xD4, 0x05, 0x07, 0x92, 0x01, 0x81, 0xA1, 0x61, 0xCB, 0x40, 0x04, 0, 0, 0, 0, 0, 0];
+        [
+            0xDC,
+            0,
+            (byte)(message[0] - 0x90 + 2),
+            .. message[1..],
+            0xD4,
+            0x05,
+            0x07,
+            0x92,
+            0x01,
+            0x81,
+            0xA1,
+            0x61,
+            0xCB,
+            0x40,
+            0x04,
+            0,
+            0,
+            0,
+            0,
+            0,
+            0,
+        ];
 
         Assert.That(Describe(Decode(newer)), Is.EqualTo(Describe(Decode(message))));
     }
@@ -85,7 +117,13 @@ internal sealed class MessageCodecTests
     [Test]
     public void HoldingsReply_WithAnAbsenceOfAges_IsMalformed()
     {
-        var reply = new SlotInventoryReply(1, new SlotSet(), [new DepartedMember(SampleMessages.Identity, long.MaxValue)], IsWhole: true, TimeSpan.FromHours(1));
+        var reply = new SlotInventoryReply(
+            1,
+            new SlotSet(),
+            [new DepartedMember(SampleMessages.Identity, long.MaxValue)],
+            IsWhole: true,
+            TimeSpan.FromHours(1)
+        );
         Assert.That(() => Decode(Encode(reply), out _), Throws.TypeOf<ProtocolViolationException>());
     }
 
@@ -120,25 +158,31 @@ internal sealed class MessageCodecTests
     // What stands here has been written down in docs/wire-protocol.md: a change breaks nodes of another release.
     [TestCase("98 10 CE00011170 CF1122334455667788 C4036B6579 CFFFFFFFFFFFFFFFFF C3 C3 C3", 0, true)]
     [TestCase(
-        "9B 12 CE00011170 CF1122334455667788 C4036B6579 C3 92CF0123456789ABCDEFCEFEDCBA98 93CDEA60CD138811 C40576616C7565 02 CFFFFFFFFFFFFFFFFF C3", 2, true)]
+        "9B 12 CE00011170 CF1122334455667788 C4036B6579 C3 92CF0123456789ABCDEFCEFEDCBA98 93CDEA60CD138811 C40576616C7565 02 CFFFFFFFFFFFFFFFFF C3",
+        2,
+        true
+    )]
     [TestCase(
         "96 14 CE00011170 CF1122334455667788 95C4036B657992CF0123456789ABCDEFCEFEDCBA9893CDEA60CD13881101C40576616C7565 CFFFFFFFFFFFFFFFFF C3",
         4,
-        true)]
+        true
+    )]
     [TestCase(
         "95 20 CE00011170 CF1122334455667788 92A76E6F64652DC3A4CF0000019AB697E87B 919992A76E6F64652DC3A4CF0000019AB697E87B"
-        + "030192AB323030313A6462383A3A31CD1DB0A67A6F6E652D3102A761636375736572CD05DCCD07D0",
+            + "030192AB323030313A6462383A3A31CD1DB0A67A6F6E652D3102A761636375736572CD05DCCD07D0",
         7,
-        true)]
+        true
+    )]
     [TestCase(
-        "9A 11 CE00011170 CF1122334455667788 01 03 CFFFFFFFFFFFFFFFFF 92CF0123456789ABCDEFCEFEDCBA98 93CDEA60CD138811 C40576616C7565 90", 0, false)]
+        "9A 11 CE00011170 CF1122334455667788 01 03 CFFFFFFFFFFFFFFFFF 92CF0123456789ABCDEFCEFEDCBA98 93CDEA60CD138811 C40576616C7565 90",
+        0,
+        false
+    )]
     [TestCase("93 17 CE00011170 CF1122334455667788", 4, false)]
     [TestCase("95 09 CE00011170 CF1122334455667788 05 A8576879206E6F742E", 5, false)]
     public void Message_Encoded_HasTheBytesOfTheProtocol(string bytes, int index, bool isRequest)
     {
-        var encoded = isRequest
-            ? Encode(SampleMessages.Requests().ElementAt(index))
-            : Encode(SampleMessages.Replies().ElementAt(index));
+        var encoded = isRequest ? Encode(SampleMessages.Requests().ElementAt(index)) : Encode(SampleMessages.Replies().ElementAt(index));
 
         Assert.That(Convert.ToHexString(encoded), Is.EqualTo(bytes.Replace(" ", "", StringComparison.Ordinal)));
     }
@@ -146,7 +190,8 @@ internal sealed class MessageCodecTests
     [Test]
     public void Member_FromBeforeItsWaitWasTold_IsRead()
     {
-        const string Earlier = "9424CE00011170CF1122334455667788919892A76E6F64652DC3A4CF0000019AB697E87B030192AB323030313A6462383A3A31CD1DB0A67A6F6E652D3102A761636375736572CD05DC";
+        const string Earlier =
+            "9424CE00011170CF1122334455667788919892A76E6F64652DC3A4CF0000019AB697E87B030192AB323030313A6462383A3A31CD1DB0A67A6F6E652D3102A761636375736572CD05DC";
 
         var gossip = (GossipRequest)Decode(Convert.FromHexString(Earlier))!;
 
@@ -172,12 +217,13 @@ internal sealed class MessageCodecTests
     }
 
     [Test]
-    public void Request_OfAnUnknownKind_IsNull() =>
-        Assert.That(Decode([0x94, 0xCD, 0xFF, 0xFE, 0x01, 0x02, 0x03], out _), Is.Null);
+    public void Request_OfAnUnknownKind_IsNull() => Assert.That(Decode([0x94, 0xCD, 0xFF, 0xFE, 0x01, 0x02, 0x03], out _), Is.Null);
 
     private static IEnumerable<TestCaseData> SmallMessages()
     {
-        foreach (var request in SampleMessages.Requests().Select(request => (Encode(request), request)).Where(pair => pair.Item1.Length < 3_000))
+        foreach (
+            var request in SampleMessages.Requests().Select(request => (Encode(request), request)).Where(pair => pair.Item1.Length < 3_000)
+        )
         {
             yield return new TestCaseData(request.Item1).SetArgDisplayNames(request.request.GetType().Name);
         }
@@ -230,19 +276,22 @@ internal sealed class MessageCodecTests
     }
 
     /// <summary>All properties, lists and bytes by their content: records compare those by reference.</summary>
-    private static string Describe(object? value) => value switch
-    {
-        null => "null",
-        string or Enum or NodeName => $"{value}",
-        ReadOnlyMemory<byte> bytes => Convert.ToHexString(bytes.Span),
-        SlotSet slots => DescribeSlots(slots),
-        IEnumerable list => $"[{string.Join(", ", list.Cast<object>().Select(Describe))}]",
-        _ when value.GetType().IsPrimitive => $"{value}",
-        _ => $"{value.GetType().Name} {{{string.Join(", ", DescribeProperties(value))}}}",
-    };
+    private static string Describe(object? value) =>
+        value switch
+        {
+            null => "null",
+            string or Enum or NodeName => $"{value}",
+            ReadOnlyMemory<byte> bytes => Convert.ToHexString(bytes.Span),
+            SlotSet slots => DescribeSlots(slots),
+            IEnumerable list => $"[{string.Join(", ", list.Cast<object>().Select(Describe))}]",
+            _ when value.GetType().IsPrimitive => $"{value}",
+            _ => $"{value.GetType().Name} {{{string.Join(", ", DescribeProperties(value))}}}",
+        };
 
     private static IEnumerable<string> DescribeProperties(object value) =>
-        value.GetType().GetProperties(BindingFlags.Instance | BindingFlags.Public)
+        value
+            .GetType()
+            .GetProperties(BindingFlags.Instance | BindingFlags.Public)
             .Where(property => property.Name is not nameof(ReadReply.Rented) and not nameof(PeerReply.Loan))
             .Select(property => $"{property.Name}: {Describe(property.GetValue(value))}");
 

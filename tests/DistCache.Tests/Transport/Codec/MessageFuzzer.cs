@@ -16,10 +16,29 @@ internal sealed class MessageFuzzer(int seed)
     /// <summary>Elements that announce more than there is, of types that are not used, or nested deeply.</summary>
     private static readonly byte[][] Lies =
     [
-        [0xC6, 0xFF, 0xFF, 0xFF, 0xFF], [0xDB, 0xFF, 0xFF, 0xFF, 0xFF], [0xDD, 0xFF, 0xFF, 0xFF, 0xFF], [0xDF, 0xFF, 0xFF, 0xFF, 0xFF],
-        [0xC9, 0xFF, 0xFF, 0xFF, 0xFF, 0x01], [0xC5, 0xFF, 0xFF], [0xDA, 0xFF, 0xFF], [0xDC, 0xFF, 0xFF], [0xC4, 0xFF], [0xD9, 0xFF],
-        [0xCF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF], [0xD3, 0x80, 0, 0, 0, 0, 0, 0, 0], [0xCE, 0xFF, 0xFF, 0xFF, 0xFF], [0xFF], [0xC1],
-        [0xC0], [0xC3], [0xCB, 0x7F, 0xF0, 0, 0, 0, 0, 0, 0], [0xA2, 0xC3, 0x28], [0x90], [0x80], [0xD4, 0x00, 0x00], [.. Enumerable.Repeat((byte)0x91, 5_000)],
+        [0xC6, 0xFF, 0xFF, 0xFF, 0xFF],
+        [0xDB, 0xFF, 0xFF, 0xFF, 0xFF],
+        [0xDD, 0xFF, 0xFF, 0xFF, 0xFF],
+        [0xDF, 0xFF, 0xFF, 0xFF, 0xFF],
+        [0xC9, 0xFF, 0xFF, 0xFF, 0xFF, 0x01],
+        [0xC5, 0xFF, 0xFF],
+        [0xDA, 0xFF, 0xFF],
+        [0xDC, 0xFF, 0xFF],
+        [0xC4, 0xFF],
+        [0xD9, 0xFF],
+        [0xCF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF],
+        [0xD3, 0x80, 0, 0, 0, 0, 0, 0, 0],
+        [0xCE, 0xFF, 0xFF, 0xFF, 0xFF],
+        [0xFF],
+        [0xC1],
+        [0xC0],
+        [0xC3],
+        [0xCB, 0x7F, 0xF0, 0, 0, 0, 0, 0, 0],
+        [0xA2, 0xC3, 0x28],
+        [0x90],
+        [0x80],
+        [0xD4, 0x00, 0x00],
+        [.. Enumerable.Repeat((byte)0x91, 5_000)],
         [.. Enumerable.Repeat((byte)0xDF, 500)],
     ];
 
@@ -29,11 +48,15 @@ internal sealed class MessageFuzzer(int seed)
 
     /// <summary>How many inputs a test tries: few unless DISTCACHE_FUZZ_INPUTS says more.</summary>
     public static int Inputs(int usual) =>
-        int.TryParse(Environment.GetEnvironmentVariable("DISTCACHE_FUZZ_INPUTS"), CultureInfo.InvariantCulture, out var inputs) ? inputs : usual;
+        int.TryParse(Environment.GetEnvironmentVariable("DISTCACHE_FUZZ_INPUTS"), CultureInfo.InvariantCulture, out var inputs)
+            ? inputs
+            : usual;
 
     /// <summary>From DISTCACHE_SEED, to repeat a failure; else another one each time.</summary>
     public static int NewSeed() =>
-        int.TryParse(Environment.GetEnvironmentVariable("DISTCACHE_SEED"), CultureInfo.InvariantCulture, out var seed) ? seed : Random.Shared.Next();
+        int.TryParse(Environment.GetEnvironmentVariable("DISTCACHE_SEED"), CultureInfo.InvariantCulture, out var seed)
+            ? seed
+            : Random.Shared.Next();
 
     public int Next(int exclusive) => _random.Next(exclusive);
 
@@ -94,7 +117,7 @@ internal sealed class MessageFuzzer(int seed)
     private static List<Range> Elements(byte[] message)
     {
         List<Range> elements = [Range.EndAt(message.Length)];
-        for (var start = 0; start < message.Length && elements.Count < 200;)
+        for (var start = 0; start < message.Length && elements.Count < 200; )
         {
             var reader = new MessagePackReader(message.AsMemory(start));
             var code = message[start];
@@ -105,7 +128,10 @@ internal sealed class MessageFuzzer(int seed)
                 elements.Add(start..end);
 
                 // Into an array, and past anything else.
-                start = code is >= 0x90 and <= 0x9F ? start + 1 : code == 0xDC ? start + 3 : end;
+                start =
+                    code is >= 0x90 and <= 0x9F ? start + 1
+                    : code == 0xDC ? start + 3
+                    : end;
             }
             catch (RefusalException)
             {
@@ -127,10 +153,20 @@ internal sealed class MessageFuzzer(int seed)
 
     /// <summary>One of each request that is not long, with the marker in its key.</summary>
     public static List<byte[]> Requests() =>
-    [
-        .. SampleMessages.Requests().Select(request => Encode(request)).Where(message => message.Length < 5_000),
-        Encode(TestNode.Read($"{Marker} key")),
-        Encode(new WriteRequest(
-            SampleMessages.Bytes($"{Marker} key"), false, SampleMessages.Version, SampleMessages.Remaining, SampleMessages.Bytes($"{Marker} value"), WriteAck.All, 7, false)),
-    ];
+        [
+            .. SampleMessages.Requests().Select(request => Encode(request)).Where(message => message.Length < 5_000),
+            Encode(TestNode.Read($"{Marker} key")),
+            Encode(
+                new WriteRequest(
+                    SampleMessages.Bytes($"{Marker} key"),
+                    false,
+                    SampleMessages.Version,
+                    SampleMessages.Remaining,
+                    SampleMessages.Bytes($"{Marker} value"),
+                    WriteAck.All,
+                    7,
+                    false
+                )
+            ),
+        ];
 }

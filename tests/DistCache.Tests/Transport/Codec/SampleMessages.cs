@@ -15,7 +15,16 @@ internal static class SampleMessages
     public static readonly RemainingTime Remaining = new(60_000, 5_000, 17);
 
     public static readonly MemberRecord Member = new(
-        Identity, 3, MemberState.Suspect, Address, "zone-1", 2, NodeName.Parse("accuser"), 1_500, 2_000);
+        Identity,
+        3,
+        MemberState.Suspect,
+        Address,
+        "zone-1",
+        2,
+        NodeName.Parse("accuser"),
+        1_500,
+        2_000
+    );
 
     public static readonly EntryRecord Entry = new(Bytes("key"), Version, Remaining, EntryFlags.Tombstone, Bytes("value"));
 
@@ -31,7 +40,15 @@ internal static class SampleMessages
 
         yield return new IncrementRequest(Bytes("key"), long.MinValue, Remaining, Table) { Id = Version, Deadline = ulong.MaxValue };
         yield return new CompareAndSetRequest(
-            Bytes("key"), Enum.GetValues<ChangeCondition>().Max(), Version, Remove: true, KeepsExpiration: true, Remaining, Bytes("value"), Table)
+            Bytes("key"),
+            Enum.GetValues<ChangeCondition>().Max(),
+            Version,
+            Remove: true,
+            KeepsExpiration: true,
+            Remaining,
+            Bytes("value"),
+            Table
+        )
         {
             Id = Version,
             Deadline = ulong.MaxValue,
@@ -40,7 +57,10 @@ internal static class SampleMessages
         };
         yield return new ChangeCopyRequest(Entry, Version, Table, IsTemporary: true);
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Holder = uint.MaxValue };
-        yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01" };
+        yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false)
+        {
+            Trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
+        };
         yield return new LeaseRequest(Table);
         yield return new DropRequest(ulong.MaxValue, Number: 7, uint.MaxValue);
         yield return new RecallRequest(Number: 7, Table, Identity);
@@ -81,13 +101,35 @@ internal static class SampleMessages
     {
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: true);
         yield return new ReadRequest(default, 0, false, false, false);
-        yield return new WriteRequest(Bytes("key"), Remove: true, Version, Remaining, Bytes("value"), WriteAck.All, Table, SkipsPrimary: true);
-        yield return new WriteRequest(new byte[EntryKey.MaximumBytes], false, Version, RemainingTime.Unlimited, new byte[70_000], WriteAck.Primary, 1, false);
+        yield return new WriteRequest(
+            Bytes("key"),
+            Remove: true,
+            Version,
+            Remaining,
+            Bytes("value"),
+            WriteAck.All,
+            Table,
+            SkipsPrimary: true
+        );
+        yield return new WriteRequest(
+            new byte[EntryKey.MaximumBytes],
+            false,
+            Version,
+            RemainingTime.Unlimited,
+            new byte[70_000],
+            WriteAck.Primary,
+            1,
+            false
+        );
         yield return new ReplicateRequest(Entry, Table, IsTemporary: true);
         yield return new TouchRequest([new Renewal(Bytes("a"), Version, 12), new Renewal(Bytes("b"), default, 0)]);
         yield return new TouchRequest([]);
         yield return new ProbeRequest(Identity, [Member]);
-        yield return new IndirectProbeRequest(Identity, Address, [Member, Member with { State = MemberState.Left, Zone = "", Accuser = default }]);
+        yield return new IndirectProbeRequest(
+            Identity,
+            Address,
+            [Member, Member with { State = MemberState.Left, Zone = "", Accuser = default }]
+        );
         yield return new GossipRequest([.. Enumerable.Repeat(Member, 64)]);
         yield return new ExchangeRequest([Member]);
         yield return new SlotInventoryRequest(Table);
@@ -114,7 +156,12 @@ internal static class SampleMessages
         yield return new IndirectProbeReply(Reached: true, Refused: true, [Member]);
         yield return new ExchangeReply([Member, Member]);
         yield return new SlotInventoryReply(Table, Slots(), [new DepartedMember(Identity, 5_000)], IsWhole: true, TimeSpan.FromHours(1));
-        yield return new TransferReply([Entry, Entry with { Value = default, Flags = EntryFlags.Tombstone }], 99, IsEnd: true, Lookups: 1L << 40);
+        yield return new TransferReply(
+            [Entry, Entry with { Value = default, Flags = EntryFlags.Tombstone }],
+            99,
+            IsEnd: true,
+            Lookups: 1L << 40
+        );
         yield return new CompareReply(IsOwner: true, [0, 1, 70_000]);
         yield return new DigestReply(IsSameTable: true, Slots());
     }

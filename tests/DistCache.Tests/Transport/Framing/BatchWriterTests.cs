@@ -46,7 +46,10 @@ internal sealed class BatchWriterTests
         await writer.RunAsync(sent.SendAsync).WaitAsync(TestNode.Patience);
 
         Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Id), Is.EqualTo(Enumerable.Range(1, 102)));
-        Assert.That(sent.All.Where(batch => batch.Length > TransportLimits.BatchBytes).Select(batch => batch.Length), Has.Exactly(1).InRange(60_000, 61_000));
+        Assert.That(
+            sent.All.Where(batch => batch.Length > TransportLimits.BatchBytes).Select(batch => batch.Length),
+            Has.Exactly(1).InRange(60_000, 61_000)
+        );
         Assert.That(sent.All, Has.Count.EqualTo(6));
     }
 
@@ -65,7 +68,11 @@ internal sealed class BatchWriterTests
         writer.Close(finishLong: true);
         await running.WaitAsync(TestNode.Patience);
 
-        Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Id), Is.EqualTo(new uint[] { 1, 1, 3, 2, 2, 1, 2, 1, 1, 2, 2 }), "what stands around a value is a chunk of its own");
+        Assert.That(
+            sent.Heads().SelectMany(heads => heads).Select(head => head.Id),
+            Is.EqualTo(new uint[] { 1, 1, 3, 2, 2, 1, 2, 1, 1, 2, 2 }),
+            "what stands around a value is a chunk of its own"
+        );
     }
 
     [Test]
@@ -81,7 +88,10 @@ internal sealed class BatchWriterTests
         writer.Close(finishLong: true);
         await running.WaitAsync(TestNode.Patience);
 
-        Assert.That(sent.Heads().SelectMany(heads => heads).Select(head => head.Kind), Is.EqualTo(new[] { MessageKind.Chunk, MessageKind.Chunk, MessageKind.Abandon }));
+        Assert.That(
+            sent.Heads().SelectMany(heads => heads).Select(head => head.Kind),
+            Is.EqualTo(new[] { MessageKind.Chunk, MessageKind.Chunk, MessageKind.Abandon })
+        );
         Assert.That(writer.IsFull, Is.False);
     }
 
@@ -96,7 +106,10 @@ internal sealed class BatchWriterTests
         new Random(1).NextBytes(value);
         writer.Append(1, Write(value));
         writer.Append(2, new ReadReply(ReadOutcome.Hit, SlotRole.Primary, 3, default, RemainingTime.Unlimited, value));
-        writer.Append(3, new ReplicateRequest(new EntryRecord("key"u8.ToArray(), default, RemainingTime.Unlimited, EntryFlags.None, value), 7, false));
+        writer.Append(
+            3,
+            new ReplicateRequest(new EntryRecord("key"u8.ToArray(), default, RemainingTime.Unlimited, EntryFlags.None, value), 7, false)
+        );
         writer.Close(finishLong: true);
         var sent = new SentBatches();
         await writer.RunAsync(sent.SendAsync).WaitAsync(TestNode.Patience);
@@ -190,7 +203,10 @@ internal sealed class BatchWriterTests
     private static WriteRequest Write(byte[] value) => new(default, false, default, default, value, WriteAck.All, 0, false);
 
     private static ReadReply LongReply(IDisposable loan) =>
-        new(ReadOutcome.Hit, SlotRole.Primary, 0, default, RemainingTime.Unlimited, new byte[(3 * PeerLimits.SentChunkBytes) - 100]) { Loan = loan };
+        new(ReadOutcome.Hit, SlotRole.Primary, 0, default, RemainingTime.Unlimited, new byte[(3 * PeerLimits.SentChunkBytes) - 100])
+        {
+            Loan = loan,
+        };
 
     private static object Read(byte[] message)
     {

@@ -87,8 +87,19 @@ internal sealed class BulkThrottleTests
         var writer = new BatchWriter(PeerChannel.Bulk, new HybridClock(_time), PeerFeatures.Batches, _pace);
         var batches = new SentBatches();
         NoteSmall();
-        writer.Append(1, new WriteRequest(
-            new byte[] { 1 }, false, default, RemainingTime.Unlimited, new byte[4 * TransportLimits.BusyChunkBytes], WriteAck.All, 0, false));
+        writer.Append(
+            1,
+            new WriteRequest(
+                new byte[] { 1 },
+                false,
+                default,
+                RemainingTime.Unlimited,
+                new byte[4 * TransportLimits.BusyChunkBytes],
+                WriteAck.All,
+                0,
+                false
+            )
+        );
         const int length = TransportLimits.BusyChunkBytes;
         var running = writer.RunAsync(batches.SendAsync);
 

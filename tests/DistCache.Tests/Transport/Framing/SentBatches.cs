@@ -63,7 +63,7 @@ internal sealed class SentBatches(bool isHeld = false)
     private static List<(MessageHead Head, byte[] Bytes)> Split(byte[] batch)
     {
         List<(MessageHead, byte[])> messages = [];
-        for (var start = 0; start < batch.Length;)
+        for (var start = 0; start < batch.Length; )
         {
             var reader = new BodyReader(batch.AsMemory(start));
             var head = reader.ReadHead();

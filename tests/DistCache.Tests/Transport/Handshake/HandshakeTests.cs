@@ -139,7 +139,12 @@ internal sealed class HandshakeTests
         var host = $"{new string('a', 64)}.invalid";
         await using var here = TestNode.Create("here");
 
-        var fault = await here.Transport.SendAsync(new PeerAddress(host, 7_600), TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
+        var fault = await here.Transport.SendAsync(
+            new PeerAddress(host, 7_600),
+            TestNode.Read("key"),
+            TestNode.Patience,
+            CancellationToken.None
+        );
 
         Assert.That(fault, Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.Unreachable));
         Assert.That(((PeerFault)fault).Reason, Does.Contain(host));
@@ -186,7 +191,7 @@ internal sealed class HandshakeTests
         var sending = here.Transport.SendAsync(address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None).AsTask();
         using (var accepted = await listener.AcceptSocketAsync())
         {
-            for (var read = 0; read < bytesRead;)
+            for (var read = 0; read < bytesRead; )
             {
                 read += await accepted.ReceiveAsync(new byte[bytesRead - read]);
             }
@@ -222,7 +227,9 @@ internal sealed class HandshakeTests
     {
         await using var here = TestNode.Create("here");
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = protocols));
+        builder
+            .WebHost.UseKestrelCore()
+            .ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = protocols));
         await using var web = builder.Build();
         web.Run(context =>
         {
@@ -251,7 +258,10 @@ internal sealed class HandshakeTests
         {
             foreach (var name in names)
             {
-                Environment.SetEnvironmentVariable(name, name.EndsWith("PORTS", StringComparison.Ordinal) ? $"{taken}" : $"http://127.0.0.1:{taken}");
+                Environment.SetEnvironmentVariable(
+                    name,
+                    name.EndsWith("PORTS", StringComparison.Ordinal) ? $"{taken}" : $"http://127.0.0.1:{taken}"
+                );
             }
 
             await using var here = TestNode.Create("here");
@@ -291,7 +301,12 @@ internal sealed class HandshakeTests
             var before = _dials;
             for (var i = 1; i <= count; i++)
             {
-                var reply = await _node.Transport.SendAsync(new PeerAddress($"127.0.0.{i}", _port), TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
+                var reply = await _node.Transport.SendAsync(
+                    new PeerAddress($"127.0.0.{i}", _port),
+                    TestNode.Read("key"),
+                    TestNode.Patience,
+                    CancellationToken.None
+                );
                 Assert.That(reply, Is.TypeOf<PeerFault>().With.Property("Kind").EqualTo(FaultKind.NotListening));
             }
 

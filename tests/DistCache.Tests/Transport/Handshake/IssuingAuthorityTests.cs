@@ -82,7 +82,10 @@ internal sealed class IssuingAuthorityTests
     {
         var member = Options(_issuing, [_issuing], _issuing);
         var other = Options(_sibling, [_sibling], _issuing);
-        File.AppendAllText(member.AuthorityPath!, File.ReadAllText(other.CertificatePath!).Split("-----END CERTIFICATE-----")[0] + "-----END CERTIFICATE-----\n");
+        File.AppendAllText(
+            member.AuthorityPath!,
+            File.ReadAllText(other.CertificatePath!).Split("-----END CERTIFICATE-----")[0] + "-----END CERTIFICATE-----\n"
+        );
 
         AssertRefused(await ConnectAsync(member, other));
     }
@@ -124,7 +127,11 @@ internal sealed class IssuingAuthorityTests
 
     private TlsOptions Options(TestAuthority signer, TestAuthority[] chain, params TestAuthority[] trusted)
     {
-        var options = new TlsOptions { CertificatePath = Write(signer.Issue(), chain), AuthorityPath = Path.Combine(_folder, $"{_files++}.pem") };
+        var options = new TlsOptions
+        {
+            CertificatePath = Write(signer.Issue(), chain),
+            AuthorityPath = Path.Combine(_folder, $"{_files++}.pem"),
+        };
         File.WriteAllLines(options.AuthorityPath, trusted.Select(static authority => authority.Certificate.ExportCertificatePem()));
         return options;
     }
@@ -136,7 +143,12 @@ internal sealed class IssuingAuthorityTests
             var path = Path.Combine(_folder, $"{_files++}.pem");
             File.WriteAllLines(
                 path,
-                [certificate.ExportCertificatePem(), certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem(), .. chain.Select(static authority => authority.Certificate.ExportCertificatePem())]);
+                [
+                    certificate.ExportCertificatePem(),
+                    certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem(),
+                    .. chain.Select(static authority => authority.Certificate.ExportCertificatePem()),
+                ]
+            );
             return path;
         }
     }

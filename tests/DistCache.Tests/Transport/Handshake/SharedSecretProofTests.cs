@@ -8,7 +8,15 @@ internal sealed class SharedSecretProofTests
     [Test]
     public void Proof_DependsOnEverythingThatNamesTheConnection()
     {
-        var dialler = new Hello(TransportLimits.ProtocolVersion, "test", SampleMessages.Identity, new byte[Hello.NonceBytes], 1, PeerChannel.Data, HasSecret: true);
+        var dialler = new Hello(
+            TransportLimits.ProtocolVersion,
+            "test",
+            SampleMessages.Identity,
+            new byte[Hello.NonceBytes],
+            1,
+            PeerChannel.Data,
+            HasSecret: true
+        );
         var listener = dialler with { Nonce = new byte[] { 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16 } };
         var otherName = new NodeIdentity(NodeName.Parse("other"), dialler.Identity.Incarnation);
         var otherLife = dialler.Identity with { Incarnation = 5 };

@@ -58,7 +58,11 @@ internal sealed class TestAuthority : IDisposable
         }
 
         using var signed = request.Create(
-            Certificate, DateTimeOffset.UtcNow.AddDays(from), DateTimeOffset.UtcNow.AddDays(to), RandomNumberGenerator.GetBytes(8));
+            Certificate,
+            DateTimeOffset.UtcNow.AddDays(from),
+            DateTimeOffset.UtcNow.AddDays(to),
+            RandomNumberGenerator.GetBytes(8)
+        );
         using var certificate = signed.CopyWithPrivateKey(key);
         return X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pfx), null, X509KeyStorageFlags.Exportable);
     }

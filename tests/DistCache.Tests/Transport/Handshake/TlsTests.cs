@@ -72,7 +72,11 @@ internal sealed class TlsTests
         var fault = await here.SendAsync(there, TestNode.Read("key"));
 
         AssertRefused(fault, "its log says why");
-        Assert.That(() => Logged("As a client, its certificate \"CN=127.0.0.1\" is not accepted"), Is.True.After(Patience.Milliseconds, 10), Lines());
+        Assert.That(
+            () => Logged("As a client, its certificate \"CN=127.0.0.1\" is not accepted"),
+            Is.True.After(Patience.Milliseconds, 10),
+            Lines()
+        );
         Assert.That(metrics["distcache.wire.connections.refused/tls"], Is.EqualTo(1));
     }
 
@@ -118,7 +122,12 @@ internal sealed class TlsTests
     [TestCase(null, "127.0.0.1", true, null)]
     [TestCase("cache.internal", "cache.internal", true, null)]
     [TestCase("cache.internal", "127.0.0.1", false, "not for \"cache.internal\" (Cluster.Tls.PeerName)")]
-    public async Task Listener_IsExpectedUnderTheNameThatWasDialled_OrThePeerName(string? peerName, string certificateName, bool accepted, string? reason)
+    public async Task Listener_IsExpectedUnderTheNameThatWasDialled_OrThePeerName(
+        string? peerName,
+        string certificateName,
+        bool accepted,
+        string? reason
+    )
     {
         await using var there = await TestNode.StartAsync("there", tls: _authority.Options(_authority.Issue(certificateName)));
         var dials = _authority.Options();
@@ -150,7 +159,11 @@ internal sealed class TlsTests
         var reply = await here.SendAsync(there, TestNode.Read("key"));
 
         Assert.That(reply is ReadReply, Is.EqualTo(accepted), $"{reply}");
-        Assert.That(() => accepted || Logged("is not for \"cache.internal\" (Cluster.Tls.PeerName)"), Is.True.After(Patience.Milliseconds, 10), Lines());
+        Assert.That(
+            () => accepted || Logged("is not for \"cache.internal\" (Cluster.Tls.PeerName)"),
+            Is.True.After(Patience.Milliseconds, 10),
+            Lines()
+        );
     }
 
     [TestCase(TestAuthority.ServerUsage)]
@@ -173,7 +186,11 @@ internal sealed class TlsTests
 
         Assert.That(fault, Is.TypeOf<PeerFault>());
         Assert.That(((PeerFault)fault).Reason, Does.Contain("expects TLS (Cluster.Tls)"));
-        Assert.That(() => Logged("speaks plain text, where TLS is expected (Cluster.Tls)"), Is.True.After(Patience.Milliseconds, 10), Lines());
+        Assert.That(
+            () => Logged("speaks plain text, where TLS is expected (Cluster.Tls)"),
+            Is.True.After(Patience.Milliseconds, 10),
+            Lines()
+        );
     }
 
     [Test]
@@ -185,7 +202,11 @@ internal sealed class TlsTests
         var fault = await here.SendAsync(there, TestNode.Read("key"), TimeSpan.FromSeconds(4));
 
         AssertRefused(fault, "Is Cluster.Tls set there?");
-        Assert.That(() => Logged("It speaks TLS, which is not set up here (Cluster.Tls)"), Is.True.After(Patience.Milliseconds, 10), Lines());
+        Assert.That(
+            () => Logged("It speaks TLS, which is not set up here (Cluster.Tls)"),
+            Is.True.After(Patience.Milliseconds, 10),
+            Lines()
+        );
     }
 
     [Test]
@@ -209,7 +230,11 @@ internal sealed class TlsTests
         Assert.That(await CertificateOfAsync(there.Address), Is.EqualTo(second.Thumbprint));
         Assert.That(Logged(second.Thumbprint), Is.True, Lines());
         Assert.That(await early.SendAsync(there, TestNode.Read("key")), Is.TypeOf<ReadReply>());
-        Assert.That(() => there.Transport.ServedConnections, Is.EqualTo(1).After(Patience.Milliseconds, 20), "the channel of before stands");
+        Assert.That(
+            () => there.Transport.ServedConnections,
+            Is.EqualTo(1).After(Patience.Milliseconds, 20),
+            "the channel of before stands"
+        );
     }
 
     [TestCase(false)]
@@ -284,14 +309,16 @@ internal sealed class TlsTests
                 await stream.WriteAsync(unknown);
             }
 
-            while (await stream.ReadAsync(new byte[1_024]) > 0)
-            {
-            }
+            while (await stream.ReadAsync(new byte[1_024]) > 0) { }
         }
 
         await SendAsync().WaitAsync(TestNode.Patience).ContinueWith(static _ => { }, TaskScheduler.Default);
 
-        Assert.That(() => Logged("More than 65536 bytes before a handshake was complete"), Is.True.After(Patience.Milliseconds, 10), Lines());
+        Assert.That(
+            () => Logged("More than 65536 bytes before a handshake was complete"),
+            Is.True.After(Patience.Milliseconds, 10),
+            Lines()
+        );
         Assert.That(() => there.Transport.ServedConnections, Is.Zero.After(Patience.Milliseconds, 10));
     }
 
@@ -321,13 +348,15 @@ internal sealed class TlsTests
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(address.Host, address.Port);
         var stream = new SslStream(new NetworkStream(socket, ownsSocket: true));
-        await stream.AuthenticateAsClientAsync(new SslClientAuthenticationOptions
-        {
-            TargetHost = address.Host,
-            ApplicationProtocols = [SslApplicationProtocol.Http2],
-            RemoteCertificateValidationCallback = (_, _, _, _) => true,
-            ClientCertificates = certificate is null ? null : [certificate],
-        });
+        await stream.AuthenticateAsClientAsync(
+            new SslClientAuthenticationOptions
+            {
+                TargetHost = address.Host,
+                ApplicationProtocols = [SslApplicationProtocol.Http2],
+                RemoteCertificateValidationCallback = (_, _, _, _) => true,
+                ClientCertificates = certificate is null ? null : [certificate],
+            }
+        );
         return stream;
     }
 

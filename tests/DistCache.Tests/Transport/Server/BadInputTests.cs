@@ -40,12 +40,36 @@ internal sealed class BadInputTests
         static byte[] Announce(int length) => [0, (byte)(length >> 24), (byte)(length >> 16), (byte)(length >> 8), (byte)length];
         var otherProtocol = RawStream.Hello() with { Protocol = 99 };
         var tooFarAhead = (ulong)DateTimeOffset.UtcNow.AddHours(25).ToUnixTimeMilliseconds() << 16;
-        yield return Case("another cluster", RawStream.Frame(RawStream.Hello("other")), GrpcStatus.FailedPrecondition, "cluster", "\"other\".*\"test\"");
+        yield return Case(
+            "another cluster",
+            RawStream.Frame(RawStream.Hello("other")),
+            GrpcStatus.FailedPrecondition,
+            "cluster",
+            "\"other\".*\"test\""
+        );
         yield return Case("another protocol", RawStream.Frame(otherProtocol), GrpcStatus.FailedPrecondition, "protocol", "99.*1");
         yield return Case("an older protocol with fewer fields", OlderHello(), GrpcStatus.FailedPrecondition, "protocol", "version 0.*1");
-        yield return Case("a node name of 256 bytes", HelloOf(NodeName.MaximumBytes + 1), GrpcStatus.InvalidArgument, "malformed", "256 bytes.*255");
-        yield return Case("a clock far ahead", RawStream.Frame(RawStream.Hello(clock: tooFarAhead)), GrpcStatus.FailedPrecondition, "clock", "24 hours");
-        yield return Case("a secret", RawStream.Frame(RawStream.Hello(hasSecret: true)), GrpcStatus.Unauthenticated, "secret", "SharedSecret");
+        yield return Case(
+            "a node name of 256 bytes",
+            HelloOf(NodeName.MaximumBytes + 1),
+            GrpcStatus.InvalidArgument,
+            "malformed",
+            "256 bytes.*255"
+        );
+        yield return Case(
+            "a clock far ahead",
+            RawStream.Frame(RawStream.Hello(clock: tooFarAhead)),
+            GrpcStatus.FailedPrecondition,
+            "clock",
+            "24 hours"
+        );
+        yield return Case(
+            "a secret",
+            RawStream.Frame(RawStream.Hello(hasSecret: true)),
+            GrpcStatus.Unauthenticated,
+            "secret",
+            "SharedSecret"
+        );
         yield return Case("not MessagePack", RawStream.Frame(0xC1, 0xFF, 0x00), GrpcStatus.InvalidArgument, "malformed", "code 193");
         yield return Case("nothing", RawStream.Frame(), GrpcStatus.InvalidArgument, "malformed", "ends before");
         yield return Case("a request", RawStream.Frame(1, TestNode.Read("key")), GrpcStatus.InvalidArgument, "malformed", "kind 16");
@@ -103,7 +127,11 @@ internal sealed class BadInputTests
             channel.EndRequest();
 
             // After the greeting no byte at all is a plain end: only the cuts after it are counted.
-            Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(length == 0 ? GrpcStatus.Ok : GrpcStatus.InvalidArgument), $"{length} bytes");
+            Assert.That(
+                (await channel.ReadStatusAsync()).Status,
+                Is.EqualTo(length == 0 ? GrpcStatus.Ok : GrpcStatus.InvalidArgument),
+                $"{length} bytes"
+            );
             Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo(length), $"{length} bytes");
         }
     }
@@ -216,7 +244,10 @@ internal sealed class BadInputTests
         }
 
         // Whether the client has noticed the end before the write, and disposed of the stream, is a race of its own.
-        Assert.That(GoOnAsync, Throws.InstanceOf<IOException>().Or.InstanceOf<HttpRequestException>().Or.InstanceOf<ObjectDisposedException>());
+        Assert.That(
+            GoOnAsync,
+            Throws.InstanceOf<IOException>().Or.InstanceOf<HttpRequestException>().Or.InstanceOf<ObjectDisposedException>()
+        );
 
         Assert.That(() => _metrics["distcache.wire.connections.refused/unproved"], Is.EqualTo(1).After(Patience.Milliseconds, 10));
     }
@@ -241,7 +272,10 @@ internal sealed class BadInputTests
             await using var late = TestNode.Create("late");
             Assert.That(await late.SendAsync(node, TestNode.Read("key")), Is.TypeOf<ReadReply>());
             Assert.That(isBroken, Is.False, "one that is known does not count");
-            Assert.That(() => node.Transport.ServedConnections, Is.InRange(3, TransportLimits.UnauthenticatedConnections + 2).After(Patience.Milliseconds, 10));
+            Assert.That(
+                () => node.Transport.ServedConnections,
+                Is.InRange(3, TransportLimits.UnauthenticatedConnections + 2).After(Patience.Milliseconds, 10)
+            );
         }
         finally
         {
@@ -264,28 +298,49 @@ internal sealed class BadInputTests
         using var stop = new CancellationTokenSource();
         using var flood = new Flood(node.Address);
         await flood.RunAsync(TransportLimits.Connections + TransportLimits.UnauthenticatedConnections, CancellationToken.None);
-        Assert.That(() => flood.Standing, Is.EqualTo(TransportLimits.UnauthenticatedConnections - 1).After(Patience.Milliseconds, 10), "with the slow one as many strangers as there may be");
+        Assert.That(
+            () => flood.Standing,
+            Is.EqualTo(TransportLimits.UnauthenticatedConnections - 1).After(Patience.Milliseconds, 10),
+            "with the slow one as many strangers as there may be"
+        );
         var before = flood.Count;
         var going = flood.RunAsync(100_000, stop.Token);
-        node.OnRequest = (_, request, _) => ValueTask.FromResult<PeerReply>(request.Channel switch
-        {
-            PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true),
-            PeerChannel.Data => TestNode.Echo(request),
-            _ => new TransferReply([], 5, IsEnd: true, Lookups: 0),
-        });
+        node.OnRequest = (_, request, _) =>
+            ValueTask.FromResult<PeerReply>(
+                request.Channel switch
+                {
+                    PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true),
+                    PeerChannel.Data => TestNode.Echo(request),
+                    _ => new TransferReply([], 5, IsEnd: true, Lookups: 0),
+                }
+            );
 
-        foreach (var request in new PeerRequest[] { new SlotInventoryRequest(7), TestNode.Read("key"), new TransferRequest(new SlotSet(), 0, 100) })
+        foreach (
+            var request in new PeerRequest[]
+            {
+                new SlotInventoryRequest(7),
+                TestNode.Read("key"),
+                new TransferRequest(new SlotSet(), 0, 100),
+            }
+        )
         {
             var reply = await member.SendAsync(node, request, TransportLimits.HandshakeTimeout);
             Assert.That(reply, Is.Not.TypeOf<PeerFault>(), $"{(reply as PeerFault)?.Reason}");
         }
 
         await slow.WriteAsync(RawStream.Frame(RawStream.Hello()));
-        Assert.That(ControlCodec.ReadHello(await slow.ReadAsync()).Identity, Is.EqualTo(node.Identity), "the oldest of all, from another address, may stay");
+        Assert.That(
+            ControlCodec.ReadHello(await slow.ReadAsync()).Identity,
+            Is.EqualTo(node.Identity),
+            "the oldest of all, from another address, may stay"
+        );
         await stop.CancelAsync();
         await going;
         TestContext.Out.WriteLine($"{flood.Count - before} strangers came while it dialled");
-        Assert.That(() => node.Transport.ServedConnections, Is.LessThanOrEqualTo(TransportLimits.UnauthenticatedConnections + 4).After(Patience.Milliseconds, 10));
+        Assert.That(
+            () => node.Transport.ServedConnections,
+            Is.LessThanOrEqualTo(TransportLimits.UnauthenticatedConnections + 4).After(Patience.Milliseconds, 10)
+        );
     }
 
     [Test]
@@ -322,7 +377,14 @@ internal sealed class BadInputTests
     {
         using var channel = await GreetAsync(kind);
         var length = limit + 1;
-        var writing = channel.WriteAsync([0, (byte)(length >> 24), (byte)(length >> 16), (byte)(length >> 8), (byte)length, .. new byte[length]]);
+        var writing = channel.WriteAsync([
+            0,
+            (byte)(length >> 24),
+            (byte)(length >> 16),
+            (byte)(length >> 8),
+            (byte)length,
+            .. new byte[length],
+        ]);
 
         Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.ResourceExhausted));
         await Task.WhenAny(writing);
@@ -338,19 +400,35 @@ internal sealed class BadInputTests
     [TestCase(true, "bad good", 0, GrpcStatus.InvalidArgument)]
     public async Task Batch_WithSomethingWrong_EndsTheChannelThere(bool isAnnounced, string messages, int answers, object status)
     {
-        var hello = new DistCache.Transport.Hello(TransportLimits.ProtocolVersion, "test", SampleMessages.Identity, new byte[Hello.NonceBytes], 1, PeerChannel.Data, HasSecret: false)
+        var hello = new DistCache.Transport.Hello(
+            TransportLimits.ProtocolVersion,
+            "test",
+            SampleMessages.Identity,
+            new byte[Hello.NonceBytes],
+            1,
+            PeerChannel.Data,
+            HasSecret: false
+        )
         {
             Features = isAnnounced ? DistCache.Protocol.PeerFeatures.Batches : DistCache.Protocol.PeerFeatures.None,
         };
         using var channel = new RawStream(_node.Address, RawStream.Frame(DistCache.Transport.ControlCodec.Write(hello)));
         await channel.ReadAsync();
         var good = MessageFuzzer.Encode(TestNode.Read("key"));
-        await channel.WriteAsync(RawStream.Frame([.. messages.Split(' ').SelectMany(message => message switch
-        {
-            "good" => good,
-            "half" => good[..^5],
-            _ => [0x93, 0x10, 0x01, 0x01],
-        })]));
+        await channel.WriteAsync(
+            RawStream.Frame([
+                .. messages
+                    .Split(' ')
+                    .SelectMany(message =>
+                        message switch
+                        {
+                            "good" => good,
+                            "half" => good[..^5],
+                            _ => [0x93, 0x10, 0x01, 0x01],
+                        }
+                    ),
+            ])
+        );
         channel.EndRequest();
 
         var answered = 0;
@@ -416,7 +494,10 @@ internal sealed class BadInputTests
     public async Task Chunks_OfMoreThanAChannelBears_EndTheChannel()
     {
         using var channel = await GreetAsync(PeerChannel.Bulk);
-        await channel.WriteAsync([.. Chunk(1, TransportLimits.MaximumMessageBytes, 0, 1), .. Chunk(2, TransportLimits.MaximumMessageBytes, 0, 1)]);
+        await channel.WriteAsync([
+            .. Chunk(1, TransportLimits.MaximumMessageBytes, 0, 1),
+            .. Chunk(2, TransportLimits.MaximumMessageBytes, 0, 1),
+        ]);
 
         Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.ResourceExhausted));
     }
@@ -448,7 +529,9 @@ internal sealed class BadInputTests
         new Random(7).NextBytes(random);
         yield return new TestCaseData(random).SetArgDisplayNames("random bytes");
         yield return new TestCaseData("GET / HTTP/1.1\r\nHost: x\r\n\r\n"u8.ToArray()).SetArgDisplayNames("HTTP/1.1");
-        yield return new TestCaseData("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray().Concat(random).ToArray()).SetArgDisplayNames("bad frames");
+        yield return new TestCaseData("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray().Concat(random).ToArray()).SetArgDisplayNames(
+            "bad frames"
+        );
     }
 
     [TestCaseSource(nameof(NotHttp2))]
@@ -483,9 +566,7 @@ internal sealed class BadInputTests
         var buffer = new byte[1_024];
         try
         {
-            while (await socket.ReceiveAsync(buffer, patience.Token) > 0)
-            {
-            }
+            while (await socket.ReceiveAsync(buffer, patience.Token) > 0) { }
         }
         catch (SocketException)
         {
@@ -494,53 +575,57 @@ internal sealed class BadInputTests
     }
 
     /// <summary>[protocol, cluster], and nothing of what was added since.</summary>
-    private static byte[] OlderHello() => RawStream.Frame(buffer =>
-    {
-        var writer = new MessagePackWriter(buffer);
-        new MessageHead(MessageKind.Hello, 0, 1, 2).Write(writer);
-        writer.Write(0UL);
-        writer.WriteString("test");
-    });
+    private static byte[] OlderHello() =>
+        RawStream.Frame(buffer =>
+        {
+            var writer = new MessagePackWriter(buffer);
+            new MessageHead(MessageKind.Hello, 0, 1, 2).Write(writer);
+            writer.Write(0UL);
+            writer.WriteString("test");
+        });
 
     /// <summary>A <see cref="NodeName"/> that is too long cannot be built: these are the fields one by one.</summary>
-    private static byte[] HelloOf(int nameBytes) => RawStream.Frame(buffer =>
-    {
-        var hello = RawStream.Hello();
-        var writer = new MessagePackWriter(buffer);
-        new MessageHead(MessageKind.Hello, 0, hello.Clock, 7).Write(writer);
-        writer.Write((ulong)hello.Protocol);
-        writer.WriteString(hello.Cluster);
-        writer.WriteString(new string('n', nameBytes));
-        writer.Write(hello.Identity.Incarnation);
-        writer.WriteBinary(hello.Nonce.Span);
-        writer.Write((ulong)hello.Lane);
-        writer.Write(hello.HasSecret);
-    });
+    private static byte[] HelloOf(int nameBytes) =>
+        RawStream.Frame(buffer =>
+        {
+            var hello = RawStream.Hello();
+            var writer = new MessagePackWriter(buffer);
+            new MessageHead(MessageKind.Hello, 0, hello.Clock, 7).Write(writer);
+            writer.Write((ulong)hello.Protocol);
+            writer.WriteString(hello.Cluster);
+            writer.WriteString(new string('n', nameBytes));
+            writer.Write(hello.Identity.Incarnation);
+            writer.WriteBinary(hello.Nonce.Span);
+            writer.Write((ulong)hello.Lane);
+            writer.Write(hello.HasSecret);
+        });
 
-    private static byte[] GossipOf(int nameBytes) => RawStream.Frame(buffer =>
-    {
-        var member = SampleMessages.Member;
-        var writer = new MessagePackWriter(buffer);
-        new MessageHead(MessageKind.Gossip, 1, 1, 1).Write(writer);
-        writer.WriteArrayHeader(1);
-        writer.WriteArrayHeader(8);
-        writer.WriteArrayHeader(2);
-        writer.WriteString(new string('n', nameBytes));
-        writer.Write(member.Identity.Incarnation);
-        writer.Write((ulong)member.Refutation);
-        writer.Write((ulong)member.State);
-        ElementCodec.Write(writer, member.Address);
-        writer.WriteString(member.Zone);
-        writer.Write((long)member.ReplicaCount);
-        writer.WriteString(member.Accuser.ToString());
-        writer.Write((long)member.UnsettledMilliseconds);
-    });
+    private static byte[] GossipOf(int nameBytes) =>
+        RawStream.Frame(buffer =>
+        {
+            var member = SampleMessages.Member;
+            var writer = new MessagePackWriter(buffer);
+            new MessageHead(MessageKind.Gossip, 1, 1, 1).Write(writer);
+            writer.WriteArrayHeader(1);
+            writer.WriteArrayHeader(8);
+            writer.WriteArrayHeader(2);
+            writer.WriteString(new string('n', nameBytes));
+            writer.Write(member.Identity.Incarnation);
+            writer.Write((ulong)member.Refutation);
+            writer.Write((ulong)member.State);
+            ElementCodec.Write(writer, member.Address);
+            writer.WriteString(member.Zone);
+            writer.Write((long)member.ReplicaCount);
+            writer.WriteString(member.Accuser.ToString());
+            writer.Write((long)member.UnsettledMilliseconds);
+        });
 
-    private static byte[] Chunk(uint id, int whole, int offset, int length) => RawStream.Frame(buffer =>
-    {
-        ControlCodec.WriteChunkHead(new MessagePackWriter(buffer), id, 1, whole, offset, length);
-        buffer.Append(new byte[length]);
-    });
+    private static byte[] Chunk(uint id, int whole, int offset, int length) =>
+        RawStream.Frame(buffer =>
+        {
+            ControlCodec.WriteChunkHead(new MessagePackWriter(buffer), id, 1, whole, offset, length);
+            buffer.Append(new byte[length]);
+        });
 
     private static PeerReply? DecodeReply(byte[]? message, out MessageHead head)
     {

@@ -39,7 +39,15 @@ internal sealed class HealthCheckTests
     {
         using var seed = new TcpListener(IPAddress.Loopback, 0);
         seed.Start();
-        var options = new DistCacheOptions { Cluster = { Listen = "127.0.0.1:0", Seeds = { $"{seed.LocalEndpoint}" }, JoinTimeout = TestNode.Patience } };
+        var options = new DistCacheOptions
+        {
+            Cluster =
+            {
+                Listen = "127.0.0.1:0",
+                Seeds = { $"{seed.LocalEndpoint}" },
+                JoinTimeout = TestNode.Patience,
+            },
+        };
         await using var node = new Node(Options.Create(options), TimeProvider.System, TimeProvider.System);
         var starting = node.StartAsync(CancellationToken.None);
         using (await seed.AcceptSocketAsync().WaitAsync(TestNode.Patience))
@@ -85,7 +93,10 @@ internal sealed class HealthCheckTests
     {
         var name = System.Text.Encoding.UTF8.GetBytes(service);
         var call = new RawStream(
-            address ?? _node.Address, RawStream.Frame(service.Length == 0 ? [] : [0x0A, (byte)name.Length, .. name]), GrpcProtocol.HealthCheckPath);
+            address ?? _node.Address,
+            RawStream.Frame(service.Length == 0 ? [] : [0x0A, (byte)name.Length, .. name]),
+            GrpcProtocol.HealthCheckPath
+        );
         call.EndRequest();
         return call;
     }

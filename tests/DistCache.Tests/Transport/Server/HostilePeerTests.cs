@@ -17,12 +17,21 @@ internal sealed class HostilePeerTests
         yield return Case("a malformed reply", RawStream.Frame(0x94, 0x11, 0x01, 0x01, 0xC1), FaultKind.Refused);
         yield return Case("not MessagePack", RawStream.Frame(0xC1), FaultKind.Refused);
         yield return Case("too long", [0, 0x7F, 0xFF, 0xFF, 0xFF], FaultKind.Refused);
-        yield return Case("a clock far ahead", RawStream.Frame(0x93, 0x17, 0x01, 0xCF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF), FaultKind.Refused);
-        yield return Case("a batch that was not announced", RawStream.Frame([.. Reply(1_000, Ack.Instance)[5..], .. Reply(1, TestNode.Hit(default))[5..]]), FaultKind.Refused);
+        yield return Case(
+            "a clock far ahead",
+            RawStream.Frame(0x93, 0x17, 0x01, 0xCF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF),
+            FaultKind.Refused
+        );
+        yield return Case(
+            "a batch that was not announced",
+            RawStream.Frame([.. Reply(1_000, Ack.Instance)[5..], .. Reply(1, TestNode.Hit(default))[5..]]),
+            FaultKind.Refused
+        );
         yield return Case("the end", [], FaultKind.Unreachable);
         yield return Case("half a message", [0, 0, 0, 0, 9, 1], FaultKind.Unreachable);
 
-        static TestCaseData Case(string name, byte[] reply, FaultKind expected) => new TestCaseData(reply, expected).SetArgDisplayNames(name);
+        static TestCaseData Case(string name, byte[] reply, FaultKind expected) =>
+            new TestCaseData(reply, expected).SetArgDisplayNames(name);
     }
 
     [TestCaseSource(nameof(BadReplies))]
@@ -44,8 +53,14 @@ internal sealed class HostilePeerTests
     {
         await using var here = TestNode.Create("here");
         await using var peer = await HostilePeer.StartAsync(
-            id => [.. Reply(id + 1_000, Ack.Instance), .. RawStream.Frame(0x93, 0xCD, 0xFF, 0xFF, 0x01, 0x01), .. Reply(id, TestNode.Hit(default))],
-            endsAfterwards: false);
+            id =>
+                [
+                    .. Reply(id + 1_000, Ack.Instance),
+                    .. RawStream.Frame(0x93, 0xCD, 0xFF, 0xFF, 0x01, 0x01),
+                    .. Reply(id, TestNode.Hit(default)),
+                ],
+            endsAfterwards: false
+        );
 
         var reply = await here.Transport.SendAsync(peer.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
 
@@ -88,7 +103,8 @@ internal sealed class HostilePeerTests
                     await otherStands.Task;
                     throw new IOException("doomed");
                 }
-            });
+            }
+        );
         var read = here.Transport.SendAsync(peer.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None).AsTask();
         await dialled.Task.WaitAsync(TestNode.Patience);
 
@@ -107,7 +123,10 @@ internal sealed class HostilePeerTests
     {
         const int ValueBufferPool = 16 << 20;
         var time = new ManualTime();
-        var (first, gate) = (new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+        var (first, gate) = (
+            new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
+            new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+        );
         var abandoned = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var chunks = 0;
         await using var here = TestNode.Create("here", time: time);
@@ -120,9 +139,19 @@ internal sealed class HostilePeerTests
                 _ = kind == MessageKind.Abandon && abandoned.TrySetResult();
                 first.TrySetResult();
                 return gate.Task;
-            });
+            }
+        );
         using var caller = new CancellationTokenSource();
-        var write = new WriteRequest("key"u8.ToArray(), false, default, RemainingTime.Unlimited, new byte[ValueBufferPool], WriteAck.All, 0, false);
+        var write = new WriteRequest(
+            "key"u8.ToArray(),
+            false,
+            default,
+            RemainingTime.Unlimited,
+            new byte[ValueBufferPool],
+            WriteAck.All,
+            0,
+            false
+        );
         var sending = here.Transport.SendAsync(peer.Address, write, TimeSpan.FromSeconds(1), caller.Token).AsTask();
         await first.Task.WaitAsync(TestNode.Patience);
 
@@ -164,7 +193,8 @@ internal sealed class HostilePeerTests
                 return Reply(id, TestNode.Hit(default));
             },
             endsAfterwards: false,
-            prove: (Func<byte[], byte[]>)prove);
+            prove: (Func<byte[], byte[]>)prove
+        );
 
         var fault = await here.Transport.SendAsync(peer.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
 
@@ -185,7 +215,8 @@ internal sealed class HostilePeerTests
             {
                 using var back = new RawStream(here.Address, RawStream.Frame(hello));
                 end = await back.ReadStatusAsync();
-            });
+            }
+        );
 
         var reply = await here.Transport.SendAsync(peer.Address, TestNode.Read("key"), TestNode.Patience, CancellationToken.None);
 
@@ -208,7 +239,11 @@ internal sealed class HostilePeerTests
         }
 
         // Each dial has a timer, and its channel until it is broken: without one nothing is left that could wake.
-        Assert.That(() => time.ActiveTimers == 0 || peer.Greetings > MostGreetings, Is.True.After(Patience.Milliseconds, 10), "it does not come to rest");
+        Assert.That(
+            () => time.ActiveTimers == 0 || peer.Greetings > MostGreetings,
+            Is.True.After(Patience.Milliseconds, 10),
+            "it does not come to rest"
+        );
         Assert.That(peer.Greetings, Is.LessThanOrEqualTo(MostGreetings));
     }
 
@@ -218,7 +253,11 @@ internal sealed class HostilePeerTests
         TestContext.Out.WriteLine($"seed {seed}");
         var random = new Random(seed);
         await using var node = await TestNode.StartAsync("node");
-        var samples = SampleMessages.ReleasedRequests().Select((request, i) => RawStream.Frame((uint)i, request)).Where(frame => frame.Length < 3_000).ToArray();
+        var samples = SampleMessages
+            .ReleasedRequests()
+            .Select((request, i) => RawStream.Frame((uint)i, request))
+            .Where(frame => frame.Length < 3_000)
+            .ToArray();
         for (var i = 0; i < 60; i++)
         {
             using var channel = new RawStream(node.Address, RawStream.Frame(RawStream.Hello(channel: (PeerChannel)random.Next(3))));
@@ -232,7 +271,11 @@ internal sealed class HostilePeerTests
             await channel.WriteAsync(bytes[..random.Next(1, bytes.Length)]);
             channel.EndRequest();
             var (status, message) = await channel.ReadStatusAsync();
-            Assert.That(status, Is.AnyOf(GrpcStatus.Ok, GrpcStatus.InvalidArgument, GrpcStatus.ResourceExhausted, GrpcStatus.FailedPrecondition), message);
+            Assert.That(
+                status,
+                Is.AnyOf(GrpcStatus.Ok, GrpcStatus.InvalidArgument, GrpcStatus.ResourceExhausted, GrpcStatus.FailedPrecondition),
+                message
+            );
         }
 
         await using var friend = TestNode.Create("friend");
@@ -251,10 +294,18 @@ internal sealed class HostilePeerTests
         public PeerAddress Address => new("127.0.0.1", new Uri(web.Urls.Single()).Port);
 
         public static async Task<HostilePeer> StartAsync(
-            Func<uint, byte[]> reply, bool endsAfterwards, bool reflects = false, bool leavesAtOnce = false, Func<Hello, Task>? onHello = null, Func<byte[], byte[]>? prove = null, Func<MessageKind, Task>? onMessage = null)
+            Func<uint, byte[]> reply,
+            bool endsAfterwards,
+            bool reflects = false,
+            bool leavesAtOnce = false,
+            Func<Hello, Task>? onHello = null,
+            Func<byte[], byte[]>? prove = null,
+            Func<MessageKind, Task>? onMessage = null
+        )
         {
             var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-            builder.WebHost.UseKestrelCore()
+            builder
+                .WebHost.UseKestrelCore()
                 .ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = HttpProtocols.Http2));
             var web = builder.Build();
             var peer = new HostilePeer(web);
@@ -265,12 +316,16 @@ internal sealed class HostilePeerTests
                 await (onHello?.Invoke(hello) ?? Task.CompletedTask);
                 var nonce = reflects ? hello.Nonce : new byte[Hello.NonceBytes];
                 http.Response.ContentType = GrpcProtocol.ContentType;
-                await http.Response.Body.WriteAsync(RawStream.Frame(RawStream.Hello(channel: hello.Lane, hasSecret: prove is not null) with { Nonce = nonce }));
+                await http.Response.Body.WriteAsync(
+                    RawStream.Frame(RawStream.Hello(channel: hello.Lane, hasSecret: prove is not null) with { Nonce = nonce })
+                );
                 Interlocked.Increment(ref peer._greetings);
                 if (prove is not null)
                 {
                     var proof = ControlCodec.ReadProof((await reader.ReadAsync(http.RequestAborted))!.Value).ToArray();
-                    await http.Response.Body.WriteAsync(RawStream.Frame(buffer => ControlCodec.WriteProof(new MessagePackWriter(buffer), 1, prove(proof))));
+                    await http.Response.Body.WriteAsync(
+                        RawStream.Frame(buffer => ControlCodec.WriteProof(new MessagePackWriter(buffer), 1, prove(proof)))
+                    );
                 }
 
                 while (!leavesAtOnce && await reader.ReadAsync(http.RequestAborted) is { } request)

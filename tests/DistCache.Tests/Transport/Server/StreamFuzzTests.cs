@@ -52,11 +52,17 @@ internal sealed class StreamFuzzTests
     [Test]
     public async Task Messages_ThatAreSpoiled_EndTheirChannelOnly()
     {
-        var counts = await Task.WhenAll(Enumerable.Range(0, Attackers).Select(i => Task.Run(() => AttackAsync(_seed + i, MessageFuzzer.Inputs(15_000) / Attackers))));
+        var counts = await Task.WhenAll(
+            Enumerable.Range(0, Attackers).Select(i => Task.Run(() => AttackAsync(_seed + i, MessageFuzzer.Inputs(15_000) / Attackers)))
+        );
         var (inputs, refused) = (counts.Sum(count => count.Inputs), counts.Sum(count => count.Refused));
         TestContext.Out.WriteLine($"{inputs} messages on {counts.Sum(count => count.Channels)} channels, {refused} channels refused");
         string[] causes = ["malformed", "limit", "clock", "self", "cluster", "protocol", "secret", "silent"];
-        Assert.That(() => causes.Sum(cause => _metrics[$"distcache.wire.lanes.refused/{cause}"]), Is.EqualTo(refused).After(Patience.Milliseconds, 20), "a refusal is not counted");
+        Assert.That(
+            () => causes.Sum(cause => _metrics[$"distcache.wire.lanes.refused/{cause}"]),
+            Is.EqualTo(refused).After(Patience.Milliseconds, 20),
+            "a refusal is not counted"
+        );
         Assert.That(refused, Is.Positive);
     }
 
@@ -66,10 +72,17 @@ internal sealed class StreamFuzzTests
         var hello = RawStream.Frame(RawStream.Hello());
         var channels = Enumerable.Range(0, 40).Select(i => new RawStream(_node.Address, hello[..(i % hello.Length)])).ToArray();
         var sockets = Enumerable.Range(0, 40).Select(_ => new TcpClient(_node.Address.Host, _node.Address.Port)).ToArray();
-        await Task.WhenAll(channels.Where((_, i) => i % hello.Length > 0).Select(async channel =>
-            Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.ResourceExhausted))));
+        await Task.WhenAll(
+            channels
+                .Where((_, i) => i % hello.Length > 0)
+                .Select(async channel => Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.ResourceExhausted)))
+        );
 
-        Assert.That(() => _node.Transport.ServedConnections, Is.EqualTo(1).After(Patience.Milliseconds, 20), "only the neighbour's channel is left");
+        Assert.That(
+            () => _node.Transport.ServedConnections,
+            Is.EqualTo(1).After(Patience.Milliseconds, 20),
+            "only the neighbour's channel is left"
+        );
 
         Array.ForEach(channels, channel => channel.Dispose());
         Array.ForEach(sockets, socket => socket.Dispose());
@@ -84,7 +97,10 @@ internal sealed class StreamFuzzTests
         var sent = 0L;
         try
         {
-            using var channel = new RawStream(_node.Address, flood == Flood.BeforeTheHandshake ? [0, 0, 0, 0xFF, 0xFF] : RawStream.Frame(RawStream.Hello(channel: PeerChannel.Bulk)));
+            using var channel = new RawStream(
+                _node.Address,
+                flood == Flood.BeforeTheHandshake ? [0, 0, 0, 0xFF, 0xFF] : RawStream.Frame(RawStream.Hello(channel: PeerChannel.Bulk))
+            );
             if (flood != Flood.BeforeTheHandshake)
             {
                 await channel.ReadAsync();
@@ -101,7 +117,9 @@ internal sealed class StreamFuzzTests
             // Shown the door.
         }
 
-        TestContext.Out.WriteLine($"{sent >> 20} MiB of {length >> 20} were taken, {peak >> 20} MiB more on the heap of both ends at the most");
+        TestContext.Out.WriteLine(
+            $"{sent >> 20} MiB of {length >> 20} were taken, {peak >> 20} MiB more on the heap of both ends at the most"
+        );
         Assert.That(peak, Is.LessThan(160L << 20));
         Assert.That(sent, flood == Flood.AbandonedChunks ? Is.GreaterThanOrEqualTo(length) : Is.LessThan(8 << 20));
     }
@@ -118,7 +136,9 @@ internal sealed class StreamFuzzTests
         const int PartBytes = 1 << 20;
         if (flood != Flood.AbandonedChunks)
         {
-            return new byte[PartBytes].Select((_, i) => (byte)(i * 7)).ToArray();
+            return new byte[PartBytes]
+                .Select((_, i) => (byte)(i * 7))
+                .ToArray();
         }
 
         // The first part of the longest message, and its end: each is good.
@@ -149,7 +169,11 @@ internal sealed class StreamFuzzTests
             await SendAsync(channel, [.. bytes], fuzzer);
             var (status, message) = await channel.ReadStatusAsync();
             refused += status == GrpcStatus.Ok ? 0 : 1;
-            Assert.That(status, Is.AnyOf(GrpcStatus.Ok, GrpcStatus.InvalidArgument, GrpcStatus.ResourceExhausted, GrpcStatus.FailedPrecondition), $"seed {seed}: {message}");
+            Assert.That(
+                status,
+                Is.AnyOf(GrpcStatus.Ok, GrpcStatus.InvalidArgument, GrpcStatus.ResourceExhausted, GrpcStatus.FailedPrecondition),
+                $"seed {seed}: {message}"
+            );
         }
 
         return (sent, channels, refused);
@@ -167,7 +191,8 @@ internal sealed class StreamFuzzTests
         {
             await channel.WriteAsync(fuzzer.Next(4) == 0 ? bytes[..fuzzer.Next(bytes.Length)] : bytes);
         }
-        catch (Exception exception) when (exception is IOException or HttpRequestException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception exception)
+            when (exception is IOException or HttpRequestException or ObjectDisposedException or OperationCanceledException)
         {
             // Its status tells why.
         }

@@ -156,7 +156,11 @@ internal sealed class UnauthenticatedConnectionLimitTests
                 }
 
                 together.SignalAndWait(TestNode.Patience);
-                Assert.That((guest.IsAccepted, guest.IsEvicted, _arrived[round].Connection.IsAborted), Is.EqualTo((isWelcome, !isWelcome, !isWelcome)), $"round {round}");
+                Assert.That(
+                    (guest.IsAccepted, guest.IsEvicted, _arrived[round].Connection.IsAborted),
+                    Is.EqualTo((isWelcome, !isWelcome, !isWelcome)),
+                    $"round {round}"
+                );
                 _ = isWelcome ? known++ : gone++;
             }
         });
