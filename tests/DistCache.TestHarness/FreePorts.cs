@@ -1,0 +1,25 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace DistCache.TestHarness;
+
+/// <summary>Loopback TCP ports for servers that must know their port before they start. Prefer port 0 where a server can tell its port.</summary>
+public static class FreePorts
+{
+    public static int Take() => Take(1)[0];
+
+    /// <summary>Different ports that the system gave as free a moment ago.</summary>
+    public static int[] Take(int count)
+    {
+        var listeners = Enumerable.Range(0, count).Select(static _ => new TcpListener(IPAddress.Loopback, 0)).ToList();
+        try
+        {
+            listeners.ForEach(static listener => listener.Start());
+            return [.. listeners.Select(static listener => ((IPEndPoint)listener.LocalEndpoint).Port)];
+        }
+        finally
+        {
+            listeners.ForEach(static listener => listener.Dispose());
+        }
+    }
+}
