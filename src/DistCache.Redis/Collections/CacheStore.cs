@@ -8,7 +8,10 @@ using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Redis;
 
-/// <summary>The entry of an <see cref="IDistCache"/> that a collection in C# works with. Its methods run the commands of Redis clients.</summary>
+/// <summary>
+/// Connects a C# collection, such as <c>RedisList</c>, to its entry in an <see cref="IDistCache"/>. The collection's methods run the same
+/// command implementations as Redis clients do.
+/// </summary>
 internal sealed class CacheStore : RedisStore
 {
     private readonly IDistCache _cache;
@@ -19,8 +22,8 @@ internal sealed class CacheStore : RedisStore
 
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key of the entry.</param>
-    /// <param name="type">What the entry is expected to hold, for messages.</param>
-    /// <param name="whenCreated">When a new entry expires.</param>
+    /// <param name="type">The type that the entry is expected to hold, for error messages.</param>
+    /// <param name="whenCreated">The expiration of a new entry.</param>
     public CacheStore(IDistCache cache, string key, string type, DistributedCacheEntryOptions? whenCreated)
         : base(TimeProvider.System)
     {
@@ -29,7 +32,10 @@ internal sealed class CacheStore : RedisStore
         (_cache, _key, _keyBytes, _type, _whenCreated) = (cache, key, Encoding.UTF8.GetBytes(key), type, whenCreated);
     }
 
-    /// <summary>The same entry for one command. A command that went on after its caller has cancelled could replace that caller's next one.</summary>
+    /// <summary>
+    /// A store for the same entry that carries one command's cancellation token. A command that kept running after its caller cancelled
+    /// could overwrite the result of that caller's next command.
+    /// </summary>
     private CacheStore(CacheStore entry, CancellationToken cancellationToken)
         : base(entry.Time) =>
         (_cache, _key, _keyBytes, _type, _whenCreated, Cancellation) = (
@@ -44,9 +50,9 @@ internal sealed class CacheStore : RedisStore
     protected override CancellationToken Cancellation { get; }
 
     /// <summary>Runs a command on the entry.</summary>
-    /// <param name="command">The command, in small letters.</param>
+    /// <param name="command">The command's name in lower case.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <param name="arguments">What follows the key.</param>
+    /// <param name="arguments">The arguments after the key.</param>
     public async ValueTask<Reply> RunAsync(string command, CancellationToken cancellationToken, params IEnumerable<RedisItem> arguments)
     {
         cancellationToken.ThrowIfCancellationRequested();

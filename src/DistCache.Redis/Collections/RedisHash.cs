@@ -2,7 +2,10 @@ using DistCache.Redis;
 
 namespace DistCache;
 
-/// <summary>Fields with values that Redis clients see at the same key. See <see cref="RedisCollectionExtensions"/> for its limits and exceptions.</summary>
+/// <summary>
+/// A hash (fields with values) that Redis clients see at the same key. See <see cref="RedisCollectionExtensions"/> for its limits and
+/// exceptions.
+/// </summary>
 public sealed class RedisHash
 {
     private readonly CacheStore _store;
@@ -50,7 +53,9 @@ public sealed class RedisHash
     /// <param name="field">The field. Without a value it counts as 0.</param>
     /// <param name="by">What to add; a negative number to subtract.</param>
     /// <param name="cancellationToken">Cancels the wait. The number may still be changed.</param>
-    /// <exception cref="InvalidOperationException">The value is no integer, the sum exceeds 64 bits, or the entry is no hash.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The value is not an integer, the sum exceeds 64 bits, or the entry is not a hash.
+    /// </exception>
     public async ValueTask<long> IncrementAsync(RedisItem field, long by = 1, CancellationToken cancellationToken = default) =>
         (await _store.RunAsync("hincrby", cancellationToken, field, by.ToItem()).ConfigureAwait(false)).Number;
 

@@ -4,28 +4,29 @@ using DistCache.Redis.Values;
 namespace DistCache;
 
 /// <summary>
-/// An item of a list, a member of a set, or a field or value of a hash: any bytes. Strings, as UTF-8, and byte arrays convert to it. Two items are equal if their bytes are.
+/// An item of a list, a member of a set, or a field or value of a hash: any bytes. Strings (as UTF-8) and byte arrays convert implicitly to
+/// an item. Two items are equal if their bytes are equal.
 /// </summary>
 public readonly struct RedisItem : IEquatable<RedisItem>
 {
     private readonly ReadOnlyMemory<byte>? _bytes;
 
-    /// <summary>Makes an item of bytes.</summary>
+    /// <summary>Creates an item from bytes.</summary>
     /// <param name="bytes">The bytes. Do not change them afterwards.</param>
     public RedisItem(ReadOnlyMemory<byte> bytes) => _bytes = bytes;
 
     /// <summary>The bytes.</summary>
     public ReadOnlyMemory<byte> Bytes => _bytes ?? default;
 
-    /// <summary>An item of a string.</summary>
+    /// <summary>Converts a string to an item, as UTF-8.</summary>
     /// <param name="text">The string.</param>
     public static implicit operator RedisItem(string? text) => text is null ? default : new(Encoding.UTF8.GetBytes(text));
 
-    /// <summary>An item of bytes.</summary>
+    /// <summary>Converts a byte array to an item.</summary>
     /// <param name="bytes">The bytes. Do not change them afterwards.</param>
     public static implicit operator RedisItem(byte[]? bytes) => bytes is null ? default : new(bytes);
 
-    /// <summary>An item of bytes.</summary>
+    /// <summary>Converts bytes to an item.</summary>
     /// <param name="bytes">The bytes. Do not change them afterwards.</param>
     public static implicit operator RedisItem(ReadOnlyMemory<byte> bytes) => new(bytes);
 
@@ -38,7 +39,7 @@ public readonly struct RedisItem : IEquatable<RedisItem>
     /// <summary>The bytes, read as UTF-8.</summary>
     public override string ToString() => Encoding.UTF8.GetString(Bytes.Span);
 
-    /// <summary>The bytes, unless the item was made of null.</summary>
+    /// <summary>Returns the bytes, or throws if the item was converted from null.</summary>
     internal ReadOnlyMemory<byte> OrThrow() =>
         _bytes
         ?? throw new ArgumentException("An item, member, field or value is null. Use an empty string, or remove it from the collection.");

@@ -2,7 +2,9 @@ using DistCache.Redis;
 
 namespace DistCache;
 
-/// <summary>A list that Redis clients see at the same key. See <see cref="RedisCollectionExtensions"/> for its limits and exceptions.</summary>
+/// <summary>
+/// A list that Redis clients see at the same key. See <see cref="RedisCollectionExtensions"/> for its limits and exceptions.
+/// </summary>
 public sealed class RedisList
 {
     private readonly CacheStore _store;

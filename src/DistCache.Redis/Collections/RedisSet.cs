@@ -2,7 +2,9 @@ using DistCache.Redis;
 
 namespace DistCache;
 
-/// <summary>A set that Redis clients see at the same key. See <see cref="RedisCollectionExtensions"/> for its limits and exceptions.</summary>
+/// <summary>
+/// A set that Redis clients see at the same key. See <see cref="RedisCollectionExtensions"/> for its limits and exceptions.
+/// </summary>
 public sealed class RedisSet
 {
     private readonly CacheStore _store;

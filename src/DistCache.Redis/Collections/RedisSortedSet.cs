@@ -33,7 +33,7 @@ public sealed class RedisSortedSet
     }
 
     /// <summary>Adds to the score of a member (<c>ZINCRBY</c>), and returns the sum.</summary>
-    /// <param name="member">The member. If the set does not have it, its score was 0.</param>
+    /// <param name="member">The member. A member that is not in the set starts with the score 0.</param>
     /// <param name="by">What to add; a negative number to subtract.</param>
     /// <param name="cancellationToken">Cancels the wait. The score may still be changed.</param>
     /// <exception cref="ArgumentException"><paramref name="by"/> is NaN.</exception>
@@ -46,7 +46,9 @@ public sealed class RedisSortedSet
     public ValueTask<bool> RemoveAsync(RedisItem member, CancellationToken cancellationToken = default) =>
         _store.RunAsync("zrem", cancellationToken, member).ToBooleanAsync();
 
-    /// <summary>Removes the members whose scores are between two limits (<c>ZREMRANGEBYSCORE</c>), and returns how many there were.</summary>
+    /// <summary>
+    /// Removes the members whose scores are between two limits (<c>ZREMRANGEBYSCORE</c>), and returns how many there were.
+    /// </summary>
     /// <param name="lowest">The lowest score to remove.</param>
     /// <param name="highest">The highest score to remove, included.</param>
     /// <param name="cancellationToken">Cancels the wait. The members may still be removed.</param>

@@ -3,7 +3,7 @@ using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis;
 
-/// <summary>Replies and arguments of commands as C# has them.</summary>
+/// <summary>Converts C# values to command arguments, and replies to C# values.</summary>
 internal static class Replies
 {
     public static RedisItem ToItem(this int number) => ((long)number).ToItem();

@@ -1,9 +1,9 @@
 namespace DistCache.Redis.Protocol;
 
-/// <summary>A command that ends with an error reply. Its message is the reply, in the words of Redis where that has such an error.</summary>
+/// <summary>Ends a command with an error reply. The message is the reply, in the wording of Redis if Redis has such an error.</summary>
 internal class RedisException(string message) : Exception(message)
 {
-    /// <summary>The message without the word for programs in front.</summary>
+    /// <summary>The message without its leading error code, such as <c>ERR</c>.</summary>
     public string Reason => Message[(Message.IndexOf(' ', StringComparison.Ordinal) + 1)..];
 
     public static RedisException Syntax => new("ERR syntax error");
@@ -14,7 +14,7 @@ internal class RedisException(string message) : Exception(message)
 
     public static RedisException Overflow => new("ERR increment or decrement would overflow");
 
-    /// <summary>The failure of a command on several keys, or in several steps.</summary>
+    /// <summary>The error for a command on several keys, or with several steps, that may have been partly applied.</summary>
     public static RedisException Partly(Exception failure) =>
         new($"ERR some of the keys may have been changed, because a part of the command failed: {failure.Message}");
 
@@ -27,5 +27,5 @@ internal sealed class WrongTypeException(string held) : RedisException("WRONGTYP
     public string Held { get; } = held;
 }
 
-/// <summary>The client does not speak the protocol. It gets this error, and its connection ends.</summary>
+/// <summary>The client has violated the protocol. The client gets this error, and its connection is closed.</summary>
 internal sealed class RespException(string message) : Exception($"ERR Protocol error: {message}");

@@ -14,17 +14,17 @@ internal enum ReplyKind : byte
     Array,
     Set,
 
-    /// <summary>Keys and values in turn.</summary>
+    /// <summary>Alternating keys and values.</summary>
     Map,
 
-    /// <summary>What the client did not ask for now: a message.</summary>
+    /// <summary>An out-of-band message, as in pub/sub.</summary>
     Push,
 
     /// <summary>Several replies to one command.</summary>
     Sequence,
 }
 
-/// <summary>What a command returns. <see cref="RespWriter"/> gives it the form of the client's protocol version.</summary>
+/// <summary>The result of a command. <see cref="RespWriter"/> encodes it in the client's protocol version.</summary>
 internal readonly record struct Reply(
     ReplyKind Kind,
     long Number = 0,
@@ -42,7 +42,7 @@ internal readonly record struct Reply(
 
     public static Reply Text(string text) => new(ReplyKind.Text, Bytes: Encoding.UTF8.GetBytes(text));
 
-    /// <summary>An error, whose text stays one line whatever a client has put into it.</summary>
+    /// <summary>An error reply. Line breaks become spaces, because the text may contain a client's input and must stay one line.</summary>
     public static Reply Error(string text) =>
         new(ReplyKind.Error, Bytes: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
 
@@ -56,7 +56,7 @@ internal readonly record struct Reply(
 
     public static Reply Of(ReadOnlyMemory<byte> bytes) => new(ReplyKind.Bulk, Bytes: bytes);
 
-    /// <summary>Null where there is no value.</summary>
+    /// <summary>A bulk string, or the null reply if there is no value.</summary>
     public static Reply Of(ReadOnlyMemory<byte>? bytes) => bytes is { } value ? Of(value) : Null;
 
     public static Reply Array(Reply[] items) => new(ReplyKind.Array, Items: items);

@@ -17,21 +17,24 @@ internal static class RespReader
     private const int MaximumLineBytes = 64 << 10;
     private const int MaximumArguments = 1 << 20;
 
-    /// <summary>All arguments together may be so much longer than one.</summary>
+    /// <summary>The arguments of one command together may exceed the limit for a single argument by this many bytes.</summary>
     private const int MaximumCommandBytes = 64 << 20;
 
-    /// <summary>The limits of Redis for a client that has not proved the password.</summary>
+    /// <summary>The limits that Redis applies to a client that has not authenticated yet.</summary>
     private const int MaximumArgumentsBefore = 10;
     private const int MaximumBulkBytesBefore = 16 << 10;
 
     private static ReadOnlySpan<byte> LineEnd => "\r\n"u8;
 
-    /// <summary>Reads the next command and removes it from the buffer. False if it is not complete; an empty command is one without arguments.</summary>
-    /// <param name="buffer">What has arrived.</param>
-    /// <param name="maximumBulkBytes">The longest argument.</param>
-    /// <param name="isAuthenticated">The client may send long commands.</param>
-    /// <param name="arguments">The command's name and arguments, in one array of their own.</param>
-    /// <exception cref="RespException">The bytes are no command.</exception>
+    /// <summary>
+    /// Reads the next command and removes it from the buffer. Returns false if the command is not complete yet. For an empty command,
+    /// <paramref name="arguments"/> is empty.
+    /// </summary>
+    /// <param name="buffer">The bytes that were received.</param>
+    /// <param name="maximumBulkBytes">The maximum length of an argument.</param>
+    /// <param name="isAuthenticated">Whether the client has authenticated, and so may send long commands.</param>
+    /// <param name="arguments">The command's name and arguments. They are copied out of the buffer into one shared array.</param>
+    /// <exception cref="RespException">The bytes are not a valid command.</exception>
     public static bool TryRead(
         ref ReadOnlySequence<byte> buffer,
         int maximumBulkBytes,
@@ -62,7 +65,7 @@ internal static class RespReader
             throw new RespException(isAuthenticated ? "invalid multibulk length" : "unauthenticated multibulk length");
         }
 
-        // First only to see whether everything is there.
+        // The first pass only checks that the whole command has arrived.
         var start = reader;
         long bytes = 0;
         for (var i = 0; i < count; i++)
@@ -157,7 +160,7 @@ internal static class RespReader
 
     private static bool TryReadNumber(ref SequenceReader<byte> reader, string problem, out long number)
     {
-        // Nearly always the line is in one piece.
+        // Fast path: the line is nearly always within one segment of the buffer.
         if (Utf8Parser.TryParse(reader.UnreadSpan, out number, out var length) && reader.UnreadSpan[length..].StartsWith(LineEnd))
         {
             reader.Advance(length + LineEnd.Length);
@@ -204,7 +207,7 @@ internal static class RespReader
 
         if (words.Count > 0 && (Ascii.EqualsIgnoreCase(words[0].Span, "POST"u8) || Ascii.EqualsIgnoreCase(words[0].Span, "Host:"u8)))
         {
-            // A web page can make a browser send this, with commands behind it.
+            // Cross-protocol scripting: a web page can make a browser send an HTTP request whose body contains commands.
             throw new RespException("this is no HTTP server");
         }
 

@@ -51,7 +51,9 @@ internal static class RespWriter
         }
     }
 
-    /// <summary>A number as Redis writes it: without a fraction if there is none, and else with as many digits as are needed to read the same number.</summary>
+    /// <summary>
+    /// Formats a number as Redis does: an integer without a fraction, any other number with the fewest digits that round-trip.
+    /// </summary>
     public static string ToText(double number) =>
         double.IsPositiveInfinity(number) ? "inf"
         : double.IsNegativeInfinity(number) ? "-inf"
@@ -83,7 +85,7 @@ internal static class RespWriter
 
     private static void WriteBulk(IBufferWriter<byte> output, ReadOnlySpan<byte> bytes)
     {
-        // In one piece where it fits: each step of a pipe takes its lock.
+        // Write the whole bulk string at once if it fits, because each call to a pipe's writer takes the pipe's lock.
         var span = output.GetSpan();
         if (
             span.Length >= LongestNumber + bytes.Length

@@ -1,11 +1,15 @@
 namespace DistCache.Redis.Values;
 
-/// <summary>A pattern of keys as in Redis: <c>*</c>, <c>?</c>, <c>[abc]</c>, <c>[^a]</c>, <c>[a-z]</c>, and a backslash before a literal character.</summary>
+/// <summary>
+/// A pattern of keys as in Redis: <c>*</c>, <c>?</c>, <c>[abc]</c>, <c>[^a]</c>, <c>[a-z]</c>, and a backslash before a literal character.
+/// </summary>
 internal sealed class GlobPattern(ReadOnlyMemory<byte> pattern)
 {
     public bool Matches(ReadOnlySpan<byte> text) => Matches(pattern.Span, text);
 
-    /// <summary>On a mismatch only the last star takes one more byte, so no pattern takes longer than the product of both lengths.</summary>
+    /// <summary>
+    /// On a mismatch, only the last star backtracks, by one byte. So matching takes at most pattern length × text length steps.
+    /// </summary>
     private static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text)
     {
         var (p, t, star, starText) = (0, 0, -1, 0);

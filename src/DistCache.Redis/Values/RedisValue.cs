@@ -5,11 +5,12 @@ using MessagePack;
 namespace DistCache.Redis.Values;
 
 /// <summary>
-/// What an entry holds. A string is stored as it is, so that <c>IDistributedCache</c> and Redis clients share it. A collection begins with a mark:
+/// The Redis value that an entry holds. A string is stored as it is, so that <c>IDistributedCache</c> and Redis clients share it. A
+/// collection begins with a mark:
 /// <code>
 /// 00 D1 57 CA C4 E5 │ type (1) │ MessagePack: an array of the members, each with its value or score behind it
 /// </code>
-/// A string that begins like this by chance gets the mark and the type of an escaped string in front.
+/// A string that happens to begin with the mark is escaped: it is prefixed with the mark and the type of an escaped string.
 /// </summary>
 internal abstract class RedisValue
 {
@@ -20,7 +21,7 @@ internal abstract class RedisValue
     /// <summary>The answer of <c>TYPE</c>.</summary>
     public abstract string TypeName { get; }
 
-    /// <summary>Redis has no empty collections: the entry is removed.</summary>
+    /// <summary>Whether the value is an empty collection. Redis has no empty collections, so the entry is then removed.</summary>
     public abstract bool IsEmpty { get; }
 
     protected abstract byte Type { get; }
@@ -166,7 +167,7 @@ internal sealed class ListValue : RedisValue
     }
 }
 
-/// <summary>Different members.</summary>
+/// <summary>An unordered set of distinct members.</summary>
 internal sealed class SetValue : RedisValue
 {
     public const byte TypeMark = (byte)'s';
@@ -214,7 +215,7 @@ internal sealed class SortedSetValue : RedisValue
 
     protected override byte Type => TypeMark;
 
-    /// <summary>By score, and members of one score by their bytes.</summary>
+    /// <summary>The members sorted by score. Members with the same score are sorted by their bytes.</summary>
     public List<KeyValuePair<ReadOnlyMemory<byte>, double>> InOrder()
     {
         var all = Scores.ToList();

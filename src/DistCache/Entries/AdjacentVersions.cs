@@ -1,6 +1,6 @@
 namespace DistCache.Entries;
 
-/// <summary>The neighbours of a version: no other version lies between it and them.</summary>
+/// <summary>Finds the version directly below or above a given version. No other version lies between the two.</summary>
 internal static class AdjacentVersions
 {
     public static EntryVersion Previous(this EntryVersion version) =>

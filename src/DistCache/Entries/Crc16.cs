@@ -5,12 +5,12 @@ internal static class Crc16
 {
     private const ushort Polynomial = 0x1021;
 
-    /// <summary>The number of bytes in each step.</summary>
+    /// <summary>The number of bytes that one step processes.</summary>
     private const int Slices = 4;
 
     /// <summary>
-    /// The element at 256 × k + b is the CRC of byte b followed by k zeros. With it four bytes need one step instead of four dependent ones
-    /// (Kounavis and Berry, "A Systematic Approach to Building High Performance Software-Based CRC Generators", 2005).
+    /// The element at 256 × k + b is the CRC of byte b followed by k zeros. With this table, four bytes need one step instead of four
+    /// dependent steps (Kounavis and Berry, "A Systematic Approach to Building High Performance Software-Based CRC Generators", 2005).
     /// </summary>
     private static readonly ushort[] Table = BuildTable();
 

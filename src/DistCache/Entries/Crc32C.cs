@@ -3,10 +3,12 @@ using System.Numerics;
 
 namespace DistCache.Entries;
 
-/// <summary>CRC-32C (Castagnoli), which processors compute. The checksum of "123456789" is E3069283.</summary>
+/// <summary>CRC-32C (Castagnoli), for which processors have an instruction. The checksum of "123456789" is E3069283.</summary>
 internal static class Crc32C
 {
-    /// <summary>The checksum of the bytes, together with earlier ones whose checksum is <paramref name="before"/>.</summary>
+    /// <summary>
+    /// Computes the checksum. To continue the checksum of earlier bytes, pass that checksum as <paramref name="before"/>.
+    /// </summary>
     public static uint Of(ReadOnlySpan<byte> bytes, uint before = 0)
     {
         var state = ~before;

@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace DistCache.Entries;
 
 /// <summary>
-/// A 64-bit hash of an entry's key, version and tombstone flag. It is the same on every node and in every release. The digest of a slot is the sum of its entries'
-/// hashes modulo 2^64, so the order does not matter, and the digest can be updated when an entry is added or removed.
+/// A 64-bit hash of an entry's key, version and tombstone flag. It is the same on every node and in every release. The digest of a slot is
+/// the sum of its entries' hashes modulo 2^64, so the order does not matter, and the digest can be updated when an entry is added or
+/// removed.
 /// </summary>
 internal static class EntryDigest
 {

@@ -8,32 +8,39 @@ using System.Text.Unicode;
 namespace DistCache.Entries;
 
 /// <summary>
-/// Encodes keys as UTF-8. Keys are compared byte by byte: ordinal, case-sensitive and untrimmed. Ill-formed UTF-16 is rejected, because different strings
-/// would otherwise become the same key.
+/// Encodes keys as UTF-8. Keys are compared byte by byte: ordinal, case-sensitive and untrimmed. Ill-formed UTF-16 is rejected, because
+/// different strings would otherwise become the same key.
 /// </summary>
 internal static class EntryKey
 {
     /// <summary>The limit that options cannot raise. A key of this length still fits on the stack.</summary>
     public const int MaximumBytes = 4_096;
 
-    /// <summary>The first byte of the key of a lock. No text key has it, so locks and entries of the same name do not touch each other.</summary>
+    /// <summary>
+    /// The first byte of a lock's key. UTF-8 never contains this byte, so a lock and an entry with the same name do not collide.
+    /// </summary>
     public const byte LockMark = 0xFF;
 
     private const int LastAscii = 0x7F;
 
-    /// <summary>The first bytes of the key of a record of an unfinished write. The second one begins no lock, because that is text too.</summary>
+    /// <summary>
+    /// The prefix of the key of a source record, which describes an unfinished write to a database. A lock's name is UTF-8, which never
+    /// contains the second byte, so source records do not collide with locks.
+    /// </summary>
     public static ReadOnlySpan<byte> RecordMark => [LockMark, 0xFE];
 
-    /// <summary>The first bytes of the key of what a node tells the others about itself.</summary>
+    /// <summary>The prefix of the key of a notice: an entry in which a node publishes facts about itself, such as its Redis port.</summary>
     public static ReadOnlySpan<byte> NoticeMark => [LockMark, 0xFD];
 
-    /// <summary>Whether the key is that of a lock or a record: they are not evicted, and no prefix clears them.</summary>
+    /// <summary>
+    /// Whether the key belongs to a lock, a source record or a notice. Such entries are never evicted or cleared by prefix.
+    /// </summary>
     public static bool IsPinned(ReadOnlySpan<byte> key) => key.Length > 0 && key[0] == LockMark;
 
-    /// <summary>Whether the key is that of a record of an unfinished write.</summary>
+    /// <summary>Whether the key belongs to a source record.</summary>
     public static bool IsRecord(ReadOnlySpan<byte> key) => key.StartsWith(RecordMark);
 
-    /// <summary>Whether the key is that of the lock under which a record is saved.</summary>
+    /// <summary>Whether the key belongs to the lock that is held while a source record is saved to the database.</summary>
     public static bool IsRecordLock(ReadOnlySpan<byte> key) => IsPinned(key) && IsRecord(key[1..]);
 
     /// <summary>Encodes <paramref name="key"/> into <paramref name="buffer"/> and returns the part that it fills.</summary>
@@ -47,7 +54,10 @@ internal static class EntryKey
         return key.Length <= maximumBytes && TryNarrow(key, target) ? target[..key.Length] : EncodeAny(key, target);
     }
 
-    /// <summary>The fast path for ASCII, which nearly all keys are: each character becomes one byte. False if the key is not ASCII; the target's content is then undefined.</summary>
+    /// <summary>
+    /// The fast path for ASCII keys, which are nearly all keys: each character becomes one byte. Returns false if the key is not ASCII; the
+    /// target's content is then undefined.
+    /// </summary>
     private static bool TryNarrow(string key, Span<byte> target)
     {
         var source = MemoryMarshal.Cast<char, ushort>(key.AsSpan());
@@ -72,8 +82,9 @@ internal static class EntryKey
 
         if (source.Length > 0 && key.Length >= Vector128<ushort>.Count && target.Length >= Vector128<ushort>.Count)
         {
-            // Encodes the last eight characters again and shifts out those that are done. One store instead of several small ones lets a following read of these
-            // bytes proceed without a stall. It may write zeros after the key, which are not part of the result.
+            // Encodes the last eight characters again and shifts out the characters that are already written. One store instead of several
+            // small stores lets a following read of these bytes proceed without a stall. The store may write zeros after the key, which are
+            // not part of the result.
             var last = Vector128.Create(MemoryMarshal.Cast<char, ushort>(key.AsSpan(key.Length - Vector128<ushort>.Count)));
             seen |= last;
             BinaryPrimitives.WriteUInt64LittleEndian(target, ToBytes(last) >> (8 * (Vector128<ushort>.Count - source.Length)));
@@ -115,7 +126,8 @@ internal static class EntryKey
         new(
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"The key is longer than the limit: {System.Text.Encoding.UTF8.GetByteCount(key)} bytes of UTF-8, at most {maximumBytes} are allowed."
+                $"The key is longer than the limit: {System.Text.Encoding.UTF8.GetByteCount(key)} bytes of UTF-8, "
+                    + $"at most {maximumBytes} are allowed."
             ),
             nameof(key)
         );

@@ -1,8 +1,8 @@
 namespace DistCache.Entries;
 
 /// <summary>
-/// The version of an entry: the hybrid logical clock of the node that created it. Versions are ordered by clock, then by origin, and the higher one wins on
-/// every node. The default value is lower than every real version.
+/// The version of an entry: the hybrid logical clock of the node that created it. Versions are ordered by clock, then by origin, and the
+/// higher one wins on every node. The default value is lower than every real version.
 /// </summary>
 /// <param name="Clock">Milliseconds since 1970 shifted left by 16, plus a counter (see <see cref="HybridClock"/>).</param>
 /// <param name="Origin">A 32-bit hash of that node's name and incarnation.</param>

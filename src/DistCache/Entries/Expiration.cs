@@ -18,8 +18,8 @@ internal readonly record struct Expiration(long AbsoluteAt, long Window)
     public long DueAt(long lastAccess) => Window == 0 ? AbsoluteAt : Math.Min(AbsoluteAt, AddSaturated(lastAccess, Window));
 
     /// <summary>
-    /// Converts a caller's options. A relative expiration takes precedence over an absolute one. The time is rounded up to a millisecond, so that an entry never
-    /// expires early. A time after the year 9999 becomes <see cref="Never"/>.
+    /// Converts a caller's options. A relative expiration takes precedence over an absolute one. The time is rounded up to a millisecond,
+    /// so that an entry never expires early. A time after the year 9999 becomes <see cref="Never"/>.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">The absolute expiration is not in the future.</exception>
     public static Expiration From(DistributedCacheEntryOptions options, DateTimeOffset now)
@@ -58,8 +58,8 @@ internal readonly record struct Expiration(long AbsoluteAt, long Window)
 }
 
 /// <summary>
-/// An expiration in messages between nodes, as durations in milliseconds, which do not depend on a clock. Negative values, which only a faulty peer sends, count
-/// as 0.
+/// An expiration in messages between nodes, as durations in milliseconds, which do not depend on a clock. Negative values, which only a
+/// faulty peer sends, count as 0.
 /// </summary>
 /// <param name="Absolute">The time until the absolute expiration; <see cref="Expiration.Never"/> for none.</param>
 /// <param name="Window">The sliding expiration; 0 for none.</param>

@@ -1,9 +1,9 @@
 namespace DistCache.Entries;
 
 /// <summary>
-/// A hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", 2014) in 64 bits: next = max(now in ms ≪ 16, last + 1). An overflow of the 16-bit
-/// counter carries into the milliseconds. Every message contains the sender's clock, which the receiver merges. A clock too far ahead is rejected: otherwise one
-/// machine with a wrong clock would advance the clocks of the whole cluster.
+/// A hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", 2014) in 64 bits: next = max(now in ms ≪ 16, last + 1). An overflow
+/// of the 16-bit counter carries into the milliseconds. Every message contains the sender's clock, which the receiver merges. A clock too
+/// far ahead is rejected: otherwise one machine with a wrong clock would advance the clocks of the whole cluster.
 /// </summary>
 internal sealed class HybridClock(TimeProvider time)
 {
@@ -18,7 +18,7 @@ internal sealed class HybridClock(TimeProvider time)
     /// <summary>The current value, for messages. Reading it does not advance the clock.</summary>
     public ulong Current => Math.Max(Now, Volatile.Read(ref _last));
 
-    /// <summary>Returns a value above all that this clock has returned or merged.</summary>
+    /// <summary>Returns a value that is higher than every value that this clock has returned or merged.</summary>
     public ulong Next()
     {
         while (true)
@@ -33,8 +33,9 @@ internal sealed class HybridClock(TimeProvider time)
     }
 
     /// <summary>
-    /// The same as <see cref="Next()"/>, but the low byte of the value is that of <paramref name="lane"/>. The first value in a millisecond
-    /// also has the next seven bits of it, which leaves room for at least 128 more before the clock runs ahead.
+    /// Like <see cref="Next()"/>, but for fencing tokens, which must differ between nodes. The low byte of the value is the low byte of
+    /// <paramref name="lane"/> (see <c>TokenLanes</c>). The first value in a millisecond also takes the lane's next seven bits. That leaves
+    /// room for at least 128 more values before the clock runs ahead of the wall clock.
     /// </summary>
     public ulong Next(ushort lane)
     {
@@ -50,10 +51,13 @@ internal sealed class HybridClock(TimeProvider time)
         }
     }
 
-    /// <summary>The value that a clock has so much later, rounded up to a millisecond.</summary>
+    /// <summary>Adds a duration, rounded up to a millisecond, to a clock value.</summary>
     public static ulong Add(ulong value, TimeSpan duration) => value + ((ulong)Math.Ceiling(duration.TotalMilliseconds) << CounterBits);
 
-    /// <summary>Advances the clock so that <see cref="Next()"/> is above <paramref name="remote"/>. False, without a change, if that is too far ahead.</summary>
+    /// <summary>
+    /// Advances the clock so that <see cref="Next()"/> is above <paramref name="remote"/>. Returns false, and leaves the clock as it is, if
+    /// the remote clock is too far ahead.
+    /// </summary>
     public bool TryMerge(ulong remote)
     {
         for (var last = Volatile.Read(ref _last); remote > last; last = Volatile.Read(ref _last))
@@ -69,7 +73,7 @@ internal sealed class HybridClock(TimeProvider time)
         return true;
     }
 
-    /// <summary>Goes back to the wall clock. Only for a node that has no versions left which it returned before.</summary>
+    /// <summary>Sets the clock back to the wall clock. Only for a node that no longer holds any version that this clock issued.</summary>
     public void Reset() => Volatile.Write(ref _last, 0);
 
     public bool IsTooFarAhead(ulong remote) => remote > Now + ((ulong)MaximumLead.TotalMilliseconds << CounterBits);

@@ -3,9 +3,9 @@ using System.Buffers;
 namespace DistCache.Entries;
 
 /// <summary>
-/// Learns of each change of a node's entries, after the change. The caller is a read or a write of the application: an implementation only copies what it needs, and does
-/// not throw. Changes of one key may arrive in another order than they were made; versions tell which one is later. Entries of a cleared prefix are
-/// told under their shard's lock, so an implementation must not call the store.
+/// Is notified after each modification of a node's entries. The calls run inside the application's reads and writes, so an implementation
+/// must only copy the data that it needs, and must not throw. Notifications for one key may arrive out of order; the versions give the true
+/// order. The entries of a cleared prefix are reported under their shard's lock, so an implementation must not call the store.
 /// </summary>
 internal interface IEntryJournal
 {
@@ -21,6 +21,6 @@ internal interface IEntryJournal
     /// <summary>All older entries with this prefix were removed.</summary>
     void Cleared(in PrefixClear clear);
 
-    /// <summary>All entries were dropped, without a trace.</summary>
+    /// <summary>All entries were dropped. They leave no tombstones and are not reported one by one.</summary>
     void ClearedAll();
 }

@@ -1,8 +1,8 @@
 namespace DistCache.Entries;
 
 /// <summary>
-/// One of the 16 384 partitions of the key space, numbered as in Redis Cluster: the CRC-16 of the key's hash tag, or of the whole key if it has none,
-/// modulo 16 384 (Redis Cluster specification, "Key distribution model" and "Hash tags").
+/// One of the 16 384 partitions of the key space, numbered as in Redis Cluster: the CRC-16 of the key's hash tag, or of the whole key if it
+/// has none, modulo 16 384 (Redis Cluster specification, "Key distribution model" and "Hash tags").
 /// </summary>
 internal readonly record struct Slot
 {

@@ -4,7 +4,9 @@ using System.Numerics;
 
 namespace DistCache.Entries;
 
-/// <summary>A set of slots as a bitmap of 2 KiB, which is also its wire format: slot i is bit i % 8 of byte i / 8, counted from the lowest bit.</summary>
+/// <summary>
+/// A set of slots as a bitmap of 2 KiB, which is also its wire format: slot i is bit i % 8 of byte i / 8, counted from the lowest bit.
+/// </summary>
 internal sealed class SlotSet : IEnumerable<Slot>
 {
     public const int ByteCount = Slot.Count / 8;

@@ -3,9 +3,9 @@ using System.Text;
 namespace DistCache.Entries;
 
 /// <summary>
-/// A 64-bit hash that is the same in every process, on every machine and in every release, because nodes compare ring points, origins and digests. It is FNV-1a
-/// followed by the finalizer of MurmurHash3, because FNV alone distributes the last bytes poorly. The hash has no secret key, so it must not be used for hash
-/// tables whose keys an attacker may choose.
+/// A 64-bit hash that is the same in every process, on every machine and in every release, because nodes compare ring points, origins and
+/// digests. It is FNV-1a followed by the finalizer of MurmurHash3, because FNV alone distributes the last bytes poorly. The hash has no
+/// secret key, so it must not be used for hash tables whose keys an attacker may choose.
 /// </summary>
 internal static class StableHash
 {

@@ -97,7 +97,7 @@ internal sealed class HashRing
         return hashes;
     }
 
-    /// <summary>The number of points before each arc, which is the position of its first point after sorting.</summary>
+    /// <summary>The number of points before each arc, which is the position of the arc's first point after sorting.</summary>
     private static int[] StartsOfArcs(ulong[] hashes)
     {
         var starts = new int[Slot.Count];

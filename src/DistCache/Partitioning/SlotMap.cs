@@ -70,7 +70,7 @@ internal sealed class SlotMap
     /// <summary>The indexes of the slot's owners: the primary, then the replicas in the order in which they replace it.</summary>
     public ReadOnlySpan<ushort> Owners(Slot slot) => _owners.AsSpan(slot.Number * OwnerCount, OwnerCount);
 
-    /// <summary>The nodes that do not own the slot, clockwise from it. In this order they serve as temporary replicas.</summary>
+    /// <summary>The nodes that do not own the slot, clockwise from the slot. They serve as temporary replicas in this order.</summary>
     public IEnumerable<ushort> Successors(Slot slot) => _ring.NodesFrom(slot).Where(node => !Owners(slot).Contains(node));
 
     /// <summary>The index of a node, or −1 if it is not among <see cref="Nodes"/>.</summary>

@@ -6,18 +6,18 @@ namespace DistCache.Partitioning;
 
 /// <summary>
 /// Assigns the owners of each slot (Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded Loads", 2016). The search for each
-/// owner starts at the slot itself, not at the previous owner. So when a full node passes a slot on, it stays the slot's replica. When a
-/// join makes room again, primary and replica only swap roles and no data moves. Used once, for one slot map.
+/// owner starts at the slot itself, not at the previous owner. So a node that is too full to be a slot's primary still becomes the slot's
+/// replica. When a join makes room again, primary and replica only swap roles and no data moves. An instance builds one slot map.
 /// </summary>
 internal sealed class SlotPlacement
 {
     /// <summary>No node is the primary of more than 1.10 × its fair share of slots, rounded to whole slots.</summary>
     private const int PrimaryBoundPercent = 110;
 
-    /// <summary>No node becomes a replica if it then had more than 1.20 × its fair share of copies …</summary>
+    /// <summary>A node does not become a replica if it would then hold more than 1.20 × its fair share of copies.</summary>
     private const int CopyBoundPercent = 120;
 
-    /// <summary>… or 1.25 × if this puts a copy into another zone.</summary>
+    /// <summary>The bound for copies is 1.25 × the fair share if that puts a copy into another zone.</summary>
     private const int ZoneBoundPercent = 125;
 
     private readonly HashRing _ring;
@@ -28,7 +28,7 @@ internal sealed class SlotPlacement
     private readonly int[] _copies;
     private readonly int[] _zones;
 
-    /// <summary>The number of nodes below <see cref="_zoneBound"/> in each zone. A zone is open while it has one.</summary>
+    /// <summary>The number of nodes below <see cref="_zoneBound"/> in each zone. A zone is open while it has such a node.</summary>
     private readonly int[] _openNodes;
 
     private int _openZones;
@@ -59,9 +59,10 @@ internal sealed class SlotPlacement
     public int[] PrimaryCounts { get; }
 
     /// <summary>
-    /// Assigns one rank after the other. Within a rank, slots whose first choice has room come first, and then the spilled ones, whose
-    /// first choice is full. So a spilled slot never takes the place of a slot that belongs there, which would spill in turn. Otherwise a
-    /// join would move a third more copies if all nodes of a small zone are full.
+    /// Assigns the owners rank by rank: all primaries, then all first replicas, and so on. Within a rank, the slots whose first-choice node
+    /// has room are assigned first. The spilled slots, whose first choice is full, follow. So a spilled slot never displaces a slot from
+    /// its first choice, which would make that slot spill too. Without this order, a join would move a third more copies when all nodes of
+    /// a small zone are full.
     /// </summary>
     public void Run()
     {

@@ -4,13 +4,14 @@ using DistCache.Entries;
 namespace DistCache.Persistence;
 
 /// <summary>
-/// The frame of a file. All numbers are little-endian.
+/// The framing of log and snapshot files. All numbers are little-endian.
 /// <code>
 /// file    magic "DISTCACH" 8, format version 4, salt 4, the CRC-32C of these 16 bytes 4, then blocks
 /// block   mark 4 (the salt, inverted), length of the records 4, their CRC-32C 4, the CRC-32C of these 12 bytes 4, then records
 /// </code>
-/// The salt is random. So a block can be found after a damaged one, and a value that contains another file is not mistaken for a block.
-/// The head of a file is synced before its first block is written, and a block of a log before the next one: only what is last may be cut off by a crash.
+/// The salt is random. So a reader can find the next block after a damaged block, and does not mistake a value that contains another file
+/// for a block. A file's header is synced before its first block is written, and each block of a log is synced before the next block is
+/// written. So a crash can truncate only the last thing written.
 /// </summary>
 internal static class BlockFormat
 {
@@ -32,7 +33,7 @@ internal static class BlockFormat
         return head;
     }
 
-    /// <summary>Returns the salt.</summary>
+    /// <summary>Checks the header of a file, and returns the salt.</summary>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
     public static uint ReadFileHead(ReadOnlySpan<byte> head, string name)
     {
@@ -54,7 +55,7 @@ internal static class BlockFormat
             : throw new InvalidDataException($"{name} cannot be read: its head is damaged");
     }
 
-    /// <summary>The head of a block with these records.</summary>
+    /// <summary>Builds the header of a block with these records.</summary>
     public static byte[] Head(uint salt, IReadOnlyList<ReadOnlyMemory<byte>> records)
     {
         var head = new byte[HeadBytes];
@@ -72,7 +73,10 @@ internal static class BlockFormat
         return head;
     }
 
-    /// <summary>False if these 16 bytes are not the head of a block of this file, or the rest of the file is too short for the block.</summary>
+    /// <summary>
+    /// Reads the header of a block. Returns false if these 16 bytes are not a block header of this file, or the rest of the file is too
+    /// short for the block.
+    /// </summary>
     public static bool TryReadHead(ReadOnlySpan<byte> head, uint salt, long restBytes, out int length, out uint checksum)
     {
         length = BinaryPrimitives.ReadInt32LittleEndian(head[4..]);

@@ -5,16 +5,17 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Persistence;
 
 /// <summary>
-/// Keeps a node's entries on disk: a log of the changes, which is synced in each round, and a snapshot from time to time, with which a new log begins. No caller waits for
-/// it. After the first error it writes nothing any more and deletes its files, because they no longer tell what was removed.
-/// Files of an earlier run that it has not loaded are never deleted: see <see cref="UnusedFiles"/>.
+/// Keeps a node's entries on disk, as a log of records and an occasional snapshot. The log is synced in each round (every second), and each
+/// snapshot starts a new log. Writes to the cache never wait for the disk. After the first disk error, this class stops writing and deletes
+/// its files, because they would miss later removals.
+/// Files of an earlier run that were not loaded are never deleted: see <see cref="UnusedFiles"/>.
 /// </summary>
 /// <param name="folder">The node's folder.</param>
 /// <param name="time">The system's clock.</param>
 /// <param name="random">For the salt of files.</param>
 /// <param name="cluster">The name of the cluster.</param>
 /// <param name="application">The name of the application, for messages.</param>
-/// <param name="snapshot">Returns all entries as records, some at a time. A piece is valid until the next one.</param>
+/// <param name="snapshot">Returns all entries as records, in batches. A batch is valid until the next batch is requested.</param>
 /// <param name="logger">Logs what an operator must know.</param>
 internal sealed class DiskLog(
     IDisk folder,
@@ -26,24 +27,26 @@ internal sealed class DiskLog(
     ILogger logger
 )
 {
-    /// <summary>How often changes are written and synced.</summary>
+    /// <summary>How often buffered records are written and synced.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>How often a node without changes writes that it is alive. With <see cref="Interval"/> this is the error of the files' age.</summary>
+    /// <summary>
+    /// How often an idle node writes an Alive record. This time plus <see cref="Interval"/> bounds the error in the age of the files.
+    /// </summary>
     private static readonly TimeSpan AliveInterval = TimeSpan.FromSeconds(4);
 
-    /// <summary>Files that take longer to check do not count, because the whole cluster waits meanwhile.</summary>
+    /// <summary>Files that take longer than this to check are not loaded, because the whole cluster waits for the check.</summary>
     private static readonly TimeSpan CheckTimeout = TimeSpan.FromMinutes(5);
 
     private static readonly TimeSpan ClosePoll = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>A snapshot follows the last one after this time, if the log is worth it.</summary>
+    /// <summary>The time between two snapshots, provided that the log has grown enough to justify one.</summary>
     private static readonly TimeSpan SnapshotInterval = TimeSpan.FromMinutes(5);
 
-    /// <summary>A shorter log is quickly read, and needs no snapshot.</summary>
+    /// <summary>A log below this size, plus half the last snapshot, is quick to read and needs no new snapshot.</summary>
     private const long SmallLogBytes = 1 << 20;
 
-    /// <summary>A longer log than this, and than two snapshots, is replaced at once.</summary>
+    /// <summary>A log above this size, plus twice the last snapshot, triggers a new snapshot at once.</summary>
     private const long LargeLogBytes = 64 << 20;
 
     private const string StartedEmpty = ". This node started without the entries that may be there";
@@ -73,26 +76,28 @@ internal sealed class DiskLog(
     private bool _isChecked;
     private bool _hasLeftovers;
 
-    /// <summary>Files below this number are from earlier runs and are neither loaded nor set aside; 0 if there are no such files.</summary>
+    /// <summary>
+    /// Files below this number are from earlier runs and were neither loaded nor set aside; 0 if there are no such files.
+    /// </summary>
     private long _unreadBelow = long.MaxValue;
     private string? _unusedFolder;
 
     /// <summary>The folder, for log messages.</summary>
     public string Folder => _disk.Name;
 
-    /// <summary>Where changes are recorded.</summary>
+    /// <summary>The journal to which the store reports its modifications.</summary>
     public IEntryJournal Buffer => _buffer;
 
-    /// <summary>What an earlier run has left; null if there is nothing that can be read, and after <see cref="Discard"/>.</summary>
+    /// <summary>The files that an earlier run has left; null if none can be read, and after <see cref="Discard"/>.</summary>
     public SavedFiles? Saved { get; private set; }
 
-    /// <summary>Why nothing is written any more; null while all is well.</summary>
+    /// <summary>The error that turned persistence off; null while persistence works.</summary>
     public string? Problem { get; private set; }
 
-    /// <summary>Says that the disk hangs, while it does.</summary>
+    /// <summary>A message while the disk hangs; otherwise null.</summary>
     public string? Stall => _disk.Stall;
 
-    /// <summary>How far <see cref="OpenAsync"/> is.</summary>
+    /// <summary>The number of bytes that <see cref="OpenAsync"/> has checked so far.</summary>
     public long CheckedBytes => Volatile.Read(ref _checkedBytes);
 
     /// <summary>Checks the files of an earlier run and begins a new log. Does not throw: see <see cref="Problem"/>.</summary>
@@ -106,17 +111,17 @@ internal sealed class DiskLog(
             await CheckAsync(names).ConfigureAwait(false);
             _isChecked = true;
 
-            // A node that is stopped before it has decided leaves its files as they are.
+            // A node that is stopped before it has decided whether to load its files leaves them as they are.
             _log = _isClosed && !_isDiscarding ? null : await CreateLogAsync(LogOrigin.Start).ConfigureAwait(false);
             _earlierLogBytes = Saved?.Bytes ?? 0;
         });
     }
 
     /// <summary>
-    /// What an earlier run has left does not count, and a check that still runs ends. The next round sets it aside, before it writes that
-    /// this node is alive: the start does not wait for the disk.
+    /// Decides that the files of an earlier run are not loaded, and cancels their check if it is still running. The start does not wait for
+    /// the disk: the next round sets the files aside, before it writes an Alive record.
     /// </summary>
-    /// <param name="reason">Is logged if there is anything to set aside.</param>
+    /// <param name="reason">Is logged if there are files to set aside.</param>
     public void Discard(string? reason = null)
     {
         lock (_lock)
@@ -125,7 +130,10 @@ internal sealed class DiskLog(
         }
     }
 
-    /// <summary>Passes each saved record to <paramref name="visit"/>, the oldest first. Returns false after an error of the disk: see <see cref="Problem"/>.</summary>
+    /// <summary>
+    /// Passes each saved record to <paramref name="visit"/>, oldest first. Returns false if there are no saved files, or after a disk
+    /// error: see <see cref="Problem"/>.
+    /// </summary>
     /// <exception cref="InvalidDataException">The files have changed since they were checked.</exception>
     public async Task<bool> ReadAsync(Action<RecordKind, ReadOnlyMemory<byte>> visit, Action<long> progress)
     {
@@ -138,21 +146,23 @@ internal sealed class DiskLog(
         return true;
     }
 
-    /// <summary>This node has finished its start. From now on its files count for a later one.</summary>
-    /// <param name="alive">The name of this node, and the live members with this node.</param>
+    /// <summary>Marks the end of this node's start. From now on Alive records are written, so a later start can load the files.</summary>
+    /// <param name="alive">Returns the name of this node, and the live members including this node.</param>
     public void Begin(Func<(string Self, IReadOnlyCollection<string> Members)> alive) => (_alive, _aliveAt, Saved) = (alive, 0, null);
 
-    /// <summary>Writes and syncs what has changed. Must not be called again before it has completed.</summary>
+    /// <summary>Runs one round: writes and syncs the buffered records. Must not be called again before the round has completed.</summary>
     public Task WriteAsync()
     {
-        // The lock keeps the last round of a node that stops from beginning beside this one.
+        // The lock keeps this round from running concurrently with the last round of a node that is stopping.
         lock (_lock)
         {
             return _isClosed ? Task.CompletedTask : _round = RunRoundAsync();
         }
     }
 
-    /// <summary>Writes all entries as soon as possible. Completes when they are synced; then false if that failed.</summary>
+    /// <summary>
+    /// Writes a snapshot as soon as possible, and completes when it is synced. Returns false if the disk failed or the log was closed.
+    /// </summary>
     public async Task<bool> SaveAsync(CancellationToken cancellationToken)
     {
         for (
@@ -168,9 +178,14 @@ internal sealed class DiskLog(
         return Problem is null && !_isClosed;
     }
 
-    /// <summary>Writes what has changed since the last round. Gives up after <paramref name="limit"/>, because a disk may hang.</summary>
-    /// <param name="isHandedOver">Other nodes have all entries. Then only the members are kept, for which this node waits at its next start.</param>
-    /// <param name="limit">The longest time that this may take.</param>
+    /// <summary>
+    /// Writes the records since the last round, and closes the log. Gives up after <paramref name="limit"/>, because a disk may hang.
+    /// </summary>
+    /// <param name="isHandedOver">
+    /// Whether other nodes have taken over all entries. Then only the list of members is kept; this node waits for these members at its
+    /// next start.
+    /// </param>
+    /// <param name="limit">The time-out for the running round, and again for the last write.</param>
     public async Task CloseAsync(bool isHandedOver, TimeSpan limit)
     {
         if (!_isOpened || _isClosed)
@@ -185,7 +200,8 @@ internal sealed class DiskLog(
             _isClosed = true;
         }
 
-        // Not awaited: the loop awaits the round already, and of two continuations one moves to another thread, which the simulation does not have.
+        // Poll instead of awaiting the round. The write loop already awaits it, and with two continuations one would run on another thread,
+        // which the single-threaded simulation does not have.
         for (var started = time.GetTimestamp(); !_round.IsCompleted || !_snapshot.IsCompleted; )
         {
             if (time.GetElapsedTime(started) > limit)
@@ -226,12 +242,13 @@ internal sealed class DiskLog(
         await WriteRoundAsync().ConfigureAwait(false);
         if (_buffer.HasGap && !isHandedOver)
         {
-            // The disk had fallen behind, so the log lacks changes.
+            // The disk fell behind and the log lacks records, so write a snapshot.
             await RotateAsync().ConfigureAwait(false);
             await _snapshot.ConfigureAwait(false);
         }
 
-        // A damaged last block looks as if it had been cut off. So the last one has nothing that would be missed.
+        // A reader cannot tell a damaged last block from a truncated one, and ignores it. So end the log with a block whose loss does not
+        // matter.
         await _log!.CommitAsync([_lastAlive]).ConfigureAwait(false);
         if (isHandedOver)
         {
@@ -305,7 +322,9 @@ internal sealed class DiskLog(
         }
     }
 
-    /// <summary>An empty snapshot takes the place of the earlier files, so that they do not count either if their deletion is lost.</summary>
+    /// <summary>
+    /// Supersedes the earlier files with an empty snapshot, so that they are not loaded even if a crash undoes their deletion.
+    /// </summary>
     private async Task ForgetEarlierAsync()
     {
         _earlierLogBytes = 0;
@@ -329,7 +348,7 @@ internal sealed class DiskLog(
         }
     }
 
-    /// <summary>Does nothing after the first error, and ends the writing at one. True if the work was done.</summary>
+    /// <summary>Runs the work unless persistence is off. A disk error turns persistence off. Returns true if the work was done.</summary>
     private async Task<bool> RunAsync(Func<Task> work, string consequence = "")
     {
         try
@@ -378,7 +397,7 @@ internal sealed class DiskLog(
         var wanted = Volatile.Read(ref _lastWanted);
         await FlushAsync().ConfigureAwait(false);
 
-        // Asked after the flush: what it could not write is missing in the old log.
+        // Check for a gap after the flush: the records that the flush could not write are missing from the old log.
         var hasGap = _buffer.HasGap;
         _number++;
         var next = await CreateLogAsync(hasGap ? LogOrigin.Gap : LogOrigin.Rotation).ConfigureAwait(false);
@@ -392,10 +411,10 @@ internal sealed class DiskLog(
         _snapshot = WriteSnapshotAsync(_number, snapshot(), isNeeded: hasGap, wanted);
     }
 
-    /// <param name="number">The number of its file.</param>
+    /// <param name="number">The number of the snapshot's file.</param>
     /// <param name="pieces">The records.</param>
-    /// <param name="isNeeded">The logs lack changes, so it is finished even if the node stops.</param>
-    /// <param name="wanted">The last call of <see cref="SaveAsync"/> for which it counts.</param>
+    /// <param name="isNeeded">Whether the logs lack records. The snapshot is then finished even if the node stops.</param>
+    /// <param name="wanted">The number of the last call of <see cref="SaveAsync"/> that this snapshot satisfies.</param>
     private async Task WriteSnapshotAsync(long number, IEnumerable<ReadOnlyMemory<byte>> pieces, bool isNeeded, long wanted = 0)
     {
         using (
@@ -408,7 +427,7 @@ internal sealed class DiskLog(
             {
                 if (_isClosed && !isNeeded)
                 {
-                    // The log has everything: the next start reads that, and the snapshot before it.
+                    // The logs are complete, so the next start can read the previous snapshot and the logs instead.
                     return;
                 }
 
@@ -426,14 +445,14 @@ internal sealed class DiskLog(
 
     private async Task FlushAsync()
     {
-        // Before the changes are taken: the log has all that happened until then.
+        // Read the time before taking the records, so that the log contains everything that happened up to this time.
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
         if (_buffer.Take() is not { } changes)
         {
             return;
         }
 
-        // In this order: files are discarded before this node says that it is alive.
+        // Write no Alive record while earlier files are still to be discarded: the record would make these files look recent.
         var records = changes;
         if (_alive is { } alive && !_isDiscarding && (changes.Count > 0 || _aliveAt == 0 || time.GetElapsedTime(_aliveAt) > AliveInterval))
         {
@@ -447,7 +466,9 @@ internal sealed class DiskLog(
         _buffer.Return(changes);
     }
 
-    /// <summary>Begins with the last time and members, because the logs before this one may be deleted before the next round.</summary>
+    /// <summary>
+    /// Creates a log that begins with the last Alive record, because the earlier logs may be deleted before the next round.
+    /// </summary>
     private ValueTask<FileWriter> CreateLogAsync(LogOrigin origin) =>
         CreateAsync(SavedFiles.LogName(_number), [.. RecordFormat.File(origin, cluster, application), .. _lastAlive]);
 
@@ -456,7 +477,7 @@ internal sealed class DiskLog(
 
     private void TurnOff(Exception exception, string consequence)
     {
-        // A round may fail beside the start.
+        // A round and the start can fail concurrently. Only the first error counts.
         lock (_lock)
         {
             if (Problem is not null)
@@ -474,7 +495,10 @@ internal sealed class DiskLog(
         Log.PersistenceOff(logger, _disk.Name, Problem);
     }
 
-    /// <summary>The files would bring back what is removed from now on. So each round tries to set them aside or delete them.</summary>
+    /// <summary>
+    /// After a disk error the files are out of date, and loading them would bring back removed entries. So each round tries to set them
+    /// aside or delete them.
+    /// </summary>
     private async Task DeleteLeftoversAsync()
     {
         try
@@ -494,7 +518,7 @@ internal sealed class DiskLog(
         }
         catch (FolderTakenException)
         {
-            // The disk failed at the start, before this node saw that they are another cluster's.
+            // The files belong to another node or cluster, so leave them. The disk failed at the start before this node could see that.
             _hasLeftovers = false;
         }
         catch (Exception exception) when (IsOfDisk(exception))

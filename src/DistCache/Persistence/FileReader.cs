@@ -5,13 +5,16 @@ namespace DistCache.Persistence;
 /// <summary>How a file ends.</summary>
 internal enum FileEnd
 {
-    /// <summary>After a block.</summary>
+    /// <summary>The file ends after a complete block.</summary>
     Whole,
 
-    /// <summary>In the middle of a block that was being written: nothing readable follows.</summary>
+    /// <summary>The file ends in a block that was being written; nothing readable follows.</summary>
     CutOff,
 
-    /// <summary>A damaged block is followed by another one. A block is written after the one before it was synced, so synced changes are lost.</summary>
+    /// <summary>
+    /// A damaged block is followed by another block. A block is written only after the previous block was synced, so synced records are
+    /// lost.
+    /// </summary>
     Damaged,
 }
 
@@ -20,11 +23,13 @@ internal static class FileReader
 {
     private const int SearchBytes = 1 << 20;
 
-    /// <summary>Passes each record to <paramref name="visit"/>. Returns the length that could be read, and what follows it.</summary>
+    /// <summary>
+    /// Passes each record to <paramref name="visit"/>. Returns the length that could be read, and how the file ends there.
+    /// </summary>
     /// <param name="disk">The folder.</param>
     /// <param name="name">The file.</param>
-    /// <param name="visit">Gets memory that is valid during the call.</param>
-    /// <param name="progress">Gets the bytes of each block, after its records.</param>
+    /// <param name="visit">Receives each record. The memory is valid only during the call.</param>
+    /// <param name="progress">Receives the size of each block, after the block's records were visited.</param>
     /// <param name="limit">No block is read from this position on.</param>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
     public static async Task<(long Length, FileEnd End)> ReadAsync(
@@ -64,7 +69,7 @@ internal static class FileReader
 
         return (position, FileEnd.Whole);
 
-        // Reads the next block's records into the buffer. Returns their length; null if the block is not sound.
+        // Reads the next block's records into the buffer. Returns their length, or null if the block is damaged or incomplete.
         async ValueTask<int?> ReadBlockAsync()
         {
             if (

@@ -3,7 +3,10 @@ namespace DistCache.Persistence;
 /// <summary>Writes a log or a snapshot, block by block.</summary>
 internal sealed class FileWriter : IDisposable
 {
-    /// <summary>A block is read as a whole, and all but the last one of a log was synced before the next one was written.</summary>
+    /// <summary>
+    /// Limits the size of a block, because a reader loads a whole block into memory. Every block of a log is synced before the next block
+    /// is written.
+    /// </summary>
     private const int MaximumBlockBytes = 8 << 20;
 
     private readonly IDiskFile _file;
@@ -34,7 +37,7 @@ internal sealed class FileWriter : IDisposable
     public ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> records) =>
         _file.AppendAsync([BlockFormat.Head(_salt, records), .. records]);
 
-    /// <summary>Writes the records in as few blocks as possible, and syncs each.</summary>
+    /// <summary>Writes the records in as few blocks as possible, and syncs each block.</summary>
     public async ValueTask CommitAsync(IReadOnlyList<ReadOnlyMemory<byte>> pieces)
     {
         for (var next = 0; next < pieces.Count; )

@@ -4,14 +4,18 @@ namespace DistCache.Persistence;
 
 /// <summary>A folder of the file system. A lock file keeps other nodes out of it.</summary>
 /// <remarks>
-/// All calls run on the thread pool, because a disk may hang. The folder itself is not synced: with the usual journaling file systems the sync of a new file also keeps
-/// its name, and a deleted file that comes back is older than a complete snapshot.
+/// All calls run on the thread pool, because a disk may hang. The folder itself is not synced. On the usual journaling file systems,
+/// syncing a new file also persists its name. A deleted file that reappears after a crash is harmless, because it is older than a complete
+/// snapshot.
 /// </remarks>
 internal sealed class FolderDisk(string path) : IDisk
 {
     private const string LockName = "lock";
 
-    /// <summary>What .NET reports of a file that another process has locked. A read-only or failing disk is something else: its files are deleted as soon as possible.</summary>
+    /// <summary>
+    /// The HResults with which .NET reports a file that another process has locked. They must be told apart from the errors of a read-only
+    /// or failing disk, after which the files are deleted as soon as possible.
+    /// </summary>
     private const int SharingViolation = unchecked((int)0x8007_0020);
     private const int LinuxWouldBlock = 11;
     private const int MacWouldBlock = 35;

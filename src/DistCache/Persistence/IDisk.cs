@@ -1,13 +1,15 @@
 namespace DistCache.Persistence;
 
 /// <summary>A folder that belongs to one node. The simulation has another implementation, which loses what was not synced.</summary>
-/// <remarks>Every method may throw <see cref="IOException"/> or <see cref="UnauthorizedAccessException"/>, and may take as long as the disk does.</remarks>
+/// <remarks>
+/// Every method may throw <see cref="IOException"/> or <see cref="UnauthorizedAccessException"/>, and may take as long as the disk does.
+/// </remarks>
 internal interface IDisk : IDisposable
 {
     /// <summary>The folder, for log messages.</summary>
     string Name { get; }
 
-    /// <summary>Takes the folder for this node, and returns the names of its files.</summary>
+    /// <summary>Locks the folder for this node, and returns the names of its files.</summary>
     ValueTask<IReadOnlyList<string>> OpenAsync();
 
     /// <summary>Creates an empty file.</summary>
@@ -19,7 +21,7 @@ internal interface IDisk : IDisposable
     /// <summary>Deletes a file, if it exists.</summary>
     ValueTask DeleteAsync(string name);
 
-    /// <summary>Moves a file to a sub-folder, which it creates if necessary. Never replaces a file there.</summary>
+    /// <summary>Moves a file to a sub-folder, which is created if necessary. Never replaces a file there.</summary>
     ValueTask MoveAsync(string name, string subFolder);
 }
 
@@ -28,7 +30,7 @@ internal interface IDiskFile : IDisposable
 {
     long Length { get; }
 
-    /// <summary>Writes these pieces at the end.</summary>
+    /// <summary>Appends the buffers to the file.</summary>
     ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> pieces);
 
     /// <summary>Completes when everything that was written before survives a loss of power.</summary>

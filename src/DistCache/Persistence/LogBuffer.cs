@@ -5,17 +5,17 @@ using DistCache.Entries;
 namespace DistCache.Persistence;
 
 /// <summary>
-/// The changes that the disk does not have yet, as records. If the disk falls too far behind, or all entries were dropped, the buffer is emptied: then only a new snapshot
-/// has them.
+/// Buffers the records that are not on disk yet. If the disk falls too far behind, or all entries are dropped, the buffer is emptied. The
+/// log then has a gap, which only a new snapshot can close.
 /// </summary>
 internal sealed class LogBuffer : IEntryJournal
 {
-    /// <summary>How far the disk may fall behind.</summary>
+    /// <summary>The maximum size of the buffered records, which is how far the disk may fall behind.</summary>
     public const long MaximumBytes = 64 << 20;
 
     private const int ChunkBytes = 64 << 10;
 
-    /// <summary>The chunks that are kept for later changes, 8 MiB.</summary>
+    /// <summary>The maximum number of chunks that are kept for reuse (8 MiB).</summary>
     private const int MaximumUnused = 128;
 
     private readonly Lock _lock = new();
@@ -32,7 +32,7 @@ internal sealed class LogBuffer : IEntryJournal
         var length = RecordFormat.EntryBytes(key.Length, info, (int)value.Length);
         if (length > ChunkBytes / 4)
         {
-            // Copied before the lock is taken, because a large value takes milliseconds.
+            // Copy the value before taking the lock, because copying a large value takes milliseconds.
             var record = GC.AllocateUninitializedArray<byte>(length);
             value.CopyTo(RecordFormat.WriteEntry(record, key, info));
             AddWhole(record);
@@ -71,7 +71,7 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
-    /// <summary>Nothing is recorded any more.</summary>
+    /// <summary>Drops the buffered records and stops recording for good.</summary>
     public void Close()
     {
         lock (_lock)
@@ -81,10 +81,10 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
-    /// <summary>Changes were dropped, and none are recorded until <see cref="EndGap"/>.</summary>
+    /// <summary>Whether records were dropped. No new records are buffered until <see cref="EndGap"/>.</summary>
     public bool HasGap => _hasGap;
 
-    /// <summary>Records changes again. A snapshot that begins after this call has all earlier ones.</summary>
+    /// <summary>Resumes recording. A snapshot that begins after this call covers everything that was dropped.</summary>
     public void EndGap()
     {
         lock (_lock)
@@ -93,7 +93,7 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
-    /// <summary>Takes the changes; null if some were dropped. Each piece has whole records.</summary>
+    /// <summary>Takes the buffered records; null if there is a gap. Each buffer holds whole records.</summary>
     public IReadOnlyList<ReadOnlyMemory<byte>>? Take()
     {
         lock (_lock)
@@ -110,7 +110,7 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
-    /// <summary>Gives pieces back that are written.</summary>
+    /// <summary>Returns buffers for reuse after they were written to disk.</summary>
     public void Return(IEnumerable<ReadOnlyMemory<byte>> pieces)
     {
         lock (_lock)

@@ -4,7 +4,10 @@ using DistCache.Entries;
 
 namespace DistCache.Persistence;
 
-/// <summary>The kinds of records. A number is never used again for something else. A reader skips unknown kinds from 128 on, and refuses a file with any other.</summary>
+/// <summary>
+/// The kinds of records. A number is never reused for another kind. A reader skips unknown kinds from 128 on, and refuses a file that has
+/// an unknown kind below 128.
+/// </summary>
 internal enum RecordKind : byte
 {
     /// <summary>The first record of each file.</summary>
@@ -22,7 +25,7 @@ internal enum RecordKind : byte
     /// <summary>All older entries with a prefix were removed.</summary>
     Clear = 5,
 
-    /// <summary>The time, this node and the live members. The last one says how old the files are.</summary>
+    /// <summary>The time, this node's name and the live members. The last Alive record gives the age of the files.</summary>
     Alive = 6,
 
     /// <summary>The last record of a complete snapshot.</summary>
@@ -41,7 +44,7 @@ internal enum LogOrigin : byte
     /// <summary>The node was started. The end of the log before this one may be cut off.</summary>
     Start,
 
-    /// <summary>Changes are missing before this log: it counts only with a snapshot of its own.</summary>
+    /// <summary>Records are missing before this log, so the log can be loaded only with its own snapshot.</summary>
     Gap,
 }
 
@@ -74,7 +77,7 @@ internal static class RecordFormat
     public static int EntryBytes(int keyLength, in EntryInfo info, int valueLength) =>
         HeadBytes + 1 + VersionBytes + (HasAbsolute(info) ? 8 : 0) + (info.Expiration.Window > 0 ? 16 : 0) + 2 + keyLength + valueLength;
 
-    /// <summary>Writes all of an entry but its value, for which it returns the place.</summary>
+    /// <summary>Writes an Entry record except for its value. Returns the span for the value.</summary>
     public static Span<byte> WriteEntry(Span<byte> record, ReadOnlySpan<byte> key, in EntryInfo info)
     {
         var hasWindow = info.Expiration.Window > 0;
@@ -174,8 +177,10 @@ internal static class RecordFormat
 
     public static byte[] End(long recordBytes) => Record(RecordKind.End, Int64(recordBytes));
 
-    /// <summary>Takes the first record from the rest of a block.</summary>
-    /// <exception cref="InvalidDataException">The rest is no record.</exception>
+    /// <summary>Takes the first record off <paramref name="rest"/>, the unread part of a block.</summary>
+    /// <exception cref="InvalidDataException">
+    /// The record is longer than the block, or its kind is unknown and cannot be skipped.
+    /// </exception>
     public static RecordKind ReadNext(ref ReadOnlyMemory<byte> rest, out ReadOnlyMemory<byte> body)
     {
         var length = rest.Length >= HeadBytes ? BinaryPrimitives.ReadInt32LittleEndian(rest.Span[1..]) : -1;
@@ -201,7 +206,7 @@ internal static class RecordFormat
         return record;
     }
 
-    /// <summary>The record ends where the span does.</summary>
+    /// <summary>Writes the kind and the length of a record that fills the whole span. Returns the span for the body.</summary>
     private static Span<byte> WriteHead(Span<byte> record, RecordKind kind)
     {
         record[0] = (byte)kind;

@@ -3,28 +3,33 @@ using DistCache.Protocol;
 namespace DistCache.Persistence;
 
 /// <summary>What a starting node does with its files.</summary>
-/// <param name="Counts">Whether they count; null while that is open.</param>
-/// <param name="Reason">Why they do not.</param>
+/// <param name="Counts">Whether the files are loaded; null while that is undecided.</param>
+/// <param name="Reason">Why the files are not loaded.</param>
 internal readonly record struct RestartDecision(bool? Counts, string Reason = "");
 
 /// <summary>
-/// Decides when the files of a node count: only while the whole cluster starts. Otherwise entries could return that were removed while this node was down:
+/// Decides whether a starting node loads its files. Files are loaded only when the whole cluster starts. Otherwise entries that were
+/// removed while this node was down could return:
 /// <list type="number">
-/// <item>A node is killed, and the others forget it.</item>
-/// <item>Entries that it had are removed. A minute later no node remembers these removals.</item>
+/// <item>A node is killed, and the other nodes forget it.</item>
+/// <item>Entries that the killed node held are removed. A minute later no node remembers these removals.</item>
 /// <item>The node starts again and reads its files.</item>
 /// </list>
-/// So members without files count as missing: they may have gone on after this node, and nothing tells what they removed.
+/// For the same reason, a member without files counts as missing: it may have kept running after this node stopped, and no file shows what
+/// it removed.
 /// </summary>
 internal static class RestartRule
 {
-    /// <summary>Files that end so much earlier than the latest ones do not count. A removal is remembered for ten seconds longer than that.</summary>
+    /// <summary>
+    /// Files that end this much earlier than the most recent files in the cluster are not loaded. A removal is remembered for at least
+    /// 60 s, ten seconds longer than this lag.
+    /// </summary>
     public static readonly TimeSpan MaximumLag = TimeSpan.FromSeconds(50);
 
     /// <param name="self">This node's present name.</param>
-    /// <param name="own">What this node would answer.</param>
-    /// <param name="others">The live members; without a reply if they have not answered yet.</param>
-    /// <param name="isTimeUp">Members that are missing are not waited for any longer.</param>
+    /// <param name="own">This node's own start state.</param>
+    /// <param name="others">The other live members. The state is null for a member that has not answered yet.</param>
+    /// <param name="isTimeUp">Whether the wait for missing members has timed out.</param>
     public static RestartDecision Decide(
         NodeName self,
         StartStateReply own,
@@ -51,7 +56,7 @@ internal static class RestartRule
         ];
         StartStateReply[] files = [.. starting.Select(static member => member.State).Where(static state => state.SavedMembers.Count > 0)];
 
-        // Also of a member that starts empty: it has removed entries until then.
+        // Include the files of members that start empty: such a member may have removed entries until its files end.
         var latest = files.MinBy(static file => file.AgeMilliseconds)!;
         files = [.. files.Where(static file => file.Phase != StartPhase.Empty)];
         StartStateReply[] recent = [.. files.Where(file => file.AgeMilliseconds - latest.AgeMilliseconds < MaximumLag.TotalMilliseconds)];
@@ -59,7 +64,8 @@ internal static class RestartRule
         var isComplete =
             others.All(static other => other.State is { IsChecking: false }) && recent.All(file => file.SavedMembers.All(present.Contains));
 
-        // Another member has decided without the missing ones: so does this node, or its entries would come too late.
+        // Keep waiting, unless another member has already decided without the missing members. Then this node must decide too, or its
+        // entries would arrive too late.
         if (!isComplete && !isTimeUp && !files.Any(static file => file.Phase is StartPhase.Reading or StartPhase.Read))
         {
             return default;
@@ -70,7 +76,9 @@ internal static class RestartRule
         {
             return new RestartDecision(
                 false,
-                $"of the {own.SavedMembers.Count} members that were alive at last only {count} {(count == 1 ? "is" : "are")} starting with files: {string.Join(", ", own.SavedMembers)}. Start all nodes at once, each with Persistence.Folder, or raise Cluster.JoinTimeout"
+                $"of the {own.SavedMembers.Count} members that were alive at last only {count} {(count == 1 ? "is" : "are")} "
+                    + $"starting with files: {string.Join(", ", own.SavedMembers)}. "
+                    + "Start all nodes at once, each with Persistence.Folder, or raise Cluster.JoinTimeout"
             );
         }
 
@@ -78,11 +86,12 @@ internal static class RestartRule
         {
             return new RestartDecision(
                 false,
-                $"they end {TimeSpan.FromMilliseconds(own.AgeMilliseconds - latest.AgeMilliseconds)} before those of {latest.SavedName}, so removals may be missing"
+                $"they end {TimeSpan.FromMilliseconds(own.AgeMilliseconds - latest.AgeMilliseconds)} before those of {latest.SavedName}, "
+                    + "so removals may be missing"
             );
         }
 
-        // After a partition each side names its own members. As in a running cluster, the larger side stays.
+        // After a network partition, the files of each side list only that side's members. As in a running cluster, the larger side wins.
         var side = recent.OrderByDescending(static file => file.SavedMembers.Count).ThenBy(static file => file.SavedMembers.Min()).First();
         return side.SavedMembers.Contains(own.SavedName)
             ? new RestartDecision(true)

@@ -5,8 +5,8 @@ namespace DistCache.Persistence;
 
 /// <summary>What the files of an earlier run hold: the newest complete snapshot, and the logs from its start on.</summary>
 /// <param name="Self">The name that the node had.</param>
-/// <param name="Members">The members that were alive at last, with this node.</param>
-/// <param name="EndsAt">When the node wrote that, in milliseconds since 1970 by its own clock.</param>
+/// <param name="Members">The members that were last known to be alive, including this node.</param>
+/// <param name="EndsAt">When the node wrote its last Alive record, in milliseconds since 1970 by its own clock.</param>
 /// <param name="Files">The files, in the order in which they are read, each with the length that can be read.</param>
 /// <param name="LastUses">The last use of entries with a sliding expiration, by <see cref="EntryDigest"/>.</param>
 internal sealed record SavedFiles(
@@ -27,13 +27,16 @@ internal sealed record SavedFiles(
 
     public static string SnapshotName(long number) => number.ToString("D10", CultureInfo.InvariantCulture) + SnapshotSuffix;
 
-    /// <summary>The number of a file with such a name; null for any other file.</summary>
+    /// <summary>The number in the name of a log or snapshot file; null for any other file.</summary>
     public static long? NumberOf(string name) => NumberOf(name, LogSuffix) ?? NumberOf(name, SnapshotSuffix);
 
-    /// <summary>Checks the files of a folder. Null if no run has written any that could count.</summary>
-    /// <remarks><paramref name="progress"/> gets the bytes of each block, after the file has turned out to be this cluster's. It may throw to end the check.</remarks>
-    /// <exception cref="InvalidDataException">They are damaged, or this release cannot read them.</exception>
-    /// <exception cref="FolderTakenException">They belong to another cluster.</exception>
+    /// <summary>Checks the files of a folder. Returns null if no earlier run has left files that could be loaded.</summary>
+    /// <remarks>
+    /// <paramref name="progress"/> receives the size of each block, once the file is known to belong to this cluster. The callback may
+    /// throw to cancel the check.
+    /// </remarks>
+    /// <exception cref="InvalidDataException">The files are damaged, or this release cannot read them.</exception>
+    /// <exception cref="FolderTakenException">The files belong to another cluster.</exception>
     public static async Task<SavedFiles?> FindAsync(IDisk disk, IReadOnlyList<string> names, string cluster, Action<int> progress)
     {
         var scan = new FileScan(disk, cluster, progress);
@@ -47,7 +50,7 @@ internal sealed record SavedFiles(
         var logs = Numbers(names, LogSuffix);
         if (first is null)
         {
-            // A node that was ended in its first moments had nothing worth keeping.
+            // A node that was killed right after its first start had nothing worth keeping.
             return snapshots.Length + logs.Length <= 1
                 ? null
                 : throw new InvalidDataException("the only snapshot is damaged or was not finished");
@@ -81,7 +84,10 @@ internal sealed record SavedFiles(
         }
     }
 
-    /// <summary>The files with lower numbers, in the order of their removal: a snapshot without its logs would be an older state.</summary>
+    /// <summary>
+    /// Lists the files with lower numbers in the order in which they must be removed. Snapshots come first, because a snapshot that is left
+    /// without its logs would restore an older state.
+    /// </summary>
     public static async Task<string[]> ListBeforeAsync(IDisk disk, long number) =>
         [
             .. (await disk.OpenAsync().ConfigureAwait(false))
@@ -98,7 +104,7 @@ internal sealed record SavedFiles(
         }
     }
 
-    /// <summary>Exactly as this class names files: other programs have logs too.</summary>
+    /// <summary>Accepts only the exact names that this class generates, because other programs have .log files too.</summary>
     private static long? NumberOf(string name, string suffix) =>
         name.Length == Digits + suffix.Length
         && name.EndsWith(suffix, StringComparison.Ordinal)
@@ -109,10 +115,12 @@ internal sealed record SavedFiles(
     private static long[] Numbers(IReadOnlyList<string> names, string suffix) =>
         [.. names.Select(name => NumberOf(name, suffix)).OfType<long>().Order()];
 
-    /// <summary>Reads the files once to check them, and notes what must be known before any entry is read back.</summary>
+    /// <summary>Reads the files once to check them, and collects what must be known before any entry is loaded.</summary>
     private sealed class FileScan(IDisk disk, string cluster, Action<int> progress)
     {
-        /// <summary>Later uses are not noted: such entries may expire early.</summary>
+        /// <summary>
+        /// Limits the number of entries whose last use is collected. Further Use records are ignored, so their entries may expire early.
+        /// </summary>
         private const int MaximumUses = 4_000_000;
 
         private readonly List<(string Name, long Length)> _logs = [];
@@ -155,7 +163,8 @@ internal sealed record SavedFiles(
                 throw new InvalidDataException($"{name} is damaged at byte {length}");
             }
 
-            // The head of a log is synced before anything is written to it, so a log without one is the last of its run.
+            // A log's first record is synced before anything else is written to the log, so a log without that record is the last log of
+            // its run.
             if (_last is { End: FileEnd.CutOff } cut && origin is not (LogOrigin.Start or null))
             {
                 throw new InvalidDataException($"{cut.Name} is cut off, although it was complete when {name} was begun");

@@ -3,7 +3,10 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Persistence;
 
-/// <summary>Notices a disk that hangs. While a start waits for it the operation fails, and what the disk returns later is not used. At other times it is only reported.</summary>
+/// <summary>
+/// Detects a disk that hangs. During a start, an operation that times out fails, and its late result is ignored. At other times the stall
+/// is only reported, and the operation keeps waiting.
+/// </summary>
 internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) : IDisk
 {
     /// <summary>How long one operation may take. A busy disk may take seconds to sync.</summary>
@@ -13,10 +16,10 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
 
     private int _overdue;
 
-    /// <summary>Operations that begin now fail if the disk hangs.</summary>
+    /// <summary>Whether the node's start is waiting for the disk. Operations that begin in this state fail if they time out.</summary>
     public bool IsStartWaiting { get; set; }
 
-    /// <summary>Says that the disk hangs, while it does.</summary>
+    /// <summary>A message while the disk hangs; otherwise null.</summary>
     public string? Stall => Volatile.Read(ref _overdue) > 0 ? NoResponse : null;
 
     public string Name => disk.Name;
@@ -56,7 +59,9 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
         }
     }
 
-    /// <summary>The log and a snapshot may hang at the same time, which is logged once.</summary>
+    /// <summary>
+    /// Waits for an operation that has timed out. If the log and a snapshot hang at the same time, the stall is logged once.
+    /// </summary>
     private async Task<T> WaitOverdueAsync<T>(Task<T> operation)
     {
         if (Interlocked.Increment(ref _overdue) == 1)

@@ -4,16 +4,21 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Persistence;
 
-/// <summary>Moves the files of an earlier run that a node has not loaded to a sub-folder, where they stay until an operator deletes them.</summary>
+/// <summary>
+/// Moves the files of an earlier run that a node has not loaded to a sub-folder. They stay there until an operator deletes them.
+/// </summary>
 internal static class UnusedFiles
 {
     private const string Folder = "unused";
 
-    /// <summary>A sub-folder that no other start uses: it is named by the time of the start and the number of its first log.</summary>
+    /// <summary>Names a sub-folder that no other start uses, after the time of the start and the number of its first log.</summary>
     public static string SubFolderFor(DateTimeOffset start, long number) =>
         Path.Combine(Folder, string.Create(CultureInfo.InvariantCulture, $"{start.UtcDateTime:yyyyMMdd-HHmmss}-{number}"));
 
-    /// <summary>Moves the files with lower numbers than <paramref name="number"/>. Files without entries, as after a hand-over, stay.</summary>
+    /// <summary>
+    /// Moves the files with lower numbers than <paramref name="number"/>. If none of the files has entries, as after a hand-over, nothing
+    /// is moved.
+    /// </summary>
     public static async Task SetAsideAsync(IDisk disk, long number, string subFolder, string reason, ILogger logger)
     {
         var names = await SavedFiles.ListBeforeAsync(disk, number).ConfigureAwait(false);
@@ -36,7 +41,9 @@ internal static class UnusedFiles
         Log.SavedEntriesDiscarded(logger, disk.Name, reason, bytes, Path.Combine(disk.Name, subFolder));
     }
 
-    /// <summary>False only if each file was read to its end and has no record of an entry. Reading ends at the first such record.</summary>
+    /// <summary>
+    /// Returns false only if every file was read to its end and has no record about an entry. Reading stops at the first such record.
+    /// </summary>
     private static async Task<bool> MayHaveEntriesAsync(IDisk disk, IEnumerable<string> names)
     {
         try

@@ -32,16 +32,19 @@ internal sealed class ComparedField
 
     public FieldInfo Field { get; }
 
-    /// <summary>As <c>Account.Balance</c>.</summary>
+    /// <summary>The qualified name, such as <c>Account.Balance</c>.</summary>
     public string Member { get; }
 
-    /// <summary>JSON shows it: it is public, or has a public property, without <c>[JsonIgnore]</c>.</summary>
+    /// <summary>Whether the field is written to JSON: the field is public or has a public property, without <c>[JsonIgnore]</c>.</summary>
     public bool IsVisible { get; }
 
     private bool IsBesideElements =>
         !Members.IsOfFramework(Field.DeclaringType!) && (IsVisible || Members.IsAutomatic(Field)) && !IsNamed(nameof(ICollection.Count));
 
-    /// <summary>The fields of a type that hold data. Of a collection only those count that the application has added beside its elements.</summary>
+    /// <summary>
+    /// The fields of a type that hold data. For a collection, these are only the fields that the application has added besides the
+    /// elements.
+    /// </summary>
     public static ComparedField[] Of(Type type) =>
         Known.GetOrAdd(type, static type =>
             [
@@ -57,7 +60,9 @@ internal sealed class ComparedField
 
     public bool IsAmong(IReadOnlySet<string> names) => names.Count > 0 && _names.Any(names.Contains);
 
-    /// <summary>Event handlers, locks and injected services belong to one object in one process.</summary>
+    /// <summary>
+    /// Whether the field holds data. Event handlers, locks and injected services do not: they belong to one object in one process.
+    /// </summary>
     public static bool IsData(FieldInfo field) =>
         field.FieldType is { IsPointer: false, Namespace: not "System.Threading", FullName: not LazyLoader } type
         && !type.IsAssignableTo(typeof(ILogger))

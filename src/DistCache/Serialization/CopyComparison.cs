@@ -8,19 +8,19 @@ using System.Text.Json.Nodes;
 namespace DistCache.Serialization;
 
 /// <summary>
-/// Compares an object with its deserialized copy, field by field. The application's <c>Equals</c> is not asked, because that of an
-/// entity often compares only the key. Collections are equal if their elements are, whatever their types.
+/// Compares an object with its deserialized clone, field by field. The application's <c>Equals</c> is not used, because an entity's
+/// <c>Equals</c> often compares only the key. Collections are equal if their elements are equal, whatever the types of the collections.
 /// </summary>
-/// <param name="mayBeLost">The members that do not count.</param>
+/// <param name="mayBeLost">The members that the comparison ignores.</param>
 /// <param name="runsQueries">Whether a sequence that is computed at each enumeration, such as a query, is compared too.</param>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that the trimmer has removed holds no data.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The same.")]
 internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQueries = true)
 {
-    /// <summary>Instead of recursion, which a long chain of objects would overflow.</summary>
+    /// <summary>The pairs that are still to be compared. Recursion would overflow the call stack on a long chain of objects.</summary>
     private readonly Stack<(object? Original, object? Copy, string Member, bool IsHidden)> _open = new();
 
-    /// <summary>Objects may refer to each other.</summary>
+    /// <summary>The pairs that were already compared. This set ends cycles between objects.</summary>
     private readonly HashSet<Pair> _seen = [];
 
     /// <summary>The first difference; null if there is none.</summary>
@@ -38,7 +38,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         return null;
     }
 
-    /// <summary>Compares two objects themselves, and leaves what they contain for later.</summary>
+    /// <summary>Compares two objects shallowly, and pushes their fields and elements for later comparison.</summary>
     private DataLoss? Compare(object? original, object? copy, string member)
     {
         if (ReferenceEquals(original, copy))
@@ -53,7 +53,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
 
         if (original is Delegate || Members.IsMadeOf(original.GetType(), typeof(Lazy<>)))
         {
-            // What they would compute cannot be compared. It is enough that the copy has one.
+            // The result of a delegate or a Lazy cannot be compared. It is enough that the clone's member is not null.
             return null;
         }
 
@@ -93,7 +93,8 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             return null;
         }
 
-        // Other comparers are not asked: Entity Framework Core gives its sets one by identity, which no reader depends on.
+        // Only string comparers are checked. Entity Framework Core gives its sets a reference-equality comparer, on which no reader
+        // depends.
         return Members.ComparerOf(original) is StringComparer comparer
             && !comparer.Equals(StringComparer.Ordinal)
             && !comparer.Equals(Members.ComparerOf(copy))
@@ -104,7 +105,7 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
 
     private static bool IsQuery(object sequence) => sequence is IQueryable or IEnumerator || sequence.GetType().Namespace == "System.Linq";
 
-    /// <summary>Null for objects that must be compared by what they contain.</summary>
+    /// <summary>Compares simple values. Returns null for objects that must be compared by their fields or elements.</summary>
     private static bool? AreEqualValues(object original, object copy) =>
         (original, copy) switch
         {
@@ -118,7 +119,10 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             _ => original is not IEnumerable && HasValueEquality(original.GetType()) ? original.Equals(copy) : null,
         };
 
-    /// <summary>Tuples and other generic types would ask the <c>Equals</c> of what they contain.</summary>
+    /// <summary>
+    /// Whether the type's own <c>Equals</c> can be trusted. Tuples and other generic types are excluded, because they call the
+    /// <c>Equals</c> of their contents.
+    /// </summary>
     private static bool HasValueEquality(Type type) =>
         type.IsPrimitive
         || (
@@ -169,7 +173,10 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
         return true;
     }
 
-    /// <summary>Sets that enumerate by hash code. A <see cref="HashSet{T}"/> that was only added to keeps its order.</summary>
+    /// <summary>
+    /// Whether the type is a set that enumerates in the order of hash codes. A <see cref="HashSet{T}"/> that was only added to keeps its
+    /// insertion order.
+    /// </summary>
     private static bool IsUnordered(Type type) =>
         !Members.IsMadeOf(type, typeof(HashSet<>))
         && !Members.IsMadeOf(type, typeof(SortedSet<>))
@@ -178,7 +185,10 @@ internal sealed class CopyComparison(IReadOnlySet<string> mayBeLost, bool runsQu
             Members.IsMadeOf(other, typeof(IReadOnlySet<>)) || Members.IsMadeOf(other, typeof(ISet<>))
         );
 
-    /// <summary>Puts each copy beside its original: that which it equals, or else the first one whose contents it has.</summary>
+    /// <summary>
+    /// Orders the cloned elements like the originals. An original is matched with the clone that it equals, or else with the first clone
+    /// that has the same contents.
+    /// </summary>
     private List<object?> InOrderOf(List<object?> originals, List<object?> copies)
     {
         var rest = new HashSet<object?>(copies);

@@ -2,23 +2,26 @@ using System.Text.Json;
 
 namespace DistCache.Serialization;
 
-/// <summary>What a value loses when it is serialized and read again. It names types and members, never their values.</summary>
+/// <summary>
+/// Describes what a value loses in a serialization round trip. The description names types and members, never their values.
+/// </summary>
 /// <param name="Member">The member, as <c>Account.PasswordHash</c>; the name of the type if the value as a whole is lost.</param>
-/// <param name="Reason">What happens to it, to follow its name in a sentence.</param>
-/// <param name="Remedy">What makes it survive, as whole sentences.</param>
+/// <param name="Reason">What happens to the member, worded to follow the member's name in a sentence.</param>
+/// <param name="Remedy">How to prevent the loss, in whole sentences.</param>
 /// <param name="Exception">What the serializer threw; null if it did not throw.</param>
 internal sealed record DataLoss(string Member, string Reason, string Remedy, Exception? Exception = null)
 {
     private const string OwnSerializer = "Or register an IHybridCacheSerializer<T> for the cached type.";
 
-    /// <summary>The path of a cycle repeats itself 64 times.</summary>
+    /// <summary>The maximum number of path segments that are shown. The JSON path of a cycle repeats up to the depth limit of 64.</summary>
     private const int LongestPath = 3;
 
     public static DataLoss OfValue(string member) =>
         new(
             member,
             "has another value after serialization",
-            "Check that its type can be read from JSON, that no constructor or setter changes the value, and that it is no stack and no collection "
+            "Check that its type can be read from JSON, that no constructor or setter changes the value, "
+                + "and that it is no stack and no collection "
                 + $"with members of its own. A JsonConverter mends each of these. {OwnSerializer}"
         );
 
@@ -33,7 +36,8 @@ internal sealed record DataLoss(string Member, string Reason, string Remedy, Exc
         new(
             member,
             $"holds a value of the type {Members.NameOf(written)}, which would be read as {Members.NameOf(read)}",
-            "Declare it with that type instead of object or a base type, or name the derived types on the base class with [JsonDerivedType]. "
+            "Declare it with that type instead of object or a base type, "
+                + "or name the derived types on the base class with [JsonDerivedType]. "
                 + OwnSerializer
         );
 
@@ -64,7 +68,9 @@ internal sealed record DataLoss(string Member, string Reason, string Remedy, Exc
 
     public override string ToString() => $"{Member} {Reason}. {Remedy}";
 
-    /// <summary>When JSON is written, its path has only the names of properties, such as <c>$.Lines.Order</c>.</summary>
+    /// <summary>
+    /// The path of the member that failed. During serialization, a JSON path has only property names, such as <c>$.Lines.Order</c>.
+    /// </summary>
     private static string PathOf(Type type, Exception exception) =>
         string.Join('.', ((exception as JsonException)?.Path?.Split('.') ?? []).Skip(1).Take(LongestPath).Prepend(Members.NameOf(type)));
 }

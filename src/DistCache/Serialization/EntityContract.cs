@@ -8,10 +8,10 @@ using System.Text.Json.Serialization.Metadata;
 namespace DistCache.Serialization;
 
 /// <summary>
-/// Teaches System.Text.Json to read entities as people write them. By itself it writes each public property, but silently skips
-/// those without a public setter when it reads. This contract fills them as an object-relational mapper does: through a private
-/// setter or the property's field, and with a private constructor. What it cannot fill stays skipped, and the check of the round
-/// trip reports that.
+/// Extends System.Text.Json so that it can deserialize typical domain entities. By default, System.Text.Json writes every public property,
+/// but on reading silently skips properties without a public setter. This contract fills such properties as an object-relational mapper
+/// does: through a private setter or the backing field, and with a private constructor. A property that the contract cannot fill is still
+/// skipped, and the round-trip check reports the loss.
 /// </summary>
 /// <param name="plain">The same options without this contract.</param>
 [RequiresUnreferencedCode("Reads the private members of the application's types.")]
@@ -54,7 +54,7 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         property.Set = setter.Set;
     }
 
-    /// <summary>Whether System.Text.Json can make the object by itself.</summary>
+    /// <summary>Whether System.Text.Json can construct the object without help.</summary>
     private static bool HasFittingConstructor(JsonTypeInfo type) =>
         type.CreateObject is not null
         || (
@@ -63,7 +63,10 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
                 == type.Properties.Count(static property => property.AssociatedParameter is { IsMemberInitializer: false })
         );
 
-    /// <summary>An enumeration class: it has only its constants, which are compared by identity. A copy would equal none of them.</summary>
+    /// <summary>
+    /// Whether the type is an enumeration class: its only instances are static constants, which are compared by reference. A deserialized
+    /// instance would equal none of them.
+    /// </summary>
     private static bool HasIdentity(Type type) =>
         type.IsClass
         && type.GetConstructors().Length == 0
@@ -72,7 +75,7 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
             field.FieldType == type
         );
 
-    /// <summary>A better way to make the object than that of System.Text.Json; null if there is none.</summary>
+    /// <summary>Finds a better way to construct the object than System.Text.Json's own; null if there is none.</summary>
     /// <param name="type">The object's type.</param>
     /// <param name="seen">The types that are being examined, or were found readable.</param>
     private Func<object>? FindConstructor(JsonTypeInfo type, HashSet<Type> seen)
@@ -103,13 +106,13 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
             );
         if (made.GetConstructor(Members.Declared, Type.EmptyTypes) is not { } constructor)
         {
-            // If the JSON has a value for each field, a constructor has nothing to add.
+            // There is no parameterless constructor. If the JSON has a value for every field, no constructor needs to run.
             return !fits && unfilled.Count == 0 ? () => RuntimeHelpers.GetUninitializedObject(made) : null;
         }
 
-        // The public constructor of an entity makes a new one, and may raise an event for that. It is used only if the object would
-        // otherwise lack a parameter's value, or a value that the constructor may compute. A list of an abstract type is
-        // taken for the list of those events.
+        // An entity's public constructor creates a new entity, and may raise a domain event for that. So the public constructor is used
+        // only if the object would otherwise lack a parameter's value, or a value that the constructor may compute. A list of an abstract
+        // type is assumed to be the list of domain events.
         var isNeeded =
             fits
             && (
@@ -131,7 +134,10 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
             : null;
     }
 
-    /// <summary>JSON can write much that it cannot read: an interface, an abstract class, a time zone. Reading such a member would throw.</summary>
+    /// <summary>
+    /// Whether the type can be deserialized. System.Text.Json can write many types that it cannot read, such as interfaces, abstract
+    /// classes and time zones. Reading such a member would throw.
+    /// </summary>
     private bool IsReadable(Type declared, HashSet<Type> seen)
     {
         declared = Nullable.GetUnderlyingType(declared) ?? declared;
@@ -165,7 +171,9 @@ internal sealed class EntityContract(JsonSerializerOptions plain)
         return isReadable;
     }
 
-    /// <summary>The metadata do not say which collections System.Text.Json can make, so it is tried.</summary>
+    /// <summary>
+    /// Whether System.Text.Json can construct the collection. The metadata do not say, so this method deserializes an empty one.
+    /// </summary>
     private static bool CanBeEmpty(JsonTypeInfo collection)
     {
         try

@@ -7,17 +7,17 @@ using Microsoft.Extensions.Caching.Hybrid;
 namespace DistCache.Serialization;
 
 /// <summary>
-/// JSON with one set of options. It writes what System.Text.Json writes, so nodes of all releases read it. It reads more than
-/// System.Text.Json does: see <see cref="EntityContract"/>.
+/// JSON serialization with one set of options. The output is plain System.Text.Json output, so nodes of all releases can read it.
+/// Deserialization fills more members than System.Text.Json does: see <see cref="EntityContract"/>.
 /// </summary>
 internal sealed class JsonFormat
 {
     private readonly JsonSerializerOptions _plain;
 
-    /// <summary>Null if reflection is off.</summary>
+    /// <summary>The options for reading, with the entity contract; null if reflection is off.</summary>
     private readonly JsonSerializerOptions? _forEntities;
 
-    /// <param name="own">The application's options, which stay unchanged; null for the default ones.</param>
+    /// <param name="own">The application's options, which stay unchanged; null for the default options.</param>
     /// <exception cref="InvalidOperationException">Reflection is off, and the options have no metadata.</exception>
     [UnconditionalSuppressMessage(
         "Trimming",

@@ -6,16 +6,22 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Serialization;
 
-/// <summary>What a cache does about a value that does not survive its serializer. It is asked when a value is stored, never at a hit.</summary>
+/// <summary>
+/// Decides what a cache does with a value that loses data in a serialization round trip. The round trip is checked when a value is stored,
+/// never on a hit.
+/// </summary>
 internal interface ILossPolicy
 {
-    /// <summary>Whether callers may get copies that are read from the payload.</summary>
+    /// <summary>Whether callers may be given objects that are deserialized from the payload.</summary>
     bool Admits<T>(T value, ReadOnlyMemory<byte> payload, IHybridCacheSerializer<T> serializer);
 
-    /// <summary>The serializer has thrown an exception. True if the policy has reported it, and each caller must make its own value.</summary>
+    /// <summary>
+    /// Handles an exception of the serializer. Returns true if the policy has reported the exception; each caller must then produce its own
+    /// value.
+    /// </summary>
     bool Refuses(Type type, Exception exception);
 
-    /// <summary>Whether callers may get a value that a node of release 0.2 has stored, which checks nothing.</summary>
+    /// <summary>Whether callers may be given a value that was stored by a node of release 0.2, which does not check round trips.</summary>
     bool AdmitsUnchecked(Type type);
 }
 
@@ -23,7 +29,9 @@ internal interface ILossPolicy
 /// <param name="logger">The node's log.</param>
 internal sealed class LossWarning(ILogger logger) : ILossPolicy
 {
-    /// <summary>A check costs more than the serialization, so after this many whole values of a type only samples are checked.</summary>
+    /// <summary>
+    /// A check costs more than the serialization itself, so after this many lossless values of a type only samples are checked.
+    /// </summary>
     private const int FirstValues = 100;
 
     private const int SampleInterval = 32;
@@ -68,9 +76,11 @@ internal sealed class LossWarning(ILogger logger) : ILossPolicy
     }
 }
 
-/// <summary>Checks every value of a source. One that loses data is not cached, so each read loads its row. Warns once.</summary>
+/// <summary>
+/// Checks every value of a source. A value that loses data is not cached, so each read loads its row from the database. Warns once.
+/// </summary>
 /// <param name="source">The name of the source.</param>
-/// <param name="mayBeLost">The members that do not count.</param>
+/// <param name="mayBeLost">The members that the check ignores.</param>
 /// <param name="logger">The node's log.</param>
 internal sealed class LossRefusal(string source, IReadOnlySet<string> mayBeLost, ILogger logger) : ILossPolicy
 {

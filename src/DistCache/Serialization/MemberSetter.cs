@@ -7,9 +7,11 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace DistCache.Serialization;
 
-/// <summary>How the value that JSON has for a property gets into an object.</summary>
-/// <param name="ReadAs">The type as which the value is read. That of a read-only view, such as <c>IReadOnlySet</c>, is the collection behind it.</param>
-/// <param name="Set">Takes the object and the value.</param>
+/// <summary>Describes how a property's deserialized value is stored in an object.</summary>
+/// <param name="ReadAs">
+/// The type as which the value is deserialized. For a read-only view, such as <c>IReadOnlySet</c>, this is the collection behind the view.
+/// </param>
+/// <param name="Set">Stores the value (the second argument) in the object (the first argument).</param>
 [RequiresUnreferencedCode("Reads the private members of the application's types.")]
 internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
 {
@@ -19,7 +21,7 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
             ? Members.AutomaticFieldOf(member) ?? Members.NamedFieldOf(member)
             : property.AttributeProvider as FieldInfo;
 
-    /// <summary>Null for a property that only computes its value.</summary>
+    /// <summary>Finds the setter for a property; null for a computed property.</summary>
     public static MemberSetter? For(JsonPropertyInfo property)
     {
         var (type, get, field) = (property.PropertyType, property.Get!, FieldOf(property));
@@ -70,8 +72,9 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
     }
 
     /// <summary>
-    /// A getter may compute its result from the field of its name, as <c>Price => _price * 1.19m</c> does. So the field is written only
-    /// if the getter does not show the value yet, and is restored if the getter does not show the value afterwards.
+    /// Guards a write to a backing field. A getter may compute its result from the field of the same name, as
+    /// <c>Price => _price * 1.19m</c> does. So the field is written only if the getter does not return the value yet, and is restored if
+    /// the getter does not return the value afterwards.
     /// </summary>
     private static Action<object, object?> BehindGetter(
         FieldInfo field,
@@ -104,7 +107,8 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
                     return Equals(get(owner), value);
                 }
 
-                // Elements that were read are other objects. So only a getter that is empty, or that filters its field, counts as right.
+                // Deserialized elements are new objects, so only counts are compared. An equal count is accepted only if it is zero, or if
+                // the getter filters its field.
                 var shown = CountOf(get(owner));
                 return shown == CountOf(value) && (shown == 0 || shown != CountOf(field.GetValue(owner)));
             }
@@ -119,8 +123,8 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
     }
 
     /// <summary>
-    /// Gives a new set or dictionary the comparer of the one that the constructor has made. That one is not filled, because it may be a
-    /// constant that all objects share.
+    /// Gives a deserialized set or dictionary the comparer of the collection that the constructor created. The constructor's collection is
+    /// not filled in place, because it may be a constant that all objects share.
     /// </summary>
     private static Action<object, object?> KeepingComparer(FieldInfo field, Action<object, object?> set)
     {
@@ -146,7 +150,10 @@ internal sealed record MemberSetter(Type ReadAs, Action<object, object?> Set)
         };
     }
 
-    /// <summary>Fills an observable collection that the constructor has made, because the constructor may have subscribed to it.</summary>
+    /// <summary>
+    /// Fills the observable collection that the constructor created instead of replacing it, because the constructor may have subscribed to
+    /// its events.
+    /// </summary>
     private static Action<object, object?> KeepingSubscribers(FieldInfo field, Action<object, object?> set)
     {
         if (!field.FieldType.IsAssignableTo(typeof(INotifyCollectionChanged)) || Members.ElementOf(field.FieldType) is not { } element)

@@ -4,7 +4,7 @@ using System.Reflection;
 
 namespace DistCache.Serialization;
 
-/// <summary>Which field of a type holds the value of which property.</summary>
+/// <summary>Reflection over the application's types: mainly, which field holds the value of which property.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that the trimmer has removed holds no data.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The same.")]
 internal static class Members
@@ -13,7 +13,7 @@ internal static class Members
 
     private static readonly ConcurrentDictionary<Type, PropertyInfo?> Comparers = new();
 
-    /// <summary>Whether the type belongs to .NET, so that its fields are no data of the application.</summary>
+    /// <summary>Whether the type belongs to .NET, so that its fields are not application data.</summary>
     public static bool IsOfFramework(Type type) =>
         type.Namespace is { } name && (name == "System" || name.StartsWith("System.", StringComparison.Ordinal));
 
@@ -29,7 +29,7 @@ internal static class Members
         }
     }
 
-    /// <summary>The field that the compiler has made for an automatic property; null if there is none.</summary>
+    /// <summary>The compiler-generated backing field of an auto-property; null if there is none.</summary>
     public static FieldInfo? AutomaticFieldOf(PropertyInfo property) =>
         property.DeclaringType!.GetField($"<{property.Name}>k__BackingField", Declared);
 
@@ -44,7 +44,7 @@ internal static class Members
             !field.IsPublic && !IsAutomatic(field) && StemOf(field).Equals(property.Name, StringComparison.OrdinalIgnoreCase)
         );
 
-    /// <summary>The name under which the application knows a field: that of its property, if it has one.</summary>
+    /// <summary>The name under which the application knows a field: the name of its property, if it has one.</summary>
     public static string NameOf(FieldInfo field) =>
         Array
             .Find(field.DeclaringType!.GetProperties(Declared), property =>
@@ -53,10 +53,10 @@ internal static class Members
             ?.Name
         ?? (field.Name[0] == '<' ? StemOf(field) : field.Name);
 
-    /// <summary>The name of a type as source code has it, without its namespace and type arguments.</summary>
+    /// <summary>The name of a type as written in source code, without its namespace and type arguments.</summary>
     public static string NameOf(Type type) => type.Name.Split('`')[0];
 
-    /// <summary>The type of the elements of a collection; null for a string, and for what is no collection.</summary>
+    /// <summary>The element type of a collection; null for a string, and for a type that is not a collection.</summary>
     public static Type? ElementOf(Type type) =>
         type == typeof(string)
             ? null

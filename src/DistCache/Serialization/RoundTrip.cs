@@ -4,14 +4,14 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Serialization;
 
-/// <summary>Finds out whether a value survives its serializer, by reading it again and comparing the copy.</summary>
+/// <summary>Checks whether a value survives serialization, by deserializing it and comparing the result with the original.</summary>
 internal static class RoundTrip
 {
-    /// <summary>The first loss; null if the copy has everything.</summary>
+    /// <summary>Finds the first loss; null if the deserialized value is complete.</summary>
     /// <param name="value">The value.</param>
-    /// <param name="payload">What the serializer has made of it.</param>
+    /// <param name="payload">The serialized value.</param>
     /// <param name="serializer">The serializer.</param>
-    /// <param name="mayBeLost">The members that do not count, each as <c>Member</c> or <c>Type.Member</c>.</param>
+    /// <param name="mayBeLost">The members that the check ignores, each as <c>Member</c> or <c>Type.Member</c>.</param>
     /// <param name="runsQueries">Whether a sequence that is computed at each enumeration, such as a query, is compared too.</param>
     public static DataLoss? FindLoss<T>(
         T value,
@@ -32,16 +32,18 @@ internal static class RoundTrip
         }
     }
 
-    /// <summary>Whether a type, or a type that its members are declared with, has a member of this name: <c>Member</c> or <c>Type.Member</c>.</summary>
+    /// <summary>
+    /// Whether a type, or a type reachable through its members, has a member of this name: <c>Member</c> or <c>Type.Member</c>.
+    /// </summary>
     public static bool HasMember(Type type, string name) => FieldsBelow(type, FrozenSet<string>.Empty).Any(member => member.IsNamed(name));
 
-    /// <summary>Whether a type, or a type that its members are declared with, has data that JSON does not show.</summary>
+    /// <summary>Whether a type, or a type reachable through its members, has data that is not written to JSON.</summary>
     public static bool HasHiddenMember(Type type, IReadOnlySet<string> mayBeLost) =>
         FieldsBelow(type, mayBeLost).Any(static member => !member.IsVisible);
 
     private static IEnumerable<ComparedField> FieldsBelow(Type type, IReadOnlySet<string> skipped)
     {
-        // A generic type can contain ever longer instances of itself.
+        // The walk needs a limit, because a generic type can have members of ever more deeply nested instantiations of itself.
         const int MostTypes = 10_000;
         HashSet<Type> seen = [];
         Queue<Type> open = new([type]);

@@ -7,8 +7,9 @@ using Microsoft.Extensions.Caching.Hybrid;
 namespace DistCache.Serialization;
 
 /// <summary>
-/// The serializer of each type: the one that the application has registered for it, or else the first that a factory makes,
-/// beginning with the last factory that was registered, or else JSON. Strings are UTF-8, and byte arrays stay as they are.
+/// Chooses the serializer for each type. The first choice is a serializer that the application has registered for the type. Next come the
+/// application's factories, the last registered first. Otherwise strings are UTF-8, byte arrays stay as they are, and all other types are
+/// JSON.
 /// </summary>
 /// <param name="find">Finds a service of the application by its type.</param>
 /// <param name="findJsonOptions">Finds the application's <see cref="JsonSerializerOptions"/> for a type of serializer.</param>
@@ -19,7 +20,10 @@ internal sealed class SerializerTable(
     IEnumerable<IHybridCacheSerializerFactory> factories
 )
 {
-    /// <summary>Without the JSON factory that <c>AddHybridCache</c> registers: it takes every type, and loses private setters.</summary>
+    /// <summary>
+    /// The factories, without the JSON factory that <c>AddHybridCache</c> registers. That factory accepts every type, and loses the values
+    /// of properties with private setters.
+    /// </summary>
     private readonly IHybridCacheSerializerFactory[] _factories =
     [
         .. factories.Where(static factory => factory.GetType().Assembly != typeof(HybridCacheOptions).Assembly).Reverse(),

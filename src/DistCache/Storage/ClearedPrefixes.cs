@@ -5,19 +5,20 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// The prefixes that were cleared lately. Each stands for the tombstones of all keys that begin with it: one for each key would not fit into their share of the budget.
-/// Like a tombstone it stays for as long as another node may come back with an older copy. Thread-safe; reads take no lock.
+/// The prefixes that were cleared recently. A cleared prefix acts as the tombstone of all keys that begin with it, because one tombstone
+/// per key would not fit into the tombstones' share of the budget. Like a tombstone, a cleared prefix is kept for as long as another node
+/// may come back with an older copy. Thread-safe; reads take no lock.
 /// </summary>
-/// <param name="lifetime">How long a clear is remembered, in milliseconds in which the process runs.</param>
+/// <param name="lifetime">How long a clear is remembered, in milliseconds. Pauses of the process do not count.</param>
 internal sealed class ClearedPrefixes(long lifetime)
 {
-    /// <summary>A megabyte or so, which is small beside any budget.</summary>
+    /// <summary>The maximum number of prefixes. They take about a megabyte, which is small compared with the budget.</summary>
     public const int Maximum = 10_000;
 
     private readonly Lock _lock = new();
     private readonly ConcurrentDictionary<byte[], Clear> _clears = new(new Bytes());
 
-    /// <summary>The lengths that prefixes have. A key is looked up once for each.</summary>
+    /// <summary>The distinct lengths of the prefixes. A key is looked up once for each length.</summary>
     private volatile int[] _lengths = [];
     private int _count;
     private long _now;
@@ -25,17 +26,19 @@ internal sealed class ClearedPrefixes(long lifetime)
 
     public bool IsEmpty => Volatile.Read(ref _count) == 0;
 
-    /// <summary>No further prefix is remembered.</summary>
+    /// <summary>Whether the limit is reached, so that no new prefix can be added.</summary>
     public bool IsFull => Volatile.Read(ref _count) >= Maximum;
 
-    /// <summary>The number of the last clear; each that this node learns of has the next one.</summary>
+    /// <summary>The sequence number of the last clear. Each clear that this node learns of gets the next number.</summary>
     public long LastNumber { get; private set; }
 
-    /// <summary>The removed tags, which members tell each other as they do prefixes.</summary>
+    /// <summary>The removed tags. Members exchange them in the same way as cleared prefixes.</summary>
     public RemovedTags Tags { get; } = new();
 
-    /// <summary>Remembers a clear. False if it changes nothing, because a later one of the same or of a shorter prefix is known.</summary>
-    /// <exception cref="InvalidOperationException">There are too many.</exception>
+    /// <summary>
+    /// Remembers a clear. Returns false if a clear of the same or a shorter prefix, with the same or a later version, is already known.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The limit of cleared prefixes is reached.</exception>
     public bool Add(in PrefixClear clear)
     {
         var prefix = clear.Prefix.ToArray();
@@ -56,7 +59,9 @@ internal sealed class ClearedPrefixes(long lifetime)
                 if (_count >= Maximum)
                 {
                     throw new InvalidOperationException(
-                        $"{Maximum} different prefixes were cleared within {TimeSpan.FromMilliseconds(lifetime)} (Replication.TombstoneLifetime), which is as many as a node remembers. Clear a shorter prefix that they have in common."
+                        $"{Maximum} different prefixes were cleared within {TimeSpan.FromMilliseconds(lifetime)} "
+                            + "(Replication.TombstoneLifetime), which is as many as a node remembers. "
+                            + "Clear a shorter prefix that they have in common."
                     );
                 }
 
@@ -69,7 +74,7 @@ internal sealed class ClearedPrefixes(long lifetime)
         }
     }
 
-    /// <summary>The version below which entries of this key count as removed.</summary>
+    /// <summary>Finds the version below which entries of this key count as removed. Returns false if no clear covers the key.</summary>
     public bool TryFind(ReadOnlySpan<byte> key, out EntryVersion version)
     {
         version = default;
@@ -90,7 +95,7 @@ internal sealed class ClearedPrefixes(long lifetime)
         return version != default;
     }
 
-    /// <summary>The clears that this node has learned of since <paramref name="number"/>, the first ones first.</summary>
+    /// <summary>The clears whose sequence numbers are above <paramref name="number"/>, in the order of these numbers.</summary>
     public IReadOnlyList<(long Number, PrefixClear Clear)> Since(long number)
     {
         lock (_lock)
@@ -108,7 +113,10 @@ internal sealed class ClearedPrefixes(long lifetime)
         }
     }
 
-    /// <summary>Counts time in which the process runs. True if entries that count as removed may still take memory.</summary>
+    /// <summary>
+    /// Advances the clock by which clears age. Returns true if cleared entries should now be removed from memory, because a clear was added
+    /// or has reached the end of its lifetime.
+    /// </summary>
     public bool Pass(long milliseconds)
     {
         lock (_lock)
@@ -120,7 +128,10 @@ internal sealed class ClearedPrefixes(long lifetime)
         }
     }
 
-    /// <summary>Forgets the clears whose time is over, or all. Before that their entries must have been removed, also those that came in just when the clear did.</summary>
+    /// <summary>
+    /// Forgets the clears whose lifetime has ended, or all clears. The caller must first remove the cleared entries, including entries that
+    /// were written concurrently with the clear.
+    /// </summary>
     public void Forget(bool all)
     {
         lock (_lock)

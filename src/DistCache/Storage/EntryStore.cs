@@ -7,9 +7,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Stores a node's entries outside the garbage-collected heap, in shards, within one memory budget that counts everything. Expired entries
-/// are removed without a read. Thread-safe. Keys and values are copied in and out. Before the first write it allocates nothing but this
-/// object and runs no timer. A store that is never disposed releases its memory when it is collected.
+/// Stores a node's entries outside the garbage-collected heap, in shards, within one memory budget that includes all overhead. A background
+/// sweep removes expired entries. Thread-safe. Keys and values are copied in and out. Before the first write, the store allocates nothing
+/// but this object and runs no timer. A store that is never disposed releases its memory when it is collected.
 /// </summary>
 internal sealed class EntryStore : IDisposable
 {
@@ -24,7 +24,7 @@ internal sealed class EntryStore : IDisposable
     /// <summary>How often expired entries are removed.</summary>
     public static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>With the shard a cursor has 46 bits. The cursor of the Redis port has no room for more.</summary>
+    /// <summary>With the shard's number, a cursor has 46 bits. The scan cursor of the Redis port has no room for more.</summary>
     private const int CursorPositionBits = 40;
 
     private readonly TimeProvider _time;
@@ -44,8 +44,8 @@ internal sealed class EntryStore : IDisposable
     /// <param name="logger">Logs evicted entries and dropped tombstones.</param>
     /// <param name="tuning">For tests.</param>
     /// <param name="tombstoneLifetime">
-    /// How long the tombstone stays of an entry that expires or is evicted before <see cref="Confirm"/>. Zero if no other node can have an
-    /// older copy: then there are no tombstones.
+    /// The lifetime of the tombstone that an entry leaves if it expires or is evicted before <see cref="Confirm"/>. Zero if no other node
+    /// can have an older copy: then there are no tombstones.
     /// </param>
     public EntryStore(
         long sizeLimit,
@@ -79,16 +79,16 @@ internal sealed class EntryStore : IDisposable
 
     public Eviction Eviction { get; }
 
-    /// <summary>Tells how fast new entries push out the old ones.</summary>
+    /// <summary>Measures how fast new entries displace old entries.</summary>
     public MemoryTurnover Turnover { get; }
 
-    /// <summary>Learns of each change; null if changes are not recorded.</summary>
+    /// <summary>Is notified of each modification of the entries; null if nothing is recorded.</summary>
     public IEntryJournal? Journal { get; set; }
 
     /// <summary>Other nodes may have older copies, so a removal must leave a tombstone.</summary>
     public bool KeepsTombstones => _tombstoneLifetime > 0;
 
-    /// <summary>Whether any record of an unfinished write is stored.</summary>
+    /// <summary>Whether any source record (an unfinished write to a database) is stored.</summary>
     public bool HasRecords => _state?.RecordCount > 0;
 
     public MemoryStatistics Statistics
@@ -115,8 +115,8 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>
     /// Copies the value of <paramref name="key"/> to <paramref name="destination"/>. With <paramref name="renew"/>, a hit or
-    /// <see cref="LookupOutcome.TooSmall"/> counts as a use; <paramref name="info"/> is the entry's state before it. Without a hit, the
-    /// content of the destination is undefined.
+    /// <see cref="LookupOutcome.TooSmall"/> counts as a use; <paramref name="info"/> is the entry's state before that use. Without a hit,
+    /// the content of the destination is undefined.
     /// </summary>
     public LookupOutcome Read(ReadOnlySpan<byte> key, Span<byte> destination, bool renew, out EntryInfo info, out int valueLength)
     {
@@ -146,13 +146,16 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>Stores the entry unless a higher version is stored. A tombstone has no value.</summary>
     /// <param name="key">The key.</param>
-    /// <param name="info">Its version, expiration and flags.</param>
-    /// <param name="value">Its value, which is copied.</param>
+    /// <param name="info">The entry's version, expiration and flags.</param>
+    /// <param name="value">The value, which is copied.</param>
     /// <param name="held">The stored version afterwards; default if there is none.</param>
     public ApplyOutcome Apply(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value, out EntryVersion held) =>
         Apply(key, info, value, ReplaceCondition.None, out held);
 
-    /// <summary>The same if <paramref name="condition"/> allows it to replace the stored version; otherwise <see cref="ApplyOutcome.Older"/>.</summary>
+    /// <summary>
+    /// Stores the entry if its version is higher than the stored version and <paramref name="condition"/> allows the replacement. If
+    /// another version stays, the result is <see cref="ApplyOutcome.Older"/>.
+    /// </summary>
     public ApplyOutcome Apply(
         ReadOnlySpan<byte> key,
         in EntryInfo info,
@@ -172,15 +175,16 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>
-    /// Stores an entry that was saved by an earlier run, unless a higher version is stored. A tombstone gets its full lifetime again, because the other nodes may have been
-    /// down for as long. An entry that has expired or does not fit still removes the older versions, here and on other nodes.
+    /// Stores an entry that an earlier run saved, unless a higher version is stored. A tombstone gets its full lifetime again, because the
+    /// other nodes may have been down just as long. An entry that has expired or does not fit becomes a tombstone, so that it still removes
+    /// older versions, here and on other nodes.
     /// </summary>
     public void Restore(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
         var isLive = !info.IsTombstone && (info.DueAt == Expiration.Never || info.DueAt > Now);
         if (!isLive || Store(key, info, value, ReplaceCondition.None, Admission.Restored, out _) == ApplyOutcome.TooLarge)
         {
-            // Below the version of a live entry, which another owner may bring later.
+            // For a live entry that does not fit, the tombstone is one version lower, so that another owner can send the entry later.
             var tombstone = new EntryInfo(
                 isLive ? info.Version.Previous() : info.Version,
                 new Expiration(Now + _tombstoneLifetime, 0),
@@ -191,7 +195,10 @@ internal sealed class EntryStore : IDisposable
         }
     }
 
-    /// <summary>Whether the entry may be dropped for lack of room. If not, it is refused while there is none, and may fit later.</summary>
+    /// <summary>
+    /// Whether the entry may be evicted to free memory. An entry that cannot be evicted is refused while there is no room for it, and may
+    /// fit later.
+    /// </summary>
     public bool IsEvictable(ReadOnlySpan<byte> key) => Eviction != Eviction.None && !EntryKey.IsPinned(key);
 
     private ApplyOutcome Store(
@@ -217,8 +224,8 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>
-    /// Applies a use that happened elsewhere; false if this exact version is not stored. As with a read, <paramref name="before"/> is the
-    /// entry's state before the use, and the caller decides whether the journal needs the use.
+    /// Applies a use that happened on another node. Returns false if this exact version is not stored. As with a read,
+    /// <paramref name="before"/> is the entry's state before the use, and the caller decides whether to report the use to the journal.
     /// </summary>
     public bool Renew(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess, out EntryInfo before)
     {
@@ -233,8 +240,8 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>
-    /// Confirms that no other node holds an older version of the slot's entries below this clock. Such values leave no tombstone from now
-    /// on, and such tombstones are removed early.
+    /// Confirms that, for the slot's entries with versions below this clock, no other node holds an older version. From now on these
+    /// entries leave no tombstone when they expire or are evicted, and tombstones below this clock are removed early.
     /// </summary>
     public void Confirm(Slot slot, ulong clock) => _state?.Confirm(slot, clock);
 
@@ -281,10 +288,10 @@ internal sealed class EntryStore : IDisposable
     public long DigestOf(Slot slot) => _state is { } state ? Volatile.Read(ref state.SlotDigests[slot.Number]) : 0;
 
     /// <summary>
-    /// Passes the entries of <paramref name="slots"/> from <paramref name="cursor"/> on, including tombstones, to the visitor until it has
-    /// no more room; true at the end. An entry that stays during the whole scan is passed at least once, and twice only if it is written
-    /// again meanwhile. An entry that is added or removed meanwhile may be missed. The cursor stays valid during writes, but only for this
-    /// store.
+    /// Passes the entries of <paramref name="slots"/> from <paramref name="cursor"/> on, including tombstones, to the visitor until the
+    /// visitor has no more room. Returns true when the scan is complete. An entry that exists during the whole scan is passed at least
+    /// once, and twice only if it is written again meanwhile. An entry that is added or removed meanwhile may be missed. The cursor stays
+    /// valid during writes, but only for this store.
     /// </summary>
     public bool Visit(SlotSet slots, ref ScanCursor cursor, IScanVisitor visitor)
     {
@@ -309,12 +316,12 @@ internal sealed class EntryStore : IDisposable
         return true;
     }
 
-    /// <summary>The prefixes that were cleared lately.</summary>
+    /// <summary>The prefixes that were cleared recently.</summary>
     public ClearedPrefixes Cleared { get; }
 
     /// <summary>
-    /// Removes the entries whose keys begin with a prefix and whose versions are lower. No read sees them from now on; their memory is free after the next
-    /// sweep. False if it changes nothing.
+    /// Removes the entries whose keys begin with the clear's prefix and whose versions are lower than the clear's. Reads no longer see
+    /// these entries, and the next sweep frees their memory. Returns false if a known clear already covers this clear.
     /// </summary>
     public bool Clear(in PrefixClear clear)
     {
@@ -360,8 +367,8 @@ internal sealed class EntryStore : IDisposable
     internal void Sweep() => _scanner?.Sweep();
 
     /// <summary>
-    /// Applies a clear that was saved by an earlier run. A log may have more of them than a node remembers. Then those before it are applied for good: nothing that is older
-    /// comes after them.
+    /// Applies a clear that an earlier run saved. A log may hold more clears than a node can remember. At that limit, the earlier clears
+    /// are applied to the entries and then forgotten. That is safe because no older entry follows them in the log.
     /// </summary>
     public void Restore(in PrefixClear clear)
     {
@@ -374,7 +381,7 @@ internal sealed class EntryStore : IDisposable
         Clear(clear);
     }
 
-    /// <summary>Removes what counts as removed since a prefix was cleared.</summary>
+    /// <summary>Removes the entries that a cleared prefix covers, which frees their memory.</summary>
     public void RemoveCleared() =>
         _state?.RemoveWhere(
             (key, version) =>
@@ -415,7 +422,7 @@ internal sealed class EntryStore : IDisposable
             {
                 state = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
 
-                // In this order: a thread that sees the memory may write to it and sweep it.
+                // Set _state last: a thread that sees it may use the writer and the scanner at once.
                 _writer = new EntryWriter(state, Eviction, _time);
                 _scanner = new ExpirationScanner(this, state, _time, _logger);
                 _state = state;

@@ -4,27 +4,31 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Removes expired entries, sparse pages and idle memory every few seconds, so that none of them waits for a read, and reports what was removed.
-/// There is no timer wheel: it would need two more links per entry, and a move for each renewal of a sliding expiration. Expired entries
-/// are never returned, so until the next scan they only take memory.
+/// Every few seconds, removes expired entries, compacts sparse pages, releases idle memory, and reports what was removed. So freeing memory
+/// does not depend on reads. There is no timer wheel: it would need two more links per entry, and a move for each renewal of a sliding
+/// expiration. Reads never return expired entries, so until the next sweep such entries only take memory.
 /// </summary>
 internal sealed class ExpirationScanner(EntryStore store, StoreState state, TimeProvider time, ILogger logger) : IDisposable
 {
-    /// <summary>Entries that are removed under one hold of a shard's lock.</summary>
+    /// <summary>The number of entries that are removed before a shard's lock is released.</summary>
     private const int Batch = 32;
 
     /// <summary>Dropped tombstones are logged at most once in this time.</summary>
     private static readonly TimeSpan DroppedLogInterval = TimeSpan.FromMinutes(10);
 
     /// <summary>
-    /// Evicted entries are logged at most once in this time. A full cache is no fault, but an operator who keeps sessions in it must know.
+    /// Evictions are logged at most once in this time. A full cache is not an error, but an operator who keeps sessions in it must know.
     /// </summary>
     private static readonly TimeSpan EvictedLogInterval = TimeSpan.FromHours(1);
 
-    /// <summary>With fewer entries a crowded slot says little, and costs little.</summary>
+    /// <summary>
+    /// The check for a crowded slot needs this many entries. In a smaller store, a crowded slot means little and costs little.
+    /// </summary>
     private const int EntriesForSlotCheck = 1_000;
 
-    /// <summary>A slot with more than this part of all entries is crowded. Keys without a common hash tag spread over thousands of slots.</summary>
+    /// <summary>
+    /// A slot with more than a twentieth of all entries is crowded. Keys without a common hash tag spread over thousands of slots.
+    /// </summary>
     private const int CrowdedPart = 20;
 
     private readonly PageMemory _memory = state.Pool.Memory;
@@ -41,10 +45,13 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
 
     public void Dispose() => _timer.Dispose();
 
-    /// <summary>Runs one round, unless the last one still runs: a sweep of very many entries may take longer than the interval.</summary>
+    /// <summary>
+    /// Runs one sweep, unless the previous sweep is still running: a sweep of very many entries may take longer than the interval.
+    /// </summary>
     public void Sweep()
     {
-        // In either case: tombstones age while the process runs.
+        // Record the tick even if this sweep is skipped. Otherwise a long sweep would look like a pause of the process, during which
+        // tombstones do not age.
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
         state.RecordActivity(now);
         Interlocked.Increment(ref _ticks);
@@ -77,7 +84,10 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         }
     }
 
-    /// <summary>Removes up to one batch if the page may have entries that expire by <paramref name="until"/>; true if more may remain.</summary>
+    /// <summary>
+    /// Removes up to one batch of expired entries, if the page may have entries that expire by <paramref name="until"/>. Returns true if
+    /// more may remain.
+    /// </summary>
     public bool SweepPage(Shard shard, int page, long now, long until)
     {
         using var change = shard.Lock.Change();
@@ -88,7 +98,9 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         return isMore;
     }
 
-    /// <summary>The timer refers to the store weakly: one that is never disposed can be collected, and then the timer ends too.</summary>
+    /// <summary>
+    /// The timer refers to the store weakly, so a store that is never disposed can be collected. The timer then stops itself.
+    /// </summary>
     private static ITimer StartTimer(WeakReference<EntryStore> store, TimeProvider time)
     {
         // Otherwise the timer would keep the async locals of the first writer.
@@ -125,7 +137,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         {
             using (shard.Lock.Change())
             {
-                // Those of entries that were evicted to give memory to other shards.
+                // Write the tombstones of entries that were evicted to give memory to other shards.
                 shard.Store.Departures.LeaveTombstones(now);
             }
 
@@ -159,7 +171,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             }
             else if (isLast || ++removed == Batch)
             {
-                // With its last entry the page has returned to the pool. Another shard may use it already.
+                // After its last entry was removed, the page has returned to the pool. Another shard may already be using it.
                 return !isLast;
             }
         }
@@ -186,7 +198,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             _loggedEvicted = now.EvictedForSize;
         }
 
-        // Explains hash tags once if many entries are in one slot: they cannot be spread over the nodes.
+        // Warn once if many entries are in one slot, which hash tags can cause: such entries cannot be spread over the nodes.
         if (
             !_hasWarnedOfSlot
             && now.Entries >= EntriesForSlotCheck

@@ -10,15 +10,15 @@ public sealed class MemoryOptions
     /// </summary>
     public long SizeLimit { get; set; } = Math.Min(256L << 20, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8);
 
-    /// <summary>Which entries are evicted first when the budget is used up. <see cref="Eviction.Lru"/> unless set.</summary>
+    /// <summary>Which entries are evicted first when the budget is used up. The default is <see cref="Eviction.Lru"/>.</summary>
     public Eviction Eviction { get; set; } = Eviction.Lru;
 
-    /// <summary>The longest key in bytes of UTF-8, from 1 to 4,096; 4,096 unless set.</summary>
+    /// <summary>The maximum length of a key in bytes of UTF-8, from 1 to 4,096. The default is 4,096.</summary>
     public int MaximumKeyBytes { get; set; } = 4_096;
 
-    /// <summary>The longest value in bytes, from 0 to 67,108,864 (64 MiB); 64 MiB unless set.</summary>
+    /// <summary>The maximum length of a value in bytes, from 0 to 67,108,864 (64 MiB). The default is 64 MiB.</summary>
     public int MaximumValueBytes { get; set; } = 64 << 20;
 
-    /// <summary>How long an entry lives if its writer sets no expiration. Unless set, such entries do not expire.</summary>
+    /// <summary>How long an entry lives if its writer sets no expiration. By default such entries do not expire.</summary>
     public TimeSpan? DefaultExpiration { get; set; }
 }

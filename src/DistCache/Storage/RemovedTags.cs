@@ -5,30 +5,33 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// When each tag was last removed. An object whose factory started before that is stale. A tag is known by its hash: if two have the same one, an object is made again
-/// without need. Reads take no lock; <see cref="ClearedPrefixes"/> makes one change at a time.
+/// Remembers when each tag was last removed. A cached object whose factory started before that time is stale. Tags are identified by their
+/// hashes; a collision only makes a factory run needlessly. Reads take no lock; <see cref="ClearedPrefixes"/> serializes the writers.
 /// </summary>
 /// <remarks>
-/// A removal must be remembered for as long as an older object may live, which nothing limits. So if there are too many, the oldest ones are replaced by one time
-/// before which every tagged object is stale. The tag that each object of a cache has stays: it also concerns objects without a tag.
+/// A removal must be remembered for as long as an older object may live, and that time has no limit. So when there are too many removals,
+/// the oldest are merged into one timestamp, before which every tagged object is stale. The removal of a cache's wildcard tag (<c>*</c>) is
+/// never merged, because it also applies to objects without tags.
 /// </remarks>
 internal sealed class RemovedTags
 {
-    /// <summary>The number of tags that are known one by one.</summary>
+    /// <summary>The maximum number of tags whose removals are remembered individually.</summary>
     public const int Maximum = 10_000;
 
-    /// <summary>So many of the oldest go at once, so that they need not be sorted for each new one.</summary>
+    /// <summary>The number of oldest removals that are merged at once, so that not every new removal needs a sort.</summary>
     private const int ReplacedAtOnce = 1_000;
 
-    /// <summary>The first byte of a record in messages, followed by the tag's hash. No text key begins with it, and no lock.</summary>
+    /// <summary>
+    /// The first byte of a tag in a <c>PrefixClear</c>; the tag's hash follows. No text key and no lock's key begins with this byte.
+    /// </summary>
     private const byte Mark = 0xFE;
 
     private const int RecordBytes = 1 + sizeof(ulong);
 
-    /// <summary>The hash of a tag that each object of a cache has begins with this bit, and no other one does.</summary>
+    /// <summary>This bit is set in the hash of a wildcard tag, and clear in the hashes of all other tags.</summary>
     private const ulong EverythingBit = 1UL << 63;
 
-    /// <summary>Stands for all tags but those.</summary>
+    /// <summary>The prefix that stands for all tags except the wildcard tags.</summary>
     private static readonly byte[] AnyTag = [Mark];
 
     private readonly ConcurrentDictionary<ulong, Removal> _removals = new();
@@ -38,16 +41,18 @@ internal sealed class RemovedTags
 
     public bool IsEmpty => RemovalCount == 0;
 
-    /// <summary>Another number after each removal. Who has checked an object need not do so again before that.</summary>
+    /// <summary>
+    /// A counter that grows with each removal. While it is unchanged, an object that was checked need not be checked again.
+    /// </summary>
     public int RemovalCount => Volatile.Read(ref _changes);
 
-    /// <summary>The number of tags that are known one by one. The dictionary would take all its locks to count them.</summary>
+    /// <summary>The number of tags that are remembered individually. The dictionary's own <c>Count</c> would take all its locks.</summary>
     public int Count { get; private set; }
 
-    /// <summary>The tag with this hash.</summary>
+    /// <summary>Turns a hash into the identifier of an ordinary tag.</summary>
     public static ulong ToTag(ulong hash) => hash & ~EverythingBit;
 
-    /// <summary>The tag with this hash that each object of a cache has.</summary>
+    /// <summary>Turns a hash into the identifier of a wildcard tag, which every object of a cache has.</summary>
     public static ulong ToEverything(ulong hash) => hash | EverythingBit;
 
     /// <summary>The form of a tag in a <see cref="PrefixClear"/>.</summary>
@@ -59,7 +64,7 @@ internal sealed class RemovedTags
         return record;
     }
 
-    /// <summary>Whether a cleared prefix is a tag.</summary>
+    /// <summary>Whether a cleared prefix encodes the removal of a tag.</summary>
     public static bool IsRecord(ReadOnlySpan<byte> prefix) => prefix.Length > 0 && prefix[0] == Mark;
 
     /// <summary>Whether the tag was removed after <paramref name="clock"/>.</summary>
@@ -67,7 +72,7 @@ internal sealed class RemovedTags
         (_removals.TryGetValue(tag, out var removal) && removal.Version.Clock > clock)
         || (!IsEverything(tag) && Volatile.Read(ref _anyClock) > clock);
 
-    /// <summary>Remembers a removal. False if a later one is known.</summary>
+    /// <summary>Remembers a removal. Returns false if the same or a later removal is known.</summary>
     public bool Add(in PrefixClear clear, long number)
     {
         var removal = new Removal(clear.Version, number);
@@ -101,7 +106,7 @@ internal sealed class RemovedTags
         return true;
     }
 
-    /// <summary>The removals with a higher number, for other members.</summary>
+    /// <summary>The removals with a higher sequence number, to be sent to other members.</summary>
     public IEnumerable<(long Number, PrefixClear Clear)> Since(long number)
     {
         var removals = _removals
@@ -112,7 +117,7 @@ internal sealed class RemovedTags
 
     private static bool IsEverything(ulong tag) => (tag & EverythingBit) != 0;
 
-    /// <summary>Replaces all removals up to a version by one of every tag.</summary>
+    /// <summary>Merges all removals of ordinary tags up to a version into one removal that applies to every ordinary tag.</summary>
     private bool TryReplaceOldest(in Removal removal)
     {
         if (removal.Version <= _any.Version)
@@ -120,7 +125,7 @@ internal sealed class RemovedTags
             return false;
         }
 
-        // Before the others go, or a reader would find neither.
+        // Publish the merged removal before deleting the individual removals. Otherwise a reader could find neither.
         _any = removal;
         Volatile.Write(ref _anyClock, removal.Version.Clock);
         foreach (var (tag, old) in _removals)

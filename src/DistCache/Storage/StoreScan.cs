@@ -3,25 +3,25 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Passes a shard's entries to a visitor in the order of the index. A few buckets are read under one hold of the lock; large values are
-/// pinned and read without it.
+/// Passes a shard's entries to a visitor in the order of the index. The lock is held for a few buckets at a time; large values are pinned
+/// and read without the lock.
 /// </summary>
 internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, PagePins pins, PageMemory memory)
 {
-    /// <summary>Buckets that are read under one hold of the lock.</summary>
+    /// <summary>The number of buckets that are read before the lock is released.</summary>
     private const int Batch = 8;
 
     /// <summary>The lock is released after this many bytes of values, which a visitor copies in a few microseconds.</summary>
     private const int BatchBytes = 32 << 10;
 
     /// <summary>
-    /// A position of the index is a part of the key's hash, which several keys can share. A scan must be able to stop between them, so its own positions have
-    /// so many more bits. They count down from the last of these keys: when one is removed, no other moves to a position that the scan has passed. One that is
-    /// added at the very position where a scan rests can have that effect.
+    /// An index position is a part of a key's hash, so several keys can share one. A scan must be able to stop between such keys, so scan
+    /// positions have this many extra bits. Ranks count down from the last of these keys, so removing a key never moves another key to a
+    /// position that the scan has passed. Only a key that is added at exactly the position where a scan has paused can have that effect.
     /// </summary>
     private const int RankBits = 1;
 
-    // The bucket that is being read; valid for one hold of the lock.
+    // The entries of the bucket that is being read; valid only until the lock is released.
     private readonly List<uint> _handles = [];
     private readonly List<(ulong Position, uint Handle)> _found = [];
     private readonly Comparison<(ulong Position, uint Handle)> _byPositionAndKey = (left, right) =>
@@ -30,8 +30,8 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
             : store.Index.KeyOf(left.Handle).SequenceCompareTo(store.Index.KeyOf(right.Handle));
 
     /// <summary>
-    /// Passes on the entries from <paramref name="position"/> on. False if the visitor has no more room; the position is then that of the
-    /// entry that it refused.
+    /// Passes the entries from <paramref name="position"/> on to the visitor. Returns false if the visitor has no more room; the position
+    /// is then that of the refused entry.
     /// </summary>
     public bool Show(SlotSet slots, ref ulong position, IScanVisitor visitor, long now)
     {
@@ -58,7 +58,9 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         return true;
     }
 
-    /// <summary>Removes the entries that match, without tombstones. The predicate runs under the lock, which is held for one bucket.</summary>
+    /// <summary>
+    /// Removes the entries that match, and leaves no tombstones. The predicate runs under the lock, which is held for one bucket at a time.
+    /// </summary>
     public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches)
     {
         for (var position = 0UL; position < store.Index.EndPosition; )
@@ -75,7 +77,10 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         }
     }
 
-    /// <summary>Reads a few buckets. Ends early after many bytes, and at a large entry, which it pins.</summary>
+    /// <summary>
+    /// Passes the entries of a few buckets to the visitor. Stops early after <c>BatchBytes</c>, or at a large entry, which is pinned for
+    /// the caller.
+    /// </summary>
     private bool ShowBucketsLocked(SlotSet slots, ref ulong position, IScanVisitor visitor, long now, out uint pinned, out EntryInfo info)
     {
         (pinned, info) = (0, default);
@@ -115,7 +120,10 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         return true;
     }
 
-    /// <summary>Finds a bucket's entries in the slots from the position on, sorted by position. Returns where the scan goes on after them.</summary>
+    /// <summary>
+    /// Fills <c>_found</c> with the entries of one bucket that belong to the slots, from the position on, sorted by position. Returns the
+    /// position where the scan continues.
+    /// </summary>
     private ulong FindInBucketLocked(SlotSet slots, ulong position, long now)
     {
         _found.Clear();
@@ -131,7 +139,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
                 _found.Add((at, handle));
                 if (store.Departures.ExpireIfDue(handle, now))
                 {
-                    // Its tombstone may move other entries: read this bucket again.
+                    // Writing the expired entry's tombstone may move other entries, so read this bucket again.
                     store.Departures.LeaveTombstones(now);
                     _found.Clear();
                     return position;

@@ -25,22 +25,20 @@ internal sealed class StoreState : IDisposable
     private const long SmallestShare = 32 << 20;
 
     /// <summary>
-    /// The estimated size of a shard's objects on the managed heap: mostly four lists and two numbers for each size class.
+    /// The estimated size of a shard's objects on the managed heap: mostly five lists and two numbers for each size class.
     /// </summary>
     private const int ShardBytes = 8 << 10;
 
     /// <summary>The estimated size of the store's other objects.</summary>
     private const int TierBytes = 8 << 10;
 
-    /// <summary>
-    /// How long a tombstone stays that all owners hold, in ms: long enough to outlive copies that are still on their way.
-    /// </summary>
+    /// <summary>The lifetime in ms of a tombstone that all owners hold: long enough to outlive copies that are still in flight.</summary>
     public const long ConfirmedTombstoneLifetime = 60_000;
 
     /// <summary>Confirmed clocks are stored in steps of 2^26, about a second: four bytes per slot then reach to the year 2109.</summary>
     private const int ConfirmedShift = 26;
 
-    /// <summary>If the sweep timer is this late, in ms, the process was paused.</summary>
+    /// <summary>If the sweep timer has not run for this many ms, the process was paused.</summary>
     private static readonly long LateSweeper = 2 * (long)EntryStore.SweepInterval.TotalMilliseconds;
 
     private readonly uint[] _confirmed;
@@ -84,10 +82,10 @@ internal sealed class StoreState : IDisposable
 
     public long SizeLimit { get; }
 
-    /// <summary>The bytes of locks and records in all shards.</summary>
+    /// <summary>The bytes of the pinned entries (locks, source records and notices) in all shards.</summary>
     public long PinnedBytes => Volatile.Read(ref _pinnedBytes);
 
-    /// <summary>The number of records of unfinished writes in all shards.</summary>
+    /// <summary>The number of source records in all shards.</summary>
     public int RecordCount => Volatile.Read(ref _recordCount);
 
     public void CountPinned(ReadOnlySpan<byte> key, int sign, long bytes)
@@ -126,20 +124,20 @@ internal sealed class StoreState : IDisposable
     public long[] SlotDigests { get; } = new long[Slot.Count];
 
     /// <summary>
-    /// How long the tombstone stays of an entry that was removed before all owners were known to hold it, in ms; 0 if no other node can
-    /// hold it.
+    /// The lifetime in ms of the tombstone of an entry that was removed before all owners were known to hold it; 0 if no other node can
+    /// hold this store's entries.
     /// </summary>
     public long TombstoneLifetime { get; }
 
     /// <summary>
-    /// No tombstone expires before this time. While the process is paused, other nodes cannot learn from it about removals. So after a
-    /// pause every tombstone gets a full lifetime again.
+    /// No tombstone expires before this time. While the process is paused, other nodes cannot learn about removals from this node. So after
+    /// a pause every tombstone gets a full lifetime again.
     /// </summary>
     public long TombstonesStayUntil => Volatile.Read(ref _tombstonesStayUntil);
 
     /// <summary>
-    /// Checks whether the process was paused until now. Call it before the due time of a tombstone is read, which can happen before the
-    /// first sweep after the pause.
+    /// Checks whether the process was paused until now. Call this before reading a tombstone's due time, because such a read can come
+    /// before the first sweep after the pause.
     /// </summary>
     public void CheckForPause(long now)
     {
@@ -165,8 +163,8 @@ internal sealed class StoreState : IDisposable
     }
 
     /// <summary>
-    /// Records that no other node holds an older version of the slot's entries below this clock. Only <see cref="ForgetConfirmations"/>
-    /// reverts it.
+    /// Records that, for the slot's entries with versions below this clock, no other node holds an older version. Only
+    /// <see cref="ForgetConfirmations"/> reverts a confirmation.
     /// </summary>
     public void Confirm(Slot slot, ulong clock)
     {

@@ -1,14 +1,17 @@
 namespace DistCache.Storage;
 
-/// <summary>How much room an entry may take that cannot be evicted. New writes leave a reserve for those that were acknowledged.</summary>
+/// <summary>
+/// Where an entry comes from, which decides how much room it may take if it cannot be evicted. New writes leave a reserve for writes that
+/// were already acknowledged.
+/// </summary>
 internal enum Admission
 {
-    /// <summary>Its caller learns of a refusal.</summary>
+    /// <summary>A new write. If it is refused, its caller gets an error.</summary>
     New,
 
-    /// <summary>Another node has accepted it.</summary>
+    /// <summary>A copy of an entry that another node has already accepted.</summary>
     Copy,
 
-    /// <summary>This node had it before its restart.</summary>
+    /// <summary>An entry that this node held before its restart.</summary>
     Restored,
 }

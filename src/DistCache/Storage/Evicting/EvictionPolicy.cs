@@ -1,6 +1,9 @@
 namespace DistCache.Storage;
 
-/// <summary>Chooses which value of a size class is evicted first, within one shard: the least recently used one, in exact order. The shard's lock guards it.</summary>
+/// <summary>
+/// Chooses which value of a size class is evicted first, within one shard. This base class implements exact LRU. The shard's lock guards
+/// the policy.
+/// </summary>
 internal class EvictionPolicy(RecencyLists lists)
 {
     protected RecencyLists Lists => lists;
@@ -23,12 +26,15 @@ internal class EvictionPolicy(RecencyLists lists)
     /// <summary>The value that new entries of the class would evict next; 0 if it has none.</summary>
     public virtual uint Pushed(int sizeClass) => Eldest(sizeClass);
 
-    /// <summary>Whether <paramref name="giver"/>, which is older, should be evicted instead of <paramref name="taker"/>.</summary>
+    /// <summary>
+    /// Whether the entry <paramref name="giver"/> should be evicted instead of the entry <paramref name="taker"/>. Between size classes,
+    /// the evictor asks this only if the giver is older.
+    /// </summary>
     public virtual bool IsWorthLess(uint giver, uint taker) => true;
 
     /// <summary>
-    /// After how many uses of the shard without a use of its own an entry of another size is worth less than new entries of this class,
-    /// however often it was used before. Only a policy that counts uses needs such a limit.
+    /// The idle time, counted in uses of the shard, after which an entry of another size class is worth less than new entries of this
+    /// class, however often that entry was used before. Only a policy that counts uses needs such a limit.
     /// </summary>
     public virtual long StaleAfter(int sizeClass) => long.MaxValue;
 

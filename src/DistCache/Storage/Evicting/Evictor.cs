@@ -1,8 +1,8 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// Frees memory within one shard: chooses the size class that gives up a page, the entries to evict, and the ones to move. All removals go
-/// through <see cref="ShardEntries"/>, which keeps index, lists and counters consistent. The shard's lock guards it.
+/// Frees memory within one shard: chooses the size class that gives up a page, the entries to evict, and the entries to move. All removals
+/// go through <see cref="ShardEntries"/>, which keeps index, lists and counters consistent. The shard's lock guards the evictor.
 /// </summary>
 internal sealed class Evictor(
     StoreState state,
@@ -15,13 +15,14 @@ internal sealed class Evictor(
 )
 {
     /// <summary>
-    /// A size class gives a page to another one only if its oldest entry is a quarter older. Otherwise pages would move back and forth.
+    /// A size class gives a page to another class only if its oldest entry is 25 % older than that class's next victim. Otherwise pages
+    /// would move back and forth.
     /// </summary>
     private const int OlderByQuarter = 4;
 
     /// <summary>
-    /// One decision evicts up to a page's worth of entries, but none that is younger by this factor than the one that it was made for. Otherwise one idle entry
-    /// would take those of its size with it that are in constant use.
+    /// Freeing a page evicts up to a page's worth of entries, but none that is less than half as old as the entry that caused the decision.
+    /// Otherwise one idle entry would cause the eviction of hot entries of the same size.
     /// </summary>
     private const int YoungerByFactor = 2;
 
@@ -32,7 +33,7 @@ internal sealed class Evictor(
     private readonly (int Evictions, uint Age)[] _untilAsked = new (int, uint)[state.Classes.Count];
     private readonly long _tombstoneLimit = state.SizeLimit / StoreState.TombstoneShare / state.ShardCount;
 
-    /// <summary>The shard holds less than its fair share: it gets its pages from the others.</summary>
+    /// <summary>Whether the shard holds less than its fair share of memory. Such a shard takes pages from other shards.</summary>
     public bool IsPoor => store.HeldBytes < state.FairBytes;
 
     /// <summary>
@@ -92,8 +93,9 @@ internal sealed class Evictor(
     }
 
     /// <summary>
-    /// Returns a page, or the pages of a large entry, to the pool, or evicts entries towards that. It prefers a class with enough free chunks, where nothing must be
-    /// evicted, and otherwise takes the class with the oldest value, except for <paramref name="spared"/>. False if there is nothing to free.
+    /// Returns a page, or the pages of a large entry, to the pool, or evicts entries towards that goal. A class with a page's worth of free
+    /// chunks is preferred, because it needs no eviction. Otherwise the class with the oldest value gives up a page, but never
+    /// <paramref name="spared"/>. Returns false if there is nothing to free.
     /// </summary>
     public bool TryGivePage(int spared = NoClass)
     {
@@ -140,9 +142,9 @@ internal sealed class Evictor(
     }
 
     /// <summary>
-    /// The class that should give up a page for this one: a class with enough free chunks, else the one with the oldest entries that are
-    /// clearly older and worth less, else one with stale entries. If there is none, the next search waits for up to a page's worth of
-    /// evictions.
+    /// Finds the class that should give up a page to <paramref name="sizeClass"/>. The first choice is a class with a page's worth of free
+    /// chunks. The second is the class with the oldest entries, if they are clearly older and worth less. The third is a class with stale
+    /// entries. If there is no such class, the search is skipped for up to a page's worth of evictions.
     /// </summary>
     private int OlderClass(int sizeClass, out bool isStale)
     {
@@ -166,7 +168,10 @@ internal sealed class Evictor(
         return giver;
     }
 
-    /// <summary>A class with enough free chunks, else the one with the oldest value that should go before <paramref name="taker"/>; any value if that is 0.</summary>
+    /// <summary>
+    /// Finds a class with a page's worth of free chunks, or else the class with the oldest value that should be evicted before the entry
+    /// <paramref name="taker"/>. If that handle is 0, any value qualifies.
+    /// </summary>
     private int FindGiver(int spared, uint taker)
     {
         var (giver, age) = (NoClass, taker == 0 ? -1L : store.AgeOf(taker) + (store.AgeOf(taker) / OlderByQuarter));
@@ -188,8 +193,8 @@ internal sealed class Evictor(
     }
 
     /// <summary>
-    /// The class with the least recently used value, if that is stale for the taker and twice as old as the taker's next victim. Counts of
-    /// use fade too slowly to show that the load has moved to another size.
+    /// Finds the class with the least recently used value, if that value is stale for the class <paramref name="taker"/> and twice as old
+    /// as the taker's next victim. Frequency counts alone decay too slowly to show that the workload has moved to another size.
     /// </summary>
     private int FindStaleClass(int taker)
     {
@@ -206,7 +211,7 @@ internal sealed class Evictor(
         return giver;
     }
 
-    /// <summary>Evicts the least recently used values of the class, whatever their counts, until it can give up a page.</summary>
+    /// <summary>Evicts the least recently used values of the class, whatever their frequency, until the class can give up a page.</summary>
     private void GiveStalePageOf(int sizeClass)
     {
         var (pages, leastAge) = (slabs.PageCount, store.AgeOf(lists.LeastRecent(sizeClass)) / YoungerByFactor);
@@ -226,7 +231,7 @@ internal sealed class Evictor(
         }
     }
 
-    /// <summary>False if it has evicted only the oldest entries of the class, which frees no page.</summary>
+    /// <summary>Frees a page of the class. Returns false if evicting only the oldest entries of the class did not free a page.</summary>
     private bool GivePageOf(int sizeClass) =>
         sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass)
             ? EmptyPage(sizeClass, slabs.SparsestPage(sizeClass))
@@ -244,8 +249,8 @@ internal sealed class Evictor(
     }
 
     /// <summary>
-    /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there. False if it stops because
-    /// the class's values are younger than <paramref name="leastAge"/>.
+    /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there. Returns
+    /// false if the eviction stopped because the class's remaining values are younger than <paramref name="leastAge"/>.
     /// </summary>
     private bool EmptyPage(int sizeClass, int page, uint leastAge = 0)
     {
@@ -267,8 +272,8 @@ internal sealed class Evictor(
 
             if (victim == 0 || slabs.PageCount < pages)
             {
-                // Only locks are left, and they do not fit into other pages. Or evictions emptied another page of the class, which has
-                // returned to the pool: that is enough.
+                // Either only pinned entries are left, and they do not fit into other pages. Or the evictions emptied another page of the
+                // class, which has returned to the pool, so the goal is reached.
                 slabs.StopLeaving(page);
                 return true;
             }

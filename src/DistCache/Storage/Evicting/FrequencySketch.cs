@@ -167,6 +167,6 @@ internal sealed class FrequencySketch(PagePool pool, int shard)
     }
 
     /// <param name="Number">The page's number in the pool.</param>
-    /// <param name="Halvings">The number of halvings that were applied to it.</param>
+    /// <param name="Halvings">The number of halvings that were applied to the page.</param>
     private record struct CounterPage(int Number, int Halvings);
 }

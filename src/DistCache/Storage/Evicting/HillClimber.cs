@@ -1,9 +1,9 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// Adapts the window share of W-TinyLFU by hill climbing. After every ten uses per entry it compares the hit ratio with the previous
-/// sample: if it improved, the share moves on in the same direction, otherwise it turns. Steps shrink until the hit ratio jumps, which
-/// indicates a new workload. The whole store has one, because all shards see the same mix.
+/// Adapts the window share of W-TinyLFU by hill climbing. After every ten uses per entry, the hit ratio is compared with the previous
+/// sample. If the ratio improved, the share moves on in the same direction; otherwise the direction reverses. Steps shrink until the hit
+/// ratio jumps, which indicates a new workload. All shards share one climber, because they see the same workload.
 /// </summary>
 internal sealed class HillClimber(int shards)
 {

@@ -1,12 +1,12 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// Counts the bytes that writes add to a store. In a full store they push out as many, so this is the clock by which unused entries
-/// approach their eviction. Thread-safe.
+/// Counts the bytes that writes add to a store. In a full store, writes evict as many bytes as they add, so this count measures how fast
+/// unused entries approach their eviction. Thread-safe.
 /// </summary>
 internal sealed class MemoryTurnover(long sizeLimit)
 {
-    /// <summary>A use that is reported one or two such steps late still arrives long before the entry would be evicted.</summary>
+    /// <summary>A use that is reported one or two steps late still arrives long before the entry would be evicted.</summary>
     private const int StepsPerBudget = 16;
 
     private readonly long _stepBytes = sizeLimit / StepsPerBudget;

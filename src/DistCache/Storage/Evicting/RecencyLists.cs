@@ -15,7 +15,7 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
     /// <summary>The size classes, including that of large entries.</summary>
     public int ClassCount => classes.LargeClass + 1;
 
-    /// <summary>The least recently used of the oldest values in the segments; 0 if the class has no value.</summary>
+    /// <summary>The class's least recently used value across all segments; 0 if the class has no value.</summary>
     public uint LeastRecent(int sizeClass)
     {
         var least = 0u;
@@ -70,7 +70,7 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
             return;
         }
 
-        // The most frequent case: the entry moves within its list, which has another newest entry.
+        // The most frequent case: the entry stays in its list, and is not yet the newest entry there.
         Connect(ref list, header.Newer, header.Older);
         memory.Header(list.Newest).Newer = handle;
         (header.Newer, header.Older) = (0, list.Newest);

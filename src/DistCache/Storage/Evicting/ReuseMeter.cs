@@ -1,13 +1,13 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// Measures how long an entry on probation in one size class waits for its next hit, on average: the time that all such entries have waited,
-/// divided by their hits. These are the least valuable entries of the class, so this tells what more memory would gain there. A scan has no
-/// such hits. Time is counted in uses of the shard, whose lock guards this.
+/// Measures the mean time until an entry on probation in one size class is hit again: the total waiting time of all such entries, divided
+/// by their hits. These entries are the least valuable of the class, so the time shows what the class would gain from more memory. A scan
+/// workload produces no such hits. Time is counted in uses of the shard. The shard's lock guards the meter.
 /// </summary>
 internal struct ReuseMeter
 {
-    /// <summary>The estimate covers the last 8 to 16 hits, so that it follows a change of the load quickly.</summary>
+    /// <summary>The estimate covers the last 8 to 16 hits, so that it quickly follows a shift in the workload.</summary>
     private const int HitsPerSample = 8;
 
     private long _updatedAt;

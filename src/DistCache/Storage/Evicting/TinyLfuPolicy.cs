@@ -3,10 +3,10 @@ namespace DistCache.Storage;
 /// <summary>
 /// W-TinyLFU (Einziger, Friedman and Manes, "TinyLFU", ACM ToS 2017; adaptive window as in Einziger, Eytan, Friedman and Manes, "Adaptive
 /// Software Cache Management", Middleware 2018).
-/// New entries start in a window. When it exceeds its share, its oldest entry competes with the oldest one on probation, and the less used
-/// of them is evicted. An entry that is used on probation becomes protected; protected entries take up to four fifths of the space outside
-/// the window.
-/// Each size class is a separate cache of this kind. The shard has one sketch, and the store one window share.
+/// New entries start in a window. When the window exceeds its share, its oldest entry competes with the oldest entry on probation, and the
+/// less frequently used of the two is evicted. An entry that is used on probation becomes protected; protected entries take up to four
+/// fifths of the space outside the window.
+/// Each size class is a separate cache of this kind. Each shard has one sketch, and the whole store has one window share.
 /// </summary>
 internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, KeyIndex index, HillClimber climber) : EvictionPolicy(lists)
 {

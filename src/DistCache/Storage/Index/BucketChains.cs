@@ -5,8 +5,8 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// The buckets of an index, stored in pages of the pool: numbered primary buckets, each with a chain of overflow buckets. It knows neither
-/// keys nor which bucket an entry belongs to. The shard's lock guards it, except for the Glance methods.
+/// The buckets of an index, stored in pages of the pool: numbered primary buckets, each with a chain of overflow buckets. This class knows
+/// neither keys nor which bucket an entry belongs to. All methods need the shard's lock, except for the lock-free Glance methods.
 /// </summary>
 internal sealed class BucketChains(PagePool pool, int shard)
 {
@@ -17,7 +17,7 @@ internal sealed class BucketChains(PagePool pool, int shard)
     private int _freeOverflow;
     private int _usedOverflow;
 
-    /// <summary>The pages that all buckets take.</summary>
+    /// <summary>The number of pages that all buckets take.</summary>
     public int PageCount => _pages.Count + _overflowPages.Count;
 
     /// <summary>The number of primary buckets that fit into the present pages.</summary>
@@ -31,7 +31,8 @@ internal sealed class BucketChains(PagePool pool, int shard)
     public ref Bucket Overflow(int number) => ref At(_overflowPages, number - 1);
 
     /// <summary>
-    /// Reads a primary bucket without the lock. Returns a null reference if the numbers are inconsistent, which happens while they change.
+    /// Reads a primary bucket without the lock. Returns a null reference if the bucket's page is not in the page list, which can happen
+    /// while the index is resized.
     /// </summary>
     public ref readonly Bucket Glance(int number) => ref Glance(_pages, number);
 
@@ -43,7 +44,7 @@ internal sealed class BucketChains(PagePool pool, int shard)
     /// <summary>Returns the last page of primary buckets to the pool.</summary>
     public void GiveLastPage() => pool.Give(_pages.RemoveLast());
 
-    /// <summary>Adds an entry to a chain. False, without a change, if that needs a page and the pool has none.</summary>
+    /// <summary>Adds an entry to a chain. Returns false, and adds nothing, if that needs a page and the pool has none.</summary>
     public bool TryAdd(int number, uint handle, byte hashTag, byte slotTag)
     {
         ref var bucket = ref Last(ref Primary(number));
@@ -105,7 +106,10 @@ internal sealed class BucketChains(PagePool pool, int shard)
         }
     }
 
-    /// <summary>Adds to the list the entries of a chain that may belong to the slots, or with all for null. Reads none of the entries.</summary>
+    /// <summary>
+    /// Appends to <paramref name="handles"/> the entries of a chain that may belong to <paramref name="slots"/>, or all entries if that set
+    /// is null. Reads only the buckets, not the entries.
+    /// </summary>
     public void Read(int number, SlotSet? slots, List<uint> handles)
     {
         for (ref var bucket = ref Primary(number); ; bucket = ref Overflow(bucket.Overflow))
@@ -233,7 +237,7 @@ internal sealed class BucketChains(PagePool pool, int shard)
         _usedOverflow--;
     }
 
-    /// <summary>A list of page numbers. A read without the lock returns a page that is in the list or was earlier.</summary>
+    /// <summary>A list of page numbers. A lock-free read returns a page that is in the list, or that was in the list earlier.</summary>
     private struct PageList()
     {
         private int[] _numbers = [];

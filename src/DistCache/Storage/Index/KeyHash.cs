@@ -5,8 +5,8 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// The keyed hash that assigns keys to shards and buckets: 128-bit products folded as in wyhash (Wang Yi, final version 4), with random
-/// secrets instead of the published ones. The secrets never leave the process, so an attacker cannot choose keys that collide. If they
-/// leak, only the chains of some buckets grow.
+/// secrets instead of the published constants. The secrets never leave the process, so an attacker cannot choose keys that collide. If the
+/// secrets leak, the only harm is that the chains of some buckets grow.
 /// SipHash has a security proof but takes three to four times as long for keys of 20 bytes; <see cref="HashCode"/> has only 32 bits.
 /// </summary>
 internal readonly struct KeyHash

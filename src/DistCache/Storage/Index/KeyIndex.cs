@@ -5,8 +5,8 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// A shard's hash table from keys to handles. <see cref="LinearHash"/> decides which bucket, of one cache line, a key belongs to. The table
-/// grows and shrinks by one bucket at a time, so no caller waits for a full copy. Shards start with different numbers of base buckets: so
-/// they do not all double at the same load, and the memory per entry stays even. The shard's lock guards it.
+/// grows and shrinks by one bucket at a time, so no caller waits for a full rehash. Shards start with different numbers of base buckets, so
+/// they do not all double at the same load, and the memory per entry stays even. The shard's lock guards the index.
 /// </summary>
 /// <remarks>
 /// Hashes are not stored, which saves 4 bytes per entry. So a split computes them again from the keys, which costs about ten cache misses
@@ -14,11 +14,16 @@ namespace DistCache.Storage;
 /// </remarks>
 internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseBuckets)
 {
-    /// <summary>The average number of entries per bucket above which one bucket is split, and below which two are joined.</summary>
+    /// <summary>
+    /// One bucket is split when the average number of entries per bucket exceeds this. Two buckets are joined when the average falls below
+    /// <c>JoinLoad</c>.
+    /// </summary>
     private const int SplitLoad = 8;
     private const int JoinLoad = 2;
 
-    /// <summary>How many buckets of a chain are read without the lock: while it changes, the chain may be circular.</summary>
+    /// <summary>
+    /// The maximum number of buckets that a lock-free read follows. While a writer modifies a chain, the chain may be circular.
+    /// </summary>
     private const int MaximumGlances = 8;
 
     private readonly PageMemory _memory = pool.Memory;
@@ -31,7 +36,7 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
     /// <summary>The end of a scan. A position is the base bucket, followed by the 32 bits of <see cref="LinearHash.PositionOf"/>.</summary>
     public ulong EndPosition => (ulong)baseBuckets << 32;
 
-    /// <summary>The pages that the index takes.</summary>
+    /// <summary>The number of pages that the index takes.</summary>
     public int PageCount => _chains.PageCount;
 
     /// <summary>The handle of the key's entry; 0 if there is none.</summary>
@@ -66,8 +71,8 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
     }
 
     /// <summary>
-    /// Like <see cref="Find"/>, but without the lock, and with the entry's layout and bytes. False if the index could not be read. The
-    /// result is valid only if the sequence number has not changed since.
+    /// Like <see cref="Find"/>, but lock-free, and also returns the entry's layout and bytes. Returns false if the index could not be read.
+    /// The result is valid only if the shard's sequence number is unchanged afterwards.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public bool TryGlance(ulong keyHash, ReadOnlySpan<byte> key, out uint handle, out EntryLayout shape, out ReadOnlySpan<byte> entry)
@@ -115,7 +120,7 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
 
     public ulong HashOf(uint handle) => hash.Compute(KeyOf(handle));
 
-    /// <summary>Adds an entry with a new key. False, without a change, if that needs a page and the pool has none.</summary>
+    /// <summary>Adds an entry with a new key. Returns false, and adds nothing, if that needs a page and the pool has none.</summary>
     public bool TryInsert(ulong keyHash, Slot slot, uint handle)
     {
         if (
@@ -168,7 +173,8 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
     }
 
     /// <summary>
-    /// Finds the entries in the bucket at a position that may belong to the slots, or all for null. Returns the position of the next bucket.
+    /// Finds the entries of the bucket at a scan position that may belong to <paramref name="slots"/>, or all entries if that set is null.
+    /// Returns the position of the next bucket.
     /// </summary>
     public ulong Read(ulong position, SlotSet? slots, List<uint> handles)
     {

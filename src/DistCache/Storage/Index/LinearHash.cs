@@ -55,7 +55,7 @@ internal readonly record struct LinearHash(int BaseBuckets, int Level, int NextS
 
     private int BucketOf(int baseBucket, uint bits) => ((int)(bits & ((1u << LevelOf(baseBucket, bits)) - 1)) * BaseBuckets) + baseBucket;
 
-    /// <summary>Has no branch: the processor could not predict whether a bucket is split already.</summary>
+    /// <summary>Branch-free, because the processor could not predict whether a bucket is already split.</summary>
     private int LevelOf(int baseBucket, uint bits) =>
         Level + (int)((uint)(((int)(bits & ((1u << Level) - 1)) * BaseBuckets) + baseBucket - NextSplit) >> 31);
 

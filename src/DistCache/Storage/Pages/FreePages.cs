@@ -1,7 +1,8 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// The free pages of one kind of regions. Idle pages are committed, released ones are not, and fresh ones were never used.
+/// The free pages of one kind of region (for slabs and tables, or for large entries). Idle pages are still committed, released pages are
+/// not, and fresh pages were never used.
 /// </summary>
 internal sealed class FreePages(PageMemory memory)
 {

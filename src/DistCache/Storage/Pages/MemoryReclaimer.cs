@@ -1,8 +1,9 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// Frees memory when the budget is used up: evicts from the shard that holds the most, then from the others. It holds no lock while it asks
-/// them. If no shard can free anything, large values that are being written or read hold the memory, and will release it soon.
+/// Frees memory when the budget is used up: evicts from the shard that holds the most, then from the other shards. The reclaimer holds no
+/// shard's lock when it calls a shard. If no shard can free anything, the memory is held by large values that are being written or read,
+/// and will be released soon.
 /// </summary>
 internal struct MemoryReclaimer(StoreState state)
 {
@@ -19,14 +20,17 @@ internal struct MemoryReclaimer(StoreState state)
         if (Environment.TickCount64 - _startedWaiting > MaximumWait.TotalMilliseconds)
         {
             throw new InsufficientMemoryException(
-                $"No memory could be freed for the entry within {MaximumWait.TotalSeconds} s: {state.Pool.ChargedBytes} of {state.SizeLimit} bytes are in use."
+                $"No memory could be freed for the entry within {MaximumWait.TotalSeconds} s: "
+                    + $"{state.Pool.ChargedBytes} of {state.SizeLimit} bytes are in use."
             );
         }
 
         _spin.SpinOnce();
     }
 
-    /// <summary>Frees a page for the tables of a shard that needs one. The shard works without it, so this does not wait.</summary>
+    /// <summary>
+    /// Frees a page for a shard's tables if they need one. The shard also works without the page, so this method does not wait.
+    /// </summary>
     public readonly void MakeForTablesOf(Shard shard)
     {
         if (!shard.Store.WantsPage)

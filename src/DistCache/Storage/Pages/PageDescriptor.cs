@@ -24,14 +24,15 @@ internal enum PageState : byte
 }
 
 /// <summary>
-/// The state of one page, 32 bytes. The descriptors form an array at the start of the store's addresses. The lock of the shard that uses
-/// the page guards it; the pool's lock while the page is free.
+/// The state of one page, 32 bytes. The descriptors form an array at the start of the store's address range. A descriptor is guarded by the
+/// lock of the shard that uses the page, or by the pool's lock while the page is free.
 /// </summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct PageDescriptor
 {
     /// <summary>
-    /// No entry in the page expires before this time. It may be too early but never too late, so a sweep can skip the page.
+    /// No entry in the page expires before this time. The time may be too early but never too late, so until then a sweep can skip the
+    /// page.
     /// </summary>
     public long EarliestDue;
 
@@ -52,7 +53,7 @@ internal struct PageDescriptor
     /// <summary>Slab: the offset in units of the first chunk in the free list, plus 1; 0 if the list is empty.</summary>
     public ushort FirstFreed;
 
-    /// <summary>Slab: the offset in units from which on no chunk was ever used.</summary>
+    /// <summary>Slab: the offset in units where the chunks begin that were never used.</summary>
     public ushort FirstUnused;
 
     /// <summary>Slab: the number of chunks that hold an entry.</summary>
@@ -69,7 +70,7 @@ internal struct PageDescriptor
 
     public readonly PageState State => (PageState)(byte)Volatile.Read(in _use);
 
-    /// <summary>The shard that uses the page; not meaningful for a free one.</summary>
+    /// <summary>The shard that uses the page; meaningless for a free page.</summary>
     public readonly int Shard => Volatile.Read(in _use) >> 8;
 
     /// <summary>
@@ -78,7 +79,9 @@ internal struct PageDescriptor
     /// </summary>
     public readonly bool IsUsed(PageState state, int shard) => Volatile.Read(in _use) == Use(state, shard);
 
-    /// <summary>Whether the shard may have entries in the page that are due by this time. Without the shard's lock it is only a hint.</summary>
+    /// <summary>
+    /// Whether the shard may have entries in the page that are due by this time. Without the shard's lock, the result is only a hint.
+    /// </summary>
     public readonly bool MayBeDue(int shard, long until) =>
         (IsUsed(PageState.Slab, shard) || IsUsed(PageState.LargeHead, shard)) && EarliestDue <= until && !IsLeaving;
 

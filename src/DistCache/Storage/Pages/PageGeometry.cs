@@ -3,9 +3,9 @@ using System.Numerics;
 namespace DistCache.Storage;
 
 /// <summary>
-/// The layout of the store's address range: an array of <see cref="PageDescriptor"/> in the first pages, then the data pages. These are
-/// opened in regions of up to 64 MiB and divided into chunks. A handle is a 32-bit offset from the start of the range, in units. Handle 0
-/// means "none": the first page holds no chunk.
+/// The layout of the store's address range: an array of <see cref="PageDescriptor"/> in the first pages, then the data pages. Data pages
+/// are opened in regions of up to 64 MiB and divided into chunks. A handle is a 32-bit offset from the start of the range, in units. Handle
+/// 0 means "none": the first page holds no chunk.
 /// </summary>
 internal sealed class PageGeometry
 {
@@ -94,12 +94,12 @@ internal sealed class PageGeometry
 
     public bool UsesHugeBlocks { get; }
 
-    /// <summary>Free pages that stay committed: one huge block for each 256 MiB of the budget, up to four.</summary>
+    /// <summary>The number of free pages that stay committed: one huge block for each 256 MiB of the budget, up to four blocks.</summary>
     public int PagesAhead { get; }
 
     public int PagesPerHugeBlock => VirtualMemory.HugeBlockBytes >> PageShift;
 
-    /// <summary>What a region takes of the budget before any of its pages is used: the descriptors of its pages.</summary>
+    /// <summary>The bytes that a region costs before any of its pages is used: the descriptors of its pages.</summary>
     public int RegionInfoBytes => RoundToGranule(PageInfoBytes << RegionShift);
 
     public int FirstPageOf(int region) => FirstPage + (region << RegionShift);

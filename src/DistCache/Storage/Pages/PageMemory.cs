@@ -23,8 +23,8 @@ internal sealed unsafe class PageMemory
     private readonly uint _firstHandle;
 
     /// <summary>
-    /// The number of handles, from the first one on, that any thread may read. The last of them leaves room for the longest entry, half a
-    /// page. This number only grows.
+    /// The number of handles, counted from the first, that any thread may read without a fault. The last such handle leaves room for the
+    /// longest entry in a chunk, half a page. This number only grows.
     /// </summary>
     private uint _openHandles;
 
@@ -34,7 +34,8 @@ internal sealed unsafe class PageMemory
         if (geometry.AddressBytes > nuint.MaxValue / 2)
         {
             throw new InsufficientMemoryException(
-                $"The cache needs {geometry.AddressBytes} bytes of address space, more than a {8 * sizeof(nuint)}-bit process has. Lower Memory.SizeLimit."
+                $"The cache needs {geometry.AddressBytes} bytes of address space, "
+                    + $"more than a {8 * sizeof(nuint)}-bit process has. Lower Memory.SizeLimit."
             );
         }
 

@@ -1,8 +1,8 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// Keeps the pages of large entries while readers copy them without the shard's lock. If the entry is removed or the store is disposed, the
-/// pages stay until the last reader is done.
+/// Keeps the pages of large entries alive while readers copy their values without the shard's lock. If the entry is removed or the store is
+/// disposed, the pages stay until the last reader is done.
 /// </summary>
 internal sealed class PagePins(SequenceLock shardLock, PagePool pool)
 {

@@ -10,7 +10,7 @@ namespace DistCache.Storage;
 /// </summary>
 internal sealed class PagePool : IDisposable
 {
-    /// <summary>Pages that are released under one hold of the lock, which takes some tens of microseconds.</summary>
+    /// <summary>The number of pages that are released before the lock is given up. A batch takes some tens of microseconds.</summary>
     private const int TrimBatch = 8;
 
     private readonly Lock _lock = new();
@@ -67,7 +67,9 @@ internal sealed class PagePool : IDisposable
         }
     }
 
-    /// <summary>Releases pages to the system that were idle since the last call, except the ones that are kept ready.</summary>
+    /// <summary>
+    /// Releases to the system the pages that were idle since the last call, except for the pages that stay committed ahead of need.
+    /// </summary>
     public void Trim()
     {
         int left;
@@ -103,7 +105,7 @@ internal sealed class PagePool : IDisposable
     {
         lock (_lock)
         {
-            // Off its list before it is charged: charging may release idle pages, and must not release this one.
+            // Take the page off its list before charging for it: charging may release idle pages, and must not release this page.
             var source = FindPagesLocked(kind);
             page = source.Take();
             if (page == 0)
@@ -129,7 +131,9 @@ internal sealed class PagePool : IDisposable
         }
     }
 
-    /// <summary>Commits or releases memory of a page that was taken off its list, until it has this many bytes. Only growing can fail.</summary>
+    /// <summary>
+    /// Commits or releases memory of a page that was taken off its list, until the page has this many bytes. Only growing can fail.
+    /// </summary>
     private bool TryResizeLocked(int page, int bytes)
     {
         var more = bytes - Memory.Info(page).CommittedBytes;
@@ -149,7 +153,7 @@ internal sealed class PagePool : IDisposable
         return true;
     }
 
-    /// <summary>The list that the next page comes from; an empty one if there are no addresses left.</summary>
+    /// <summary>The list that the next page comes from. The list is empty if there are no addresses left.</summary>
     private PageStack FindPagesLocked(FreePages kind)
     {
         var own = kind.Idle.Count > 0 ? kind.Idle : FindAddressesLocked(kind);
@@ -168,7 +172,7 @@ internal sealed class PagePool : IDisposable
         return FindAddressesLocked(other);
     }
 
-    /// <summary>The pages without committed memory, with fresh ones if there were none.</summary>
+    /// <summary>The list of pages without committed memory. If the list is empty, it is first refilled with fresh pages.</summary>
     private PageStack FindAddressesLocked(FreePages kind)
     {
         if (kind.Released.Count == 0 && TryReserveLocked(kind, 1, out var first, out var end))
@@ -198,8 +202,8 @@ internal sealed class PagePool : IDisposable
     }
 
     /// <summary>
-    /// Commits more blocks on a pool thread before the last ones are used up, so that no caller waits. On a virtual machine whose host had
-    /// to find the memory first, one block took 5 ms. If the blocks come too late, pages are committed one by one.
+    /// Commits more blocks on a thread-pool thread before the committed blocks are used up, so that no caller waits. One block can take 5
+    /// ms on a virtual machine whose host must first find the memory. If the blocks come too late, pages are committed one by one.
     /// </summary>
     private void PrepareHugeBlocksLocked()
     {
@@ -268,7 +272,8 @@ internal sealed class PagePool : IDisposable
     }
 
     /// <summary>
-    /// Releases idle pages until the budget has room for the bytes. Called before they are committed, so the limit is never exceeded, not even briefly.
+    /// Releases idle pages until the budget has room for the bytes. Call this before the bytes are committed, so that the limit is never
+    /// exceeded, not even briefly.
     /// </summary>
     private bool TryMakeRoomLocked(long bytes)
     {

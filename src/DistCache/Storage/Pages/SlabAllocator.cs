@@ -3,15 +3,15 @@ using System.Diagnostics;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Allocates chunks from a shard's pages. Each size class links its pages that have free chunks. A full page is in no list; an empty one
-/// returns to the pool at once. The shard's lock guards it.
+/// Allocates chunks from a shard's pages. Each size class has a linked list of its pages with free chunks. A full page is in no list; an
+/// empty page returns to the pool at once. The shard's lock guards the allocator.
 /// </summary>
 internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shard)
 {
     private readonly PageMemory _memory = pool.Memory;
     private readonly ClassState[] _classes = new ClassState[classes.Count];
 
-    /// <summary>Pages that the shard holds for chunks. The budget is balanced between shards by this.</summary>
+    /// <summary>The number of pages that the shard holds for chunks. This count is used to balance the budget between shards.</summary>
     public int PageCount { get; private set; }
 
     public int FirstWithRoom(int sizeClass) => _classes[sizeClass].FirstWithRoom;
@@ -154,7 +154,7 @@ internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shar
         }
     }
 
-    /// <summary>Returns a page to the pool that was emptied.</summary>
+    /// <summary>Returns an emptied page to the pool.</summary>
     public void GivePage(int page)
     {
         Debug.Assert(_memory.Info(page).Live == 0);

@@ -4,14 +4,14 @@ using System.Runtime.InteropServices;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Allocates memory directly from the operating system. Reserved memory costs address space only. If the system has no more, the result
-/// says so; any other failure throws.
+/// Allocates memory directly from the operating system. Reserved memory costs address space only. If the system is out of memory, a method
+/// reports that in its result; any other failure throws.
 /// </summary>
 /// <remarks>
-/// Linux commits a page at its first write, once the addresses are open, and releases it with MADV_DONTNEED. Addresses that are not open do not
-/// count as committed memory, even with strict overcommit (overcommit_memory = 2). Blocks of 2 MiB can be requested as huge pages. That advice
-/// is withdrawn as soon as the pages exist: otherwise the kernel would refill the holes that <see cref="Decommit"/> makes, and the resident
-/// set would grow unnoticed.
+/// Linux commits a page at its first write, once the addresses are open, and releases it with MADV_DONTNEED. Addresses that are not open do
+/// not count as committed memory, even with strict overcommit (overcommit_memory = 2). Blocks of 2 MiB can be requested as huge pages. That
+/// advice is withdrawn as soon as the pages exist: otherwise the kernel would refill the holes that <see cref="Decommit"/> makes, and the
+/// resident set would grow unnoticed.
 /// macOS releases pages by mapping new ones over them, Windows by MEM_DECOMMIT.
 /// The Windows calls follow the documentation and have not been run: reservations round up to 64 KiB; committing committed memory changes
 /// nothing; MEM_DECOMMIT accepts any mix of pages; MEM_RELEASE needs the first address and size 0; MEM_RESET would keep the commit charge.
@@ -38,7 +38,8 @@ internal static unsafe partial class VirtualMemory
     public static int GranuleBytes => Environment.SystemPageSize;
 
     /// <summary>
-    /// Only with pages of 4 KiB: with larger ones, huge pages are larger than <see cref="HugeBlockBytes"/>, up to 512 MiB.
+    /// Whether huge blocks can be used. They need Linux with pages of 4 KiB: with larger pages, a huge page is larger than
+    /// <see cref="HugeBlockBytes"/>, up to 512 MiB.
     /// </summary>
     public static bool HasHugeBlocks => OperatingSystem.IsLinux() && GranuleBytes == 4 << 10;
 

@@ -4,8 +4,8 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// Owns the store's address range and releases it in two steps. The memory goes back to the system when the store is closed and the last
-/// pin is released. The addresses go when nothing refers to this object any more: a late reader without a lock then reads zeros instead of
-/// another owner's memory. If the store is never disposed, the finalizer releases both.
+/// pin is released. The addresses are released only when nothing refers to this object any more, so a late lock-free reader sees zeros
+/// instead of unrelated memory. If the store is never disposed, the finalizer releases both.
 /// </summary>
 internal sealed class VirtualMemoryRegion : SafeHandle
 {
@@ -26,7 +26,8 @@ internal sealed class VirtualMemoryRegion : SafeHandle
         if (IsInvalid)
         {
             throw new InsufficientMemoryException(
-                $"Cannot reserve {_bytes} bytes of address space for the cache. Raise the process's limit (ulimit -v) or lower Memory.SizeLimit."
+                $"Cannot reserve {_bytes} bytes of address space for the cache. "
+                    + "Raise the process's limit (ulimit -v) or lower Memory.SizeLimit."
             );
         }
 
@@ -41,7 +42,7 @@ internal sealed class VirtualMemoryRegion : SafeHandle
     /// <summary>True after the memory was released to the system.</summary>
     public bool IsGivenBack { get; private set; }
 
-    /// <summary>Keeps the memory until <see cref="Unpin"/>; false if it is closed.</summary>
+    /// <summary>Keeps the memory until <see cref="Unpin"/>. Returns false if the region is closed.</summary>
     public bool TryPin()
     {
         if (Interlocked.Increment(ref _pins) > 0)

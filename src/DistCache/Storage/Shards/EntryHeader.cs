@@ -139,6 +139,6 @@ internal enum Segment : byte
 
     Tombstones,
 
-    /// <summary>Locks, which are not evicted.</summary>
+    /// <summary>Locks, source records and notices, which are never evicted.</summary>
     Pinned,
 }

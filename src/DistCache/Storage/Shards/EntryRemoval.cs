@@ -4,20 +4,22 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// Removes entries that expire or are evicted. If some owner may still hold an older version, a tombstone replaces the entry: otherwise
-/// that older value could return. The shard's lock guards it.
+/// that older value could return. Callers hold the shard's lock.
 /// </summary>
 internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCounters counters)
 {
     /// <summary>
-    /// The limit of removed entries whose tombstones are not written yet. It covers the evictions of one page; entries beyond it leave no
-    /// tombstone.
+    /// The maximum number of tombstones that wait to be written. The limit is enough for the evictions of one page; entries beyond the
+    /// limit leave no tombstone.
     /// </summary>
     private const int MaximumUnwritten = 4_096;
 
     private readonly PageMemory _memory = state.Pool.Memory;
     private readonly Queue<(byte[] Key, EntryVersion Version)> _unwritten = [];
 
-    /// <summary>Removes the entry if it has expired, or is a tombstone that is no longer needed; true if it did.</summary>
+    /// <summary>
+    /// Removes the entry if it has expired, or is a tombstone that is no longer needed. Returns true if the entry was removed.
+    /// </summary>
     public bool ExpireIfDue(uint handle, long now)
     {
         ref var header = ref _memory.Header(handle);
@@ -49,8 +51,8 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
     }
 
     /// <summary>
-    /// When a sweep must check the entry again. Tombstones are checked before they expire, because they go earlier once all owners hold
-    /// them.
+    /// The time at which a sweep must check the entry again. Tombstones are checked before they expire, because they are removed early once
+    /// all owners hold them.
     /// </summary>
     public long LookedAtAgain(uint handle, long now)
     {

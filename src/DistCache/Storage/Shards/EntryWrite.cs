@@ -3,7 +3,7 @@ using DistCache.Entries;
 
 namespace DistCache.Storage;
 
-/// <summary>An entry on its way into a shard, and what has become of it.</summary>
+/// <summary>The arguments and the result of writing one entry to a shard.</summary>
 internal ref struct EntryWrite(
     ulong keyHash,
     ReadOnlySpan<byte> key,
@@ -26,12 +26,12 @@ internal ref struct EntryWrite(
     /// <summary>The version that is stored; default if there is none.</summary>
     public EntryVersion Held;
 
-    /// <summary>How much longer the stored entry is than the one that it replaced, if any.</summary>
+    /// <summary>The number of bytes by which the entry is longer than the entry that it replaced, or its whole size if it is new.</summary>
     public long AddedBytes;
 
     public readonly ApplyOutcome Outcome => Held == Info.Version ? ApplyOutcome.Applied : ApplyOutcome.Older;
 
-    /// <summary>Whether the entry may take the place of an older version.</summary>
+    /// <summary>Whether the entry may replace the stored version.</summary>
     public readonly bool Replaces(EntryVersion held) => held < Info.Version && Condition.Allows(held);
 
     /// <summary>Writes header, expiration and key. Returns the rest of the chunk, where the value begins.</summary>

@@ -2,25 +2,30 @@ using DistCache.Entries;
 
 namespace DistCache.Storage;
 
-/// <summary>Writes entries into their shards: refuses those that have no room, and frees memory for the others. Thread-safe.</summary>
+/// <summary>Writes entries to their shards. Frees memory for an entry, or refuses the entry if no room can be made. Thread-safe.</summary>
 internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvider time)
 {
-    /// <summary>Without eviction, entries leave this part of the budget to tombstones, tables, and pages that are not full.</summary>
+    /// <summary>Without eviction, new entries leave a sixth of the budget free for tombstones, tables and partly filled pages.</summary>
     private const int PartForOthers = 6;
 
-    /// <summary>The same for copies of what another node has accepted.</summary>
+    /// <summary>Copies of entries that another node has accepted leave only an eighth of the budget free.</summary>
     private const int PartForOthersBesideCopies = 8;
 
-    /// <summary>Locks and records are not evicted, so together they take no more of the budget.</summary>
+    /// <summary>Locks, source records and notices are never evicted, so together they may take at most this share of the budget.</summary>
     private const int PinnedPercent = 10;
 
-    /// <summary>Records leave room for the locks under which they are saved.</summary>
+    /// <summary>The limit for source records is lower, which leaves room for the locks that are held while they are saved.</summary>
     private const int RecordPercent = 9;
 
-    /// <summary>New records leave room for a take-over: if one of three nodes goes, the others hold half as much again.</summary>
+    /// <summary>
+    /// The limit for new source records leaves room for a failover: if one of three nodes fails, the other two hold 50 % more.
+    /// </summary>
     private const int NewRecordPercent = 5;
 
-    /// <summary>Records that are stored at once must not pass their limit together. Taken before all locks of writers and shards.</summary>
+    /// <summary>
+    /// Serializes the writes of source records, so that concurrent writes cannot exceed the limit together. Lock order: this lock comes
+    /// before <c>_gatherLock</c> and the shards' locks.
+    /// </summary>
     private readonly Lock _recordLock = new();
 
     /// <summary>
@@ -64,8 +69,8 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         }
         else if (!shard.IsSuperseded(ref write, Now))
         {
-            // Other large writes may hold all the pages. After a failure write alone until the entry is linked: otherwise two writers
-            // could keep taking pages from each other in lockstep.
+            // Other large writes may hold all the pages. After a failure, hold the gather lock until the entry is linked: otherwise two
+            // writers could keep taking pages from each other in a livelock.
             for (var isDone = TryApplyLarge(shard, ref write, room); !isDone; )
             {
                 room.Wait();
@@ -79,7 +84,10 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         return write.Outcome;
     }
 
-    /// <summary>Whether there is room for a value. That limits those that are not evicted; one that replaces another needs only what it is longer.</summary>
+    /// <summary>
+    /// Whether there is room for a value. Only values that cannot be evicted are limited. A value that replaces another value needs room
+    /// only for the difference in length.
+    /// </summary>
     private bool Fits(Shard shard, in EntryWrite write, Admission admission)
     {
         var room = long.MaxValue;
@@ -92,7 +100,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
             room = (state.SizeLimit * percent / 100) - state.PinnedBytes;
         }
 
-        // Without its lock a record would never be saved, and so never make room.
+        // The lock of a source record is exempt. Without the lock, the record could never be saved, and so would never free its memory.
         if (eviction == Eviction.None && admission != Admission.Restored && !EntryKey.IsRecordLock(write.Key))
         {
             room = Math.Min(
@@ -112,7 +120,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
             );
     }
 
-    /// <summary>False if the shard needs memory, and nothing can be evicted now.</summary>
+    /// <summary>Returns false if the shard needs memory and nothing can be evicted now.</summary>
     private bool TryApply(Shard shard, ref EntryWrite write, in MemoryReclaimer room)
     {
         while (!shard.TryApply(ref write, Now))
@@ -143,7 +151,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         }
         finally
         {
-            // Pages that were not linked return before any wait: another large write may need just one more.
+            // Free the pages that were not linked before the caller waits: another large write may need just one more page.
             LargeEntries.Free(state.Pool, write.Head);
             write.Head = 0;
         }
@@ -169,8 +177,9 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
                     )
                 )
                 {
-                    // If the old and the new value do not both fit, remove the old one before other keys are evicted: it is about to be
-                    // replaced. Not a record: a read that misses it would get an older value from the database.
+                    // If the old and the new value do not both fit, remove the old value before other keys are evicted, since it is about
+                    // to be replaced. Never remove a source record early: a read that misses the record would get an older value from the
+                    // database.
                     if ((EntryKey.IsRecord(write.Key) || !shard.TryDropLarge(write)) && !room.TryMake())
                     {
                         return false;

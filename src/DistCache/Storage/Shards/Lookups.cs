@@ -21,13 +21,15 @@ internal enum ApplyOutcome
     /// <summary>A higher version is stored; nothing changed.</summary>
     Older,
 
-    /// <summary>The entry is larger than the whole budget, or than the room that is left for what is not evicted; nothing changed.</summary>
+    /// <summary>
+    /// The entry is larger than the whole budget, or than the room that is left for entries that cannot be evicted; nothing changed.
+    /// </summary>
     TooLarge,
 }
 
 /// <summary>Which stored version an entry may replace, besides the rule that the higher one wins.</summary>
-/// <param name="UpTo">The highest version that it may replace.</param>
-/// <param name="Origin">It may also replace any version of this origin; 0 for none.</param>
+/// <param name="UpTo">The highest version that the entry may replace.</param>
+/// <param name="Origin">The entry may also replace any version of this origin; 0 for none.</param>
 internal readonly record struct ReplaceCondition(EntryVersion UpTo, uint Origin = 0)
 {
     /// <summary>Any lower version may be replaced.</summary>
@@ -40,12 +42,14 @@ internal readonly record struct ReplaceCondition(EntryVersion UpTo, uint Origin 
 internal readonly record struct ScanCursor(ulong Position);
 
 /// <summary>
-/// Receives the entries of a scan one by one. Small entries come under the lock of their shard, so the visitor may copy them and must do
-/// nothing else.
+/// Receives the entries of a scan one by one. Small entries are passed under the lock of their shard, so the visitor may copy them and must
+/// do nothing else.
 /// </summary>
 internal interface IScanVisitor
 {
-    /// <summary>Receives an entry that is not expired. False if there is no room for it; the next scan then starts with it.</summary>
+    /// <summary>
+    /// Receives an entry that is not expired. Returns false if there is no room for the entry; the scan then resumes with that entry.
+    /// </summary>
     bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value);
 }
 
@@ -56,7 +60,7 @@ internal interface IScanVisitor
 /// <param name="PayloadBytes">The bytes of all keys and values.</param>
 /// <param name="TombstoneBytes">The part of the budget that tombstones take.</param>
 /// <param name="Hits">Look-ups that found a value.</param>
-/// <param name="Misses">Look-ups that did not.</param>
+/// <param name="Misses">Look-ups that found no value.</param>
 /// <param name="EvictedForSize">Values that were evicted to free memory.</param>
 /// <param name="Expired">Entries that expired.</param>
 /// <param name="TombstonesDropped">Tombstones that were removed early to free memory.</param>

@@ -29,7 +29,7 @@ internal sealed class SequenceLock
     private OwnLine _sequence;
     private bool _isClosed;
 
-    /// <summary>Takes the lock to read, or to change the recency lists.</summary>
+    /// <summary>Takes the lock without raising the sequence number: for reading, or for updating the recency lists.</summary>
     public Scope Hold()
     {
         _lock.Enter();
@@ -44,7 +44,7 @@ internal sealed class SequenceLock
         return isHeld;
     }
 
-    /// <summary>Takes the lock to change anything that a read without the lock can see.</summary>
+    /// <summary>Takes the lock and raises the sequence number: for modifying anything that a lock-free read can see.</summary>
     /// <exception cref="ObjectDisposedException">The shard is closed.</exception>
     public Scope Change()
     {
@@ -60,21 +60,21 @@ internal sealed class SequenceLock
         return new Scope(this, isChange: true);
     }
 
-    /// <summary>Begins a read without the lock. False while a writer is active, and always after <see cref="Close"/>.</summary>
+    /// <summary>Begins a lock-free read. Returns false while a writer is active, and always after <see cref="Close"/>.</summary>
     public bool TryLook(out uint sequence)
     {
         sequence = Volatile.Read(ref _sequence.Number);
         return (sequence & 1) == 0;
     }
 
-    /// <summary>Ends a read without the lock. The data that was read is valid only if this returns true.</summary>
+    /// <summary>Ends a lock-free read. The data that was read is valid only if this method returns true.</summary>
     public bool IsUnchanged(uint since)
     {
         Volatile.ReadBarrier();
         return _sequence.Number == since;
     }
 
-    /// <summary>Waits for the current change. Afterwards every change throws and every read without the lock fails.</summary>
+    /// <summary>Waits for the current writer. Afterwards <c>Change</c> throws and every lock-free read fails.</summary>
     public void Close()
     {
         lock (_lock)
@@ -87,8 +87,8 @@ internal sealed class SequenceLock
     public bool IsClosedLocked => _isClosed;
 
     /// <summary>
-    /// Every reader reads the number, so it has a cache line of its own. Otherwise each write to the lock, or to a neighbour on the heap,
-    /// would evict it from the readers' caches.
+    /// Gives the sequence number a cache line of its own, because every reader reads it. Otherwise each write to the lock, or to a
+    /// neighbour on the heap, would invalidate the line in the readers' caches (false sharing).
     /// </summary>
     [StructLayout(LayoutKind.Explicit, Size = 3 * CacheLineBytes)]
     private struct OwnLine

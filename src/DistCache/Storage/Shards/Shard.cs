@@ -4,9 +4,9 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// A part of the store with its own lock, entries and counters. It applies the rules of versions and expiration. Most reads need no lock.
-/// Otherwise the lock is held for one look-up and a copy of at most half a page, or at worst while one page is emptied. No thread holds the
-/// locks of two shards. Large values are pinned and copied without the lock.
+/// A part of the store with its own lock, entries and counters. The shard applies the rules of versions and expiration. Most reads are
+/// lock-free. Otherwise the lock is held to look up one key and copy at most half a page, or at worst while one page is emptied. No thread
+/// holds the locks of two shards. Large values are pinned and copied without the lock.
 /// </summary>
 internal sealed class Shard
 {
@@ -61,7 +61,7 @@ internal sealed class Shard
             : ReadUnderLock(keyHash, key, destination, renew, time.GetUtcNow().ToUnixTimeMilliseconds(), out info, out valueLength);
     }
 
-    /// <summary>False if there is no memory for the entry: free some and call again.</summary>
+    /// <summary>Returns false if there is no memory for the entry. The caller then frees memory and calls again.</summary>
     public bool TryApply(ref EntryWrite write, long now)
     {
         using (Lock.Change())
@@ -159,16 +159,17 @@ internal sealed class Shard
     }
 
     /// <summary>
-    /// Reads without the shard's lock: copies the entry, then checks that nothing has changed meanwhile. Concurrent reads write to no shared
-    /// cache line. It tries once and leaves all special cases to the read under the lock: a change in progress, a large, expired or removed
-    /// entry, a sliding expiration to renew, a destination that is too short. Then it returns false and has counted nothing.
+    /// The lock-free read: copies the entry, then checks that the shard was not modified meanwhile. Concurrent reads write to no shared
+    /// cache line. There is only one attempt. In every special case the method counts nothing and returns false, and the caller reads under
+    /// the lock. These cases are an active writer, a large, expired or removed entry, a sliding expiration to renew, and a destination that
+    /// is too short.
     /// </summary>
     /// <remarks>
-    /// Why a copy of freed memory is never returned:
+    /// Why the content of freed memory is never returned:
     /// 1. The reader reads the sequence number.
-    /// 2. A writer raises the number and frees the entry. Its page goes to the pool, to another shard or back to the system.
-    /// 3. The reader copies what is there now, finds another number and discards the copy.
-    /// Where this method is used, memory that was released to the system reads as zeros.
+    /// 2. A writer raises the number and frees the entry. The entry's page goes to the pool, to another shard or back to the system.
+    /// 3. The reader copies whatever is there now, finds a different number and discards the bytes.
+    /// This method is used only on systems where released memory reads as zeros.
     /// </remarks>
     private bool TryReadWithoutLock(
         ulong keyHash,
@@ -219,7 +220,7 @@ internal sealed class Shard
         outcome = LookupOutcome.Hit;
         if (renew)
         {
-            // Settling this use writes to both neighbours in the recency list: fetch them early.
+            // Applying this use later writes to both neighbours in the recency list, so prefetch them now.
             ref readonly var header = ref MemoryMarshal.AsRef<EntryHeader>(entry);
             _memory.Prefetch(header.Newer);
             _memory.Prefetch(header.Older);
@@ -282,7 +283,8 @@ internal sealed class Shard
     }
 
     /// <summary>
-    /// Applies the recorded uses of one stripe if the lock is free. Otherwise they wait, and the next change applies those of all threads.
+    /// Applies the recorded uses of one stripe if the lock is free. Otherwise the uses stay buffered, and the next writer applies the uses
+    /// of all stripes.
     /// </summary>
     private void TrySettle(int stripe)
     {
@@ -325,7 +327,7 @@ internal sealed class Shard
         return true;
     }
 
-    /// <summary>Finds the entry. If it has expired, it is removed, and its tombstone is returned if it leaves one.</summary>
+    /// <summary>Finds the entry. An expired entry is removed; if it leaves a tombstone, the tombstone's handle is returned.</summary>
     private uint FindLiveLocked(ulong keyHash, ReadOnlySpan<byte> key, long now)
     {
         var handle = Store.Find(keyHash, key);

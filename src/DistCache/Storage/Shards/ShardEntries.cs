@@ -4,15 +4,15 @@ using DistCache.Entries;
 namespace DistCache.Storage;
 
 /// <summary>
-/// A shard's entries with their index, recency lists and eviction. It does not interpret versions. The shard's lock guards it. An operation
-/// without enough memory fails and changes nothing, so that the caller can free memory in another shard and try again.
+/// A shard's entries with their index, recency lists and eviction. This class does not interpret versions. Callers hold the shard's lock.
+/// An operation without enough memory fails and changes nothing, so that the caller can free memory in another shard and try again.
 /// </summary>
 internal sealed class ShardEntries
 {
     /// <summary>The age of entries is measured in steps of 64 uses; the counter wraps after 2^38 uses.</summary>
     private const int UsesPerTickShift = 6;
 
-    /// <summary>With fewer entries than this, none is evicted to make room for their counters.</summary>
+    /// <summary>A shard with fewer entries than this evicts nothing to make room for its frequency sketch.</summary>
     private const int EntriesWorthCounting = 64;
 
     /// <summary>
@@ -64,7 +64,7 @@ internal sealed class ShardEntries
     /// <summary>Frees memory.</summary>
     public Evictor Evictor { get; }
 
-    /// <summary>The tables need another page, and the pool had none.</summary>
+    /// <summary>Whether the index or the frequency sketch needs another page that the pool could not provide.</summary>
     public bool WantsPage { get; private set; }
 
     /// <summary>The bytes of the budget that the shard holds. Other shards read it without the lock.</summary>
@@ -104,7 +104,10 @@ internal sealed class ShardEntries
         }
     }
 
-    /// <summary>Stores an entry; a large one is in its pages already. It replaces <paramref name="held"/>, or is new if that is 0.</summary>
+    /// <summary>
+    /// Stores an entry, which replaces <paramref name="held"/>, or is new if that handle is 0. A large entry must already be written to its
+    /// pages.
+    /// </summary>
     public bool TryPut(in EntryWrite write, uint held)
     {
         SettleUses();
@@ -117,8 +120,8 @@ internal sealed class ShardEntries
 
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
-            // Reserve the place in the index first: while a chunk is taken but not linked yet, no page may be emptied.
-            // A large entry that replaces another takes its place.
+            // Reserve the place in the index first: while a chunk is allocated but not linked yet, no page may be emptied. A large entry
+            // that replaces another entry needs no reservation, because it takes over that entry's place in the index.
             if ((write.Head == 0 || held == 0) && !Index.TryReserve(write.KeyHash))
             {
                 if (Evictor.IsPoor || !Evictor.TryGivePage())
@@ -153,9 +156,9 @@ internal sealed class ShardEntries
     }
 
     /// <summary>
-    /// Enlarges the tables for more entries. If the pool has no page for them, they stay smaller for now, and the shard that holds the most
-    /// should free one (see <see cref="WantsPage"/>). If this shard had to free it, a shard that fills late could never grow beyond its
-    /// first tables.
+    /// Enlarges the index and the policy's tables for more entries. If the pool has no page, the tables stay smaller for now, and the shard
+    /// that holds the most memory should free a page (see <see cref="WantsPage"/>). If this shard had to free the page itself, a shard that
+    /// fills late could never grow beyond its first tables.
     /// </summary>
     public void Grow()
     {
@@ -216,7 +219,7 @@ internal sealed class ShardEntries
         var usedAt = (uint)(_uses++ >> UsesPerTickShift);
         if (header.UsedAt != usedAt)
         {
-            // Write only on a change: many processors have the cache lines of popular entries in use.
+            // Write only if the value differs: many processors share the cache lines of popular entries.
             header.UsedAt = usedAt;
         }
 
@@ -228,7 +231,7 @@ internal sealed class ShardEntries
 
     /// <summary>
     /// Whether a recorded handle still points to a value of this shard. The entry may have been moved or removed since. If another entry
-    /// has taken its place, the use counts for that one, which does no harm.
+    /// has taken its place, the use counts for that entry, which does no harm.
     /// </summary>
     private bool IsHeldValue(uint handle, in PageDescriptor info)
     {
@@ -261,7 +264,7 @@ internal sealed class ShardEntries
     /// <summary>Adds a written entry to the index and the lists, and replaces the previous entry of the same key.</summary>
     private bool TryLink(uint handle, int sizeClass, in EntryWrite write)
     {
-        // Find it again: freeing memory may have evicted or moved it.
+        // Look up the previous entry again: freeing memory may have evicted or moved it.
         var held = Find(write.KeyHash, write.Key);
         if (held != 0)
         {
@@ -355,7 +358,7 @@ internal sealed class ShardEntries
         }
     }
 
-    /// <summary>The age of an entry that was not used during so many uses of the shard, rounded up.</summary>
+    /// <summary>Converts an idle time, counted in uses of the shard, to an age as <c>AgeOf</c> returns it. Rounds up.</summary>
     public static long AgeAfter(long uses) => (uses >> UsesPerTickShift) + 1;
 
     public uint AgeOf(uint handle) => (uint)(_uses >> UsesPerTickShift) - _memory.Header(handle).UsedAt;

@@ -4,14 +4,19 @@ using System.Runtime.InteropServices;
 namespace DistCache.Storage;
 
 /// <summary>
-/// Records recent uses until they are applied to the recency lists, and counts look-ups. Each <see cref="ThreadStripe"/> has a stripe of
+/// Buffers recent uses until they are applied to the recency lists, and counts look-ups. Each <see cref="ThreadStripe"/> has a stripe of
 /// its own: threads write to separate cache lines, and mostly without interlocked operations. The uses of one thread are applied in their
-/// order. If a shard is so busy that no reader gets its lock, the oldest records are overwritten.
+/// order. If a shard is so busy that no reader gets its lock, the oldest buffered uses are overwritten.
 /// </summary>
-/// <remarks>Recording needs no lock; taking needs the shard's. The entries that it returns may have been removed since.</remarks>
+/// <remarks>
+/// Adding a use needs no lock; <c>Take</c> needs the shard's lock. The handles that it returns may belong to entries that were removed
+/// since.
+/// </remarks>
 internal sealed class StripedReadBuffer
 {
-    /// <summary>Records per stripe. They are applied together, so that the memory of all their links is fetched at once.</summary>
+    /// <summary>
+    /// The number of uses that a stripe holds. They are applied together, so that the memory of all their links is fetched at once.
+    /// </summary>
     public const int Capacity = 64;
 
     private readonly Stripe[] _stripes = new Stripe[ThreadStripe.Count];
@@ -57,7 +62,7 @@ internal sealed class StripedReadBuffer
         }
     }
 
-    /// <summary>Takes the records of a stripe, oldest first, and returns their number.</summary>
+    /// <summary>Takes the buffered uses of a stripe, oldest first, and returns their number.</summary>
     public int Take(int number, Span<uint> handles)
     {
         ref var stripe = ref _stripes[number];
@@ -70,8 +75,8 @@ internal sealed class StripedReadBuffer
             handles[i] = handle;
             if (ThreadStripe.IsShared(number))
             {
-                // Clear it: another thread may have counted its next record without having written it yet, and this one would be taken
-                // twice.
+                // Clear the element. Another thread may have counted its next use without having written the handle yet, and the old handle
+                // would then be taken twice.
                 handle = 0;
             }
         }

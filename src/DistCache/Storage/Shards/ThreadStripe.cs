@@ -13,10 +13,10 @@ internal sealed class ThreadStripe
     private const int LargestOwnCount = 32;
     private const int LargestSharedCount = 16;
 
-    /// <summary>Numbers from 0 on that belong to one thread at a time.</summary>
+    /// <summary>The count of numbers, from 0 on, that belong to one thread at a time.</summary>
     public static readonly int OwnCount = Math.Clamp(Environment.ProcessorCount * 4, LeastOwnCount, LargestOwnCount);
 
-    /// <summary>Numbers from <see cref="OwnCount"/> on that several threads share.</summary>
+    /// <summary>The count of numbers, from <see cref="OwnCount"/> on, that several threads share.</summary>
     public static readonly int SharedCount = Math.Min(Environment.ProcessorCount, LargestSharedCount);
 
     private static readonly Lock Guard = new();
@@ -28,7 +28,7 @@ internal sealed class ThreadStripe
     [ThreadStatic]
     private static int _current;
 
-    /// <summary>Returns the number when the thread has ended.</summary>
+    /// <summary>The finalizer of this object frees the thread's number after the thread has ended.</summary>
     [ThreadStatic]
     private static ThreadStripe? _holder;
 
