@@ -4,8 +4,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Diagnostics;
 
 /// <summary>
-/// Every line that the library logs. Ids by topic: 100 hosting, 200 membership, 300 replication, 400 storage, 500 connections between nodes,
-/// 600 the cache itself, 700 databases, 800 persistence; DistCache.Redis has 900. Keys and values are never logged. A state change is logged once, by its owner.
+/// Every line that the library logs. Ids by topic: 100 hosting, 200 membership, 300 replication, 400 storage, 500 connections between
+/// nodes, 600 the cache itself, 700 databases, 800 persistence; DistCache.Redis has 900. Keys and values are never logged. A state change
+/// is logged once, by its owner.
 /// </summary>
 internal static partial class Log
 {
@@ -35,7 +36,8 @@ internal static partial class Log
     [LoggerMessage(
         102,
         LogLevel.Warning,
-        "The peer port {Address} accepts connections from other machines without a shared secret or mutual TLS: every client that reaches it can read and write the cache. Set Cluster.SharedSecret or Cluster.Tls."
+        "The peer port {Address} accepts connections from other machines without a shared secret or mutual TLS: "
+            + "every client that reaches it can read and write the cache. Set Cluster.SharedSecret or Cluster.Tls."
     )]
     public static partial void OpenPort(ILogger logger, PeerAddress address);
 
@@ -45,7 +47,8 @@ internal static partial class Log
     [LoggerMessage(
         104,
         LogLevel.Warning,
-        "The cache of this service provider is private: another provider, built from the same registrations, runs the node. Resolve IDistributedCache from the host's provider (host.Services), not from one that BuildServiceProvider() creates."
+        "The cache of this service provider is private: another provider, built from the same registrations, runs the node. "
+            + "Resolve IDistributedCache from the host's provider (host.Services), not from one that BuildServiceProvider() creates."
     )]
     public static partial void PrivateCache(ILogger logger);
 
@@ -55,14 +58,17 @@ internal static partial class Log
     [LoggerMessage(
         106,
         LogLevel.Warning,
-        "{Reason} The application runs without the node, which tries again every second. Until it has joined, reads and writes of the cache fail. Several instances on one machine need a range with a port for each, for example Cluster.Listen=0.0.0.0:7600-7609."
+        "{Reason} The application runs without the node, which tries again every second. "
+            + "Until it has joined, reads and writes of the cache fail. "
+            + "Several instances on one machine need a range with a port for each, for example Cluster.Listen=0.0.0.0:7600-7609."
     )]
     public static partial void PortTaken(ILogger logger, string reason);
 
     [LoggerMessage(
         107,
         LogLevel.Warning,
-        "The dashboard answers 404, because no authorization policy says who may see it. Call RequireAuthorization on what MapDistCacheDashboard returns."
+        "The dashboard answers 404, because no authorization policy says who may see it. "
+            + "Call RequireAuthorization on what MapDistCacheDashboard returns."
     )]
     public static partial void DashboardHidden(ILogger logger);
 
@@ -95,21 +101,25 @@ internal static partial class Log
     [LoggerMessage(
         120,
         LogLevel.Warning,
-        "AddDistCache was called several times, and a later call has replaced options of an earlier one: {Replaced}. All calls configure the same node. Set these options in one place."
+        "AddDistCache was called several times, and a later call has replaced options of an earlier one: {Replaced}. "
+            + "All calls configure the same node. Set these options in one place."
     )]
     public static partial void OptionsReplaced(ILogger logger, string replaced);
 
     [LoggerMessage(
         121,
         LogLevel.Warning,
-        "Entries may use {SizeLimit} bytes (Memory.SizeLimit) and the garbage-collected heap {HeapLimit} bytes, but this machine or container has only {Memory} bytes. When both are full, the system ends the process. Lower Memory.SizeLimit or System.GC.HeapHardLimitPercent, or give the container more memory."
+        "Entries may use {SizeLimit} bytes (Memory.SizeLimit) and the garbage-collected heap {HeapLimit} bytes, "
+            + "but this machine or container has only {Memory} bytes. When both are full, the system ends the process. "
+            + "Lower Memory.SizeLimit or System.GC.HeapHardLimitPercent, or give the container more memory."
     )]
     public static partial void MemoryExceeded(ILogger logger, long sizeLimit, long heapLimit, long memory);
 
     [LoggerMessage(
         122,
         LogLevel.Information,
-        "Uneven load: for ten minutes node {Node} has had {Figures}. Usual causes: zones of unequal size (slots), a different Memory.SizeLimit or hash tags (memory), keys that most callers read (reads)."
+        "Uneven load: for ten minutes node {Node} has had {Figures}. Usual causes: zones of unequal size (slots), "
+            + "a different Memory.SizeLimit or hash tags (memory), keys that most callers read (reads)."
     )]
     public static partial void Unbalanced(ILogger logger, NodeName node, string figures);
 
@@ -137,7 +147,8 @@ internal static partial class Log
     [LoggerMessage(
         203,
         LogLevel.Error,
-        "Another live node at {Winner} has this node's name {Name} and a higher incarnation. This node leaves the cluster and works alone. Give each node its own Cluster.NodeName."
+        "Another live node at {Winner} has this node's name {Name} and a higher incarnation. "
+            + "This node leaves the cluster and works alone. Give each node its own Cluster.NodeName."
     )]
     public static partial void NameLost(ILogger logger, NodeName name, PeerAddress winner);
 
@@ -168,21 +179,24 @@ internal static partial class Log
     [LoggerMessage(
         212,
         LogLevel.Warning,
-        "Member {Member} is running but does not respond at {Address}, the address that it advertises. It owns no slots until it does. Set Cluster.Advertise of that node to an address that the other members can reach."
+        "Member {Member} is running but does not respond at {Address}, the address that it advertises. "
+            + "It owns no slots until it does. Set Cluster.Advertise of that node to an address that the other members can reach."
     )]
     public static partial void MemberUnreachable(ILogger logger, NodeName member, PeerAddress address);
 
     [LoggerMessage(
         213,
         LogLevel.Warning,
-        "Members {Member} and {Other} both advertise the address {Address}. Set Cluster.Advertise of each to an address where only that node responds."
+        "Members {Member} and {Other} both advertise the address {Address}. "
+            + "Set Cluster.Advertise of each to an address where only that node responds."
     )]
     public static partial void AddressShared(ILogger logger, NodeName member, NodeName other, PeerAddress address);
 
     [LoggerMessage(
         214,
         LogLevel.Warning,
-        "The other members cannot reach this node at {Address}, so it owns no slots. Set Cluster.Advertise to an address that they can reach."
+        "The other members cannot reach this node at {Address}, so it owns no slots. "
+            + "Set Cluster.Advertise to an address that they can reach."
     )]
     public static partial void SelfUnreachable(ILogger logger, PeerAddress address);
 
@@ -235,7 +249,8 @@ internal static partial class Log
     [LoggerMessage(
         306,
         LogLevel.Warning,
-        "Members {Strangers} returned after a partition of at least 7/8 of TombstoneLifetime. They stay excluded until the smaller side has cleared its data and rejoined.",
+        "Members {Strangers} returned after a partition of at least 7/8 of TombstoneLifetime. "
+            + "They stay excluded until the smaller side has cleared its data and rejoined.",
         EventName = "StrangersMet"
     )]
     public static partial void StaleMembersReturned(ILogger logger, string strangers);
@@ -243,7 +258,8 @@ internal static partial class Log
     [LoggerMessage(
         307,
         LogLevel.Warning,
-        "This node has cleared its data and rejoined as {Identity}, because it was partitioned or paused for at least 7/8 of TombstoneLifetime.",
+        "This node has cleared its data and rejoined as {Identity}, "
+            + "because it was partitioned or paused for at least 7/8 of TombstoneLifetime.",
         EventName = "BegunAnew"
     )]
     public static partial void ResetAndRejoined(ILogger logger, NodeIdentity identity);
@@ -251,7 +267,8 @@ internal static partial class Log
     [LoggerMessage(
         308,
         LogLevel.Warning,
-        "This node was paused for {Duration}. Its entries may be stale; they are not served until each other member has answered or is declared dead.",
+        "This node was paused for {Duration}. Its entries may be stale; "
+            + "they are not served until each other member has answered or is declared dead.",
         EventName = "BecameUnsure"
     )]
     public static partial void DataPossiblyStale(ILogger logger, TimeSpan duration);
@@ -259,21 +276,26 @@ internal static partial class Log
     [LoggerMessage(
         309,
         LogLevel.Warning,
-        "This node's clock was more than a day ahead and has been set back. Other nodes reject what it stamped in the future, so it dropped its {Count} entries and rejoins as {Identity}."
+        "This node's clock was more than a day ahead and has been set back. "
+            + "Other nodes reject what it stamped in the future, so it dropped its {Count} entries and rejoins as {Identity}."
     )]
     public static partial void ClockCorrected(ILogger logger, long count, NodeIdentity identity);
 
     [LoggerMessage(
         320,
         LogLevel.Warning,
-        "Member {Member} is silent, and may have the only copies of {Slots} slots. Counters, locks and compare-and-set of their keys are refused until an owner is back, for {Seconds} s at most. After that the keys count as absent. If its process has ended for good, start it again to end the wait."
+        "Member {Member} is silent, and may have the only copies of {Slots} slots. "
+            + "Counters, locks and compare-and-set of their keys are refused until an owner is back, for {Seconds} s at most. "
+            + "After that the keys count as absent. If its process has ended for good, start it again to end the wait."
     )]
     public static partial void WaitsForSilentOwner(ILogger logger, NodeIdentity member, int slots, long seconds);
 
     [LoggerMessage(
         321,
         LogLevel.Warning,
-        "Member {Member} is silent, and may have the only copies of {Slots} slots. Their keys count as absent: counters begin again at zero, and locks can get a second holder. To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.",
+        "Member {Member} is silent, and may have the only copies of {Slots} slots. "
+            + "Their keys count as absent: counters begin again at zero, and locks can get a second holder. "
+            + "To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.",
         EventName = "GoesOnWithoutSilentOwner"
     )]
     public static partial void ContinuesWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);
@@ -283,21 +305,26 @@ internal static partial class Log
     [LoggerMessage(
         400,
         LogLevel.Warning,
-        "{Count} tombstones were dropped early, because they took more than a tenth ({Bytes} bytes) of the memory budget. A node that was away may bring removed or expired entries back. Raise Memory.SizeLimit."
+        "{Count} tombstones were dropped early, because they took more than a tenth ({Bytes} bytes) of the memory budget. "
+            + "A node that was away may bring removed or expired entries back. Raise Memory.SizeLimit."
     )]
     public static partial void TombstonesDropped(ILogger logger, long count, long bytes);
 
     [LoggerMessage(
         401,
         LogLevel.Warning,
-        "{Count} entries were evicted before they expired since the last report, because the memory budget of {SizeLimit} bytes is full with {Entries} entries. If the application needs them, as with sessions, raise Memory.SizeLimit or add instances. Reported at most once an hour."
+        "{Count} entries were evicted before they expired since the last report, "
+            + "because the memory budget of {SizeLimit} bytes is full with {Entries} entries. If the application needs them, "
+            + "as with sessions, raise Memory.SizeLimit or add instances. Reported at most once an hour."
     )]
     public static partial void EntriesEvicted(ILogger logger, long count, long sizeLimit, long entries);
 
     [LoggerMessage(
         402,
         LogLevel.Warning,
-        "{Count} of the {Entries} entries on this node are in one slot, so they are all on the same nodes. That happens if many keys have the same hash tag, the text between the first {{ and the next }}: only this text decides where a key belongs. To spread the entries, leave out the braces, or put different texts into them."
+        "{Count} of the {Entries} entries on this node are in one slot, so they are all on the same nodes. "
+            + "That happens if many keys have the same hash tag, the text between the first {{ and the next }}: only this text "
+            + "decides where a key belongs. To spread the entries, leave out the braces, or put different texts into them."
     )]
     public static partial void SlotCrowded(ILogger logger, long count, long entries);
 
@@ -341,7 +368,8 @@ internal static partial class Log
     [LoggerMessage(
         508,
         LogLevel.Warning,
-        "The applications {Application} and {Other} share one cluster and its entries, because neither sets Cluster.Name. If that is intended, set the same Cluster.Name in both; otherwise give each its own."
+        "The applications {Application} and {Other} share one cluster and its entries, because neither sets Cluster.Name. "
+            + "If that is intended, set the same Cluster.Name in both; otherwise give each its own."
     )]
     public static partial void ApplicationsShareCluster(ILogger logger, string application, string other);
 
@@ -362,7 +390,8 @@ internal static partial class Log
     [LoggerMessage(
         522,
         LogLevel.Information,
-        "Peers are trusted with every certificate that {Roots} signed, directly or through issuing authorities. To admit the certificates of one issuing authority only, trust that one instead of its root (Cluster.Tls.AuthorityPath)."
+        "Peers are trusted with every certificate that {Roots} signed, directly or through issuing authorities. To admit the "
+            + "certificates of one issuing authority only, trust that one instead of its root (Cluster.Tls.AuthorityPath)."
     )]
     public static partial void RootTrusted(ILogger logger, string roots);
 
@@ -371,14 +400,17 @@ internal static partial class Log
     [LoggerMessage(
         600,
         LogLevel.Warning,
-        "A blocking call of the cache timed out after {Milliseconds:F0} ms, because no thread-pool thread was free to complete it: the pool has {Threads} threads and {WorkItems} queued work items. Set ThreadPool.SetMinThreads above the number of callers that block at once, or call the asynchronous methods. Reported at most once a minute."
+        "A blocking call of the cache timed out after {Milliseconds:F0} ms, because no thread-pool thread was free to complete "
+            + "it: the pool has {Threads} threads and {WorkItems} queued work items. Set ThreadPool.SetMinThreads above the number "
+            + "of callers that block at once, or call the asynchronous methods. Reported at most once a minute."
     )]
     public static partial void ThreadsStarved(ILogger logger, double milliseconds, int threads, long workItems);
 
     [LoggerMessage(
         601,
         LogLevel.Warning,
-        "Failed writes that were ignored since the last report (Replication.OnWriteFailure): {Count}. Reported at most once a minute. The last one: {Reason}"
+        "Failed writes that were ignored since the last report (Replication.OnWriteFailure): {Count}. "
+            + "Reported at most once a minute. The last one: {Reason}"
     )]
     public static partial void WritesIgnored(ILogger logger, long count, string reason);
 
@@ -399,28 +431,33 @@ internal static partial class Log
     [LoggerMessage(
         621,
         LogLevel.Warning,
-        "An object of type {Type} was not stored, because its serializer threw an exception: its factory runs at each call. Reported at most once a minute for each type."
+        "An object of type {Type} was not stored, because its serializer threw an exception: its factory runs at each call. "
+            + "Reported at most once a minute for each type."
     )]
     public static partial void SerializerFailed(ILogger logger, Type type, Exception exception);
 
     [LoggerMessage(
         622,
         LogLevel.Warning,
-        "A stored object could not be read as type {Type}, perhaps because the type has changed. It is made again. Reported at most once a minute for each type."
+        "A stored object could not be read as type {Type}, perhaps because the type has changed. It is made again. "
+            + "Reported at most once a minute for each type."
     )]
     public static partial void DeserializerFailed(ILogger logger, Type type, Exception exception);
 
     [LoggerMessage(
         623,
         LogLevel.Warning,
-        "HybridCache stores no object whose key is empty, too long (Memory.MaximumKeyBytes, HybridCacheOptions.MaximumKeyLength) or not well-formed: its factory runs at each call. This key has {Length} characters. Reported at most once a minute."
+        "HybridCache stores no object whose key is empty, too long (Memory.MaximumKeyBytes, "
+            + "HybridCacheOptions.MaximumKeyLength) or not well-formed: its factory runs at each call. "
+            + "This key has {Length} characters. Reported at most once a minute."
     )]
     public static partial void KeyNotStored(ILogger logger, int length);
 
     [LoggerMessage(
         624,
         LogLevel.Warning,
-        "An object of HybridCache was not stored, because it takes {Bytes} bytes; at most {Maximum} are allowed (Memory.MaximumValueBytes): its factory runs at each call. Reported at most once a minute."
+        "An object of HybridCache was not stored, because it takes {Bytes} bytes; at most {Maximum} are allowed "
+            + "(Memory.MaximumValueBytes): its factory runs at each call. Reported at most once a minute."
     )]
     public static partial void ObjectTooLarge(ILogger logger, int bytes, int maximum);
 
@@ -434,14 +471,17 @@ internal static partial class Log
     [LoggerMessage(
         626,
         LogLevel.Warning,
-        "An object of type {Type} stays in the process that made it, because it takes {Bytes} bytes; at most {Maximum} are allowed (HybridCacheOptions.MaximumPayloadBytes). Each process runs its own factory. Reported at most once a minute."
+        "An object of type {Type} stays in the process that made it, because it takes {Bytes} bytes; at most {Maximum} are "
+            + "allowed (HybridCacheOptions.MaximumPayloadBytes). Each process runs its own factory. Reported at most once a minute."
     )]
     public static partial void PayloadTooLarge(ILogger logger, Type type, int bytes, long maximum);
 
     [LoggerMessage(
         627,
         LogLevel.Warning,
-        "An object of HybridCache that is not stored in the cluster was not kept in this process either, because it takes {Bytes} bytes; all objects together may take {Maximum}, an eighth of Memory.SizeLimit. Raise that limit. Reported at most once a minute."
+        "An object of HybridCache that is not stored in the cluster was not kept in this process either, "
+            + "because it takes {Bytes} bytes; all objects together may take {Maximum}, an eighth of Memory.SizeLimit. "
+            + "Raise that limit. Reported at most once a minute."
     )]
     public static partial void LocalObjectTooLarge(ILogger logger, long bytes, long maximum);
 
@@ -451,21 +491,25 @@ internal static partial class Log
     [LoggerMessage(
         629,
         LogLevel.Warning,
-        "HybridCache.SetAsync stores nothing with the flag DisableUnderlyingData, as in Microsoft's HybridCache. Pass options without that flag. Reported once."
+        "HybridCache.SetAsync stores nothing with the flag DisableUnderlyingData, as in Microsoft's HybridCache. "
+            + "Pass options without that flag. Reported once."
     )]
     public static partial void SetWithoutEffect(ILogger logger);
 
     [LoggerMessage(
         630,
         LogLevel.Warning,
-        "With version {Version} of Microsoft.Extensions.Caching.Abstractions, a factory that takes a HybridCacheEntryContext runs on each node, and its object is stored even if its key or tag was removed meanwhile. Use factories without a context, or update DistCache. Reported once."
+        "With version {Version} of Microsoft.Extensions.Caching.Abstractions, "
+            + "a factory that takes a HybridCacheEntryContext runs on each node, and its object is stored even if its key or tag was "
+            + "removed meanwhile. Use factories without a context, or update DistCache. Reported once."
     )]
     public static partial void ContextNotUnderstood(ILogger logger, Version? version);
 
     [LoggerMessage(
         640,
         LogLevel.Warning,
-        "OutputCacheOptions.SizeLimit is {Bytes} bytes, but has no effect: pages share the node's memory budget with all other entries. Set Memory.SizeLimit instead."
+        "OutputCacheOptions.SizeLimit is {Bytes} bytes, but has no effect: "
+            + "pages share the node's memory budget with all other entries. Set Memory.SizeLimit instead."
     )]
     public static partial void OutputSizeLimitIgnored(ILogger logger, long bytes);
 
@@ -474,28 +518,33 @@ internal static partial class Log
     [LoggerMessage(
         700,
         LogLevel.Warning,
-        "Writing to the database of {Source} fails and is repeated. {Count} keys wait on this node. If the exception cannot pass, as a conflict of row versions cannot, mend the save function or set SourceOptions.GiveUp: the values are lost when the last node stops. Reported at most once a minute."
+        "Writing to the database of {Source} fails and is repeated. {Count} keys wait on this node. "
+            + "If the exception cannot pass, as a conflict of row versions cannot, mend the save function or set "
+            + "SourceOptions.GiveUp: the values are lost when the last node stops. Reported at most once a minute."
     )]
     public static partial void SourceFailed(ILogger logger, string source, int count, Exception exception);
 
     [LoggerMessage(
         701,
         LogLevel.Warning,
-        "{Count} keys of {Source} were not saved before the host's shutdown timeout. The other nodes save them. If this was the last node, the writes are lost, unless Persistence.Folder keeps them."
+        "{Count} keys of {Source} were not saved before the host's shutdown timeout. The other nodes save them. "
+            + "If this was the last node, the writes are lost, unless Persistence.Folder keeps them."
     )]
     public static partial void SourceLeftUnfinished(ILogger logger, int count, string source);
 
     [LoggerMessage(
         702,
         LogLevel.Warning,
-        "Values wait for the database of {Source}, which this application does not have. Call AddSourcedCache with this name in every process of the cluster."
+        "Values wait for the database of {Source}, which this application does not have. "
+            + "Call AddSourcedCache with this name in every process of the cluster."
     )]
     public static partial void SourceMissing(ILogger logger, string source);
 
     [LoggerMessage(
         703,
         LogLevel.Warning,
-        "A value of {Source} is not cached, and each read loads it from the database, because {Member} {Reason}. {Remedy} If readers do not need a member, add it to SourceOptions.MayBeLost. Reported once for each source."
+        "A value of {Source} is not cached, and each read loads it from the database, because {Member} {Reason}. "
+            + "{Remedy} If readers do not need a member, add it to SourceOptions.MayBeLost. Reported once for each source."
     )]
     public static partial void SourceLosesData(
         ILogger logger,
@@ -509,42 +558,48 @@ internal static partial class Log
     [LoggerMessage(
         704,
         LogLevel.Warning,
-        "SourceOptions.MayBeLost of {Source} has \"{Member}\", but neither {Type} nor the declared types of its members have such a member. Write it as Member or Type.Member, or remove it."
+        "SourceOptions.MayBeLost of {Source} has \"{Member}\", but neither {Type} nor the declared types of its members have "
+            + "such a member. Write it as Member or Type.Member, or remove it."
     )]
     public static partial void LostMemberUnknown(ILogger logger, string source, string member, Type type);
 
     [LoggerMessage(
         705,
         LogLevel.Warning,
-        "A save or delete of {Source} goes on after its token was cancelled, and its caller has stopped waiting. A save still uses the caller's object. Pass the token on to the database. Reported at most once a minute."
+        "A save or delete of {Source} goes on after its token was cancelled, and its caller has stopped waiting. "
+            + "A save still uses the caller's object. Pass the token on to the database. Reported at most once a minute."
     )]
     public static partial void SaveOutlivesItsCall(ILogger logger, string source);
 
     [LoggerMessage(
         706,
         LogLevel.Warning,
-        "A value of {Source} was saved to the database but not cached, so the next read loads it. The exception says why. Reported at most once a minute."
+        "A value of {Source} was saved to the database but not cached, so the next read loads it. The exception says why. "
+            + "Reported at most once a minute."
     )]
     public static partial void SavedValueNotCached(ILogger logger, string source, Exception exception);
 
     [LoggerMessage(
         707,
         LogLevel.Error,
-        "A transaction has committed, but the cluster has not accepted {Count} of its write-behind values of {Source} within SaveTimeout. They may never reach the database. Use write-through for values that must commit with a transaction."
+        "A transaction has committed, but the cluster has not accepted {Count} of its write-behind values of {Source} within "
+            + "SaveTimeout. They may never reach the database. Use write-through for values that must commit with a transaction."
     )]
     public static partial void CommittedValuesNotStored(ILogger logger, int count, string source, Exception? exception);
 
     [LoggerMessage(
         708,
         LogLevel.Warning,
-        "The outcome of a transaction is in doubt, so its {Count} write-behind values of {Source} were not written. Write them again if the transaction has committed."
+        "The outcome of a transaction is in doubt, so its {Count} write-behind values of {Source} were not written. "
+            + "Write them again if the transaction has committed."
     )]
     public static partial void ValuesInDoubtDropped(ILogger logger, int count, string source);
 
     [LoggerMessage(
         709,
         LogLevel.Warning,
-        "A transaction has ended, but the cache of {Source} could not forget its keys. Reads may give the old rows until the cluster answers again; this node keeps trying."
+        "A transaction has ended, but the cache of {Source} could not forget its keys. "
+            + "Reads may give the old rows until the cluster answers again; this node keeps trying."
     )]
     public static partial void CommittedKeysNotForgotten(ILogger logger, string source, Exception? exception);
 
@@ -574,7 +629,8 @@ internal static partial class Log
     [LoggerMessage(
         805,
         LogLevel.Warning,
-        "Persistence.Folder is not set on {Members}. Set it there too, or a restart of the whole cluster may lose the entries that this node saves."
+        "Persistence.Folder is not set on {Members}. Set it there too, "
+            + "or a restart of the whole cluster may lose the entries that this node saves."
     )]
     public static partial void MembersWithoutFolder(ILogger logger, string members);
 
@@ -584,7 +640,8 @@ internal static partial class Log
     [LoggerMessage(
         807,
         LogLevel.Warning,
-        "The disk of {Folder} has not responded for {Seconds:F0} s. The cache goes on, but this node saves no changes until the disk responds."
+        "The disk of {Folder} has not responded for {Seconds:F0} s. "
+            + "The cache goes on, but this node saves no changes until the disk responds."
     )]
     public static partial void DiskStalled(ILogger logger, string folder, double seconds);
 

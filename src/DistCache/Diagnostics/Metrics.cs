@@ -126,7 +126,10 @@ internal static class Metrics
         "Operations of the application, by operation and result. The result of a get is hit, miss or failed."
     );
 
-    /// <summary>From a local get to the timeout of a large value. OpenTelemetry's default buckets are meant for milliseconds; in seconds the first one would end at 5 s.</summary>
+    /// <summary>
+    /// The buckets range from a local get to the timeout of a large value. OpenTelemetry's default buckets are meant for milliseconds; with
+    /// durations in seconds the first bucket would end at 5 s.
+    /// </summary>
     private static readonly InstrumentAdvice<double> OperationBuckets = new()
     {
         HistogramBucketBoundaries =
@@ -286,7 +289,7 @@ internal static class Metrics
         catch (Exception) { }
     }
 
-    /// <summary>Dashboards filter by the values that were released; the types behind them have other names now.</summary>
+    /// <summary>Maps the names of types to the tag values that were released, because users' dashboards filter by those values.</summary>
     private static string ReleasedPart(string part) =>
         part switch
         {

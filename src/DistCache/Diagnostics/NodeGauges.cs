@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 
 namespace DistCache.Diagnostics;
 
-/// <summary>The current numbers of a node.</summary>
+/// <summary>The current statistics of a node.</summary>
 /// <param name="Node">The node's name, the tag of every measurement.</param>
 /// <param name="Entries">Entries without tombstones.</param>
 /// <param name="Tombstones">Removed entries that the node remembers.</param>
@@ -26,7 +26,8 @@ internal sealed record NodeStatistics(
 );
 
 /// <summary>
-/// The nodes of this process that the gauges read. The references are weak, so that a service provider that is never disposed can be collected with its node.
+/// The nodes of this process that the gauges read. The references are weak, so that a service provider that is never disposed can be
+/// collected with its node.
 /// </summary>
 internal sealed class NodeGauges
 {

@@ -5,12 +5,14 @@ using System.Numerics;
 namespace DistCache.Diagnostics;
 
 /// <summary>
-/// Counts the operations of this process and their times while they are asked for. It listens to the library's own instruments, so that an operation costs nothing more while no
-/// dashboard is open.
+/// Counts the operations of this process and their durations, for as long as a dashboard keeps asking for them. The recorder listens to the
+/// library's own instruments, so that operations cost nothing extra while no dashboard is open.
 /// </summary>
 internal sealed class OperationRecorder : IDisposable
 {
-    /// <summary>Each is twice as long as the one before: from a microsecond to half a minute.</summary>
+    /// <summary>
+    /// The number of histogram buckets. Each is twice as wide as the previous bucket, from a microsecond to half a minute.
+    /// </summary>
     public const int Buckets = 26;
 
     private static readonly TimeSpan Lease = TimeSpan.FromSeconds(15);
@@ -26,7 +28,7 @@ internal sealed class OperationRecorder : IDisposable
     private long _failures;
     private long _operations;
 
-    /// <summary>The counts since the first question, and goes on to count for a while.</summary>
+    /// <summary>Returns the counts so far. Starts counting, or keeps it going for at least another 15 s.</summary>
     public OperationCounts Read()
     {
         lock (_lock)
@@ -51,7 +53,9 @@ internal sealed class OperationRecorder : IDisposable
         );
     }
 
-    /// <summary>For good: a dashboard may still ask a node that has stopped.</summary>
+    /// <summary>
+    /// Stops counting permanently. A later <c>Read</c> does not restart it, because a dashboard may still ask a node that has stopped.
+    /// </summary>
     public void Dispose()
     {
         lock (_lock)
@@ -115,9 +119,9 @@ internal sealed class OperationRecorder : IDisposable
 }
 
 /// <summary>The operations since a dashboard was opened.</summary>
-/// <param name="Operations">All of them.</param>
+/// <param name="Operations">The total number of operations.</param>
 /// <param name="Hits">Reads that found an entry.</param>
-/// <param name="Misses">Reads that found none.</param>
-/// <param name="Failures">Those that failed.</param>
-/// <param name="Times">How many took 1, 2, 4, … microseconds.</param>
+/// <param name="Misses">Reads that found no entry.</param>
+/// <param name="Failures">Operations that failed.</param>
+/// <param name="Times">A histogram of the durations, with buckets that start at 1, 2, 4, … microseconds.</param>
 internal sealed record OperationCounts(long Operations, long Hits, long Misses, long Failures, long[] Times);

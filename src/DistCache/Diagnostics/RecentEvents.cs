@@ -5,7 +5,7 @@ namespace DistCache.Diagnostics;
 /// <summary>A line of the log.</summary>
 internal sealed record LoggedEvent(DateTimeOffset At, int Id, bool IsWarning, string Text);
 
-/// <summary>The last lines that a node has logged, also where the application's log leaves them out.</summary>
+/// <summary>The last lines that a node has logged, including lines that the application's log filters out.</summary>
 internal sealed class RecentEvents
 {
     public const LogLevel Level = LogLevel.Information;
@@ -41,7 +41,9 @@ internal sealed class RecentEvents
         }
     }
 
-    /// <summary>How many lines there have been, and the last of those after the first <paramref name="known"/>.</summary>
+    /// <summary>
+    /// Returns the total number of lines so far, and the retained lines that follow the first <paramref name="known"/> lines.
+    /// </summary>
     public (long Count, LoggedEvent[] Last) ReadAfter(long known)
     {
         lock (_events)

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Diagnostics;
 
 /// <summary>
-/// The application's logger, with exceptions of its providers ignored. Many lines are logged on background threads, where such an exception would end
-/// the process, or in the middle of a change that must complete.
+/// Wraps the application's logger and ignores exceptions of its providers. Many lines are logged on background threads, where such an
+/// exception would end the process, or in the middle of a state transition that must complete.
 /// </summary>
 /// <param name="inner">The application's logger.</param>
 /// <param name="events">Keeps the last lines; null if they are not kept.</param>

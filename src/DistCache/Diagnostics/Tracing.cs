@@ -15,7 +15,7 @@ internal static class Tracing
     public static string? Current =>
         IsListenedTo && Activity.Current is { Recorded: true, IdFormat: ActivityIdFormat.W3C } current ? current.Id : null;
 
-    /// <summary>Starts this node's part in the trace of another node; null if no listener samples it.</summary>
+    /// <summary>Starts a server activity as a child of another node's activity; null if no listener samples it.</summary>
     public static Activity? BeginAnswer(string? trace) =>
         trace is not null && ActivityContext.TryParse(trace, null, isRemote: true, out var caller)
             ? Source.StartActivity("distcache answer", ActivityKind.Server, caller)

@@ -10,28 +10,31 @@ public sealed class ClusterOptions
     private bool _wasLeaveTimeoutRead;
 
     /// <summary>
-    /// The name of the cluster. Nodes reject peers with a different cluster name. 1 to 64 characters. Default: <c>distcache</c>. Nodes with the default name
-    /// also reject those of another application whose <see cref="Seeds"/> have nothing in common with theirs.
+    /// The name of the cluster. Nodes reject peers with a different cluster name. 1 to 64 characters. Default: <c>distcache</c>. A node
+    /// with the default name also rejects nodes of another application whose <see cref="Seeds"/> have nothing in common with its own.
     /// </summary>
     public string Name { get; set; } = DefaultName;
 
     /// <summary>
-    /// The address and port on which this node serves its peers, <c>host:port</c>. With port 0 the system chooses one. Of a range, <c>host:first-last</c> with at most
-    /// 100 ports, the node takes the first free port. While other processes have all of them, the application runs, the node tries again every second, and the cache
-    /// fails as if no other node responded. If this is not set, the node opens no port and the cache is local.
+    /// The address and port on which this node serves its peers, <c>host:port</c>. With port 0 the system chooses a port. From a range,
+    /// <c>host:first-last</c> with at most 100 ports, the node takes the first free port. While all of the ports are in use, the
+    /// application runs, the node retries every second, and the cache fails as if no other node responded. If this is not set, the node
+    /// opens no port and the cache is local.
     /// </summary>
     public string? Listen { get; set; }
 
     /// <summary>
     /// The address at which peers reach this node, <c>host:port</c>. Default: <see cref="Listen"/> if that is a single address, otherwise
-    /// the local address of the first connection to a seed, with the port of <see cref="Listen"/>. If that is a range, this must be one of equal length.
+    /// the local address of the first connection to a seed, with the port of <see cref="Listen"/>. If <c>Listen</c> is a range of ports,
+    /// this must be a range of the same length.
     /// </summary>
     public string? Advertise { get; set; }
 
     /// <summary>
-    /// Where this node looks for the cluster. An entry is <c>address:port</c>, a DNS name as <c>name:port</c>, or <c>file:path</c> or <c>https://…</c> for a
-    /// file or a page with one of these on each line. Each may have a range of ports, <c>first-last</c>. Names and files are read again at each attempt. Use the same list on all nodes; it may include the node itself.
-    /// Seeds are retried indefinitely, so that a partitioned cluster can merge again.
+    /// Where this node looks for the cluster. An entry is <c>address:port</c>, a DNS name as <c>name:port</c>, or <c>file:path</c> or
+    /// <c>https://…</c> for a file or a web page with an address or a name on each line. Each address may have a range of ports,
+    /// <c>first-last</c>. Names and files are read again at each attempt. Use the same list on all nodes; the list may include the node
+    /// itself. Seeds are retried indefinitely, so that a partitioned cluster can merge again.
     /// </summary>
     public IList<string> Seeds { get; } = [];
 
@@ -39,25 +42,32 @@ public sealed class ClusterOptions
     internal Func<CancellationToken, ValueTask<IEnumerable<string>>>? SeedFinder { get; private set; }
 
     /// <summary>
-    /// Looks for the cluster in any other place, such as a registry of services: the function is called at each attempt to find seeds, in addition to <see cref="Seeds"/>. It may take
-    /// 5 seconds. While it fails, its last answer counts.
+    /// Adds a custom source of seeds, such as a service registry. The function is called at each attempt to find seeds, and its result is
+    /// used in addition to <see cref="Seeds"/>. A call times out after 5 seconds. While the function fails, its last result is used.
     /// </summary>
-    /// <param name="find">Returns entries as <see cref="Seeds"/> has them.</param>
+    /// <param name="find">Returns entries in the format of <see cref="Seeds"/>.</param>
     public void FindSeeds(Func<CancellationToken, ValueTask<IEnumerable<string>>> find)
     {
         ArgumentNullException.ThrowIfNull(find);
         SeedFinder = find;
     }
 
-    /// <summary>The node's name. It must be different on every node and stay the same across restarts. Default: the address that the node advertises.</summary>
+    /// <summary>
+    /// The node's name. It must be different on every node and stay the same across restarts. Default: the address that the node
+    /// advertises.
+    /// </summary>
     public string? NodeName { get; set; }
 
-    /// <summary>The failure domain of this node, such as a rack or an availability zone. Copies of an entry are placed in different zones. At most 64 characters.</summary>
+    /// <summary>
+    /// The failure domain of this node, such as a rack or an availability zone. Copies of an entry are placed in different zones. At most
+    /// 64 characters.
+    /// </summary>
     public string Zone { get; set; } = "";
 
     /// <summary>
-    /// A secret that all nodes share. At the start of each connection both nodes prove that they know it, without sending it. At least 16 characters,
-    /// better 32 random ones. Default: none. The secret keeps unauthenticated clients out; for encryption set <see cref="Tls"/>.
+    /// A secret that all nodes share. At the start of each connection both nodes prove that they know it, without sending it. At least 16
+    /// characters, better 32 random ones. Default: none. The secret keeps unauthenticated clients out; for encryption set
+    /// <see cref="Tls"/>.
     /// </summary>
     public string? SharedSecret { get; set; }
 
@@ -67,13 +77,15 @@ public sealed class ClusterOptions
     /// <summary>How quickly a member that does not respond is declared dead. Default: <see cref="ClusterProfile.Lan"/>.</summary>
     public ClusterProfile Profile { get; set; } = ClusterProfile.Lan;
 
-    /// <summary>The longest time that the start of the host, or the first use of the cache, waits for the cluster. 0 to 5 minutes. Default: 5 s.</summary>
+    /// <summary>
+    /// The longest time that the start of the host, or the first use of the cache, waits for the cluster. 0 to 5 minutes. Default: 5 s.
+    /// </summary>
     public TimeSpan JoinTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// How long a stopping node waits until it has handed over its entries. 0 to 10 minutes. Default: 10 s. If the application sets it,
-    /// even to 10 s, it limits the whole hand-over. Otherwise it limits the time without progress, and a node that makes progress goes on.
-    /// In both cases the hand-over ends shortly before the host's own limit (<c>HostOptions.ShutdownTimeout</c>).
+    /// How long a stopping node waits until it has handed over its entries. 0 to 10 minutes. Default: 10 s. If the application sets this
+    /// option, even to 10 s, the value limits the whole hand-over. Otherwise it limits only the time without progress. In both cases the
+    /// hand-over ends shortly before the host's own limit (<c>HostOptions.ShutdownTimeout</c>).
     /// </summary>
     public TimeSpan LeaveTimeout
     {
@@ -84,7 +96,8 @@ public sealed class ClusterOptions
         }
         set
         {
-            // The configuration binder reads each property that has no key, and writes the same value back. That does not set the option.
+            // The configuration binder reads each property that has no configuration key, and writes the same value back. This does not
+            // count as setting the option.
             var isWrittenBack = _wasLeaveTimeoutRead && value == DefaultLeaveTimeout && ExplicitLeaveTimeout is null;
             (ExplicitLeaveTimeout, _wasLeaveTimeoutRead) = (isWrittenBack ? null : value, false);
         }

@@ -5,11 +5,14 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Finds the advertised address of a node that listens on all interfaces and has no <see cref="ClusterOptions.Advertise"/>. The address that it chose at its
-/// start may be wrong, because the network or DNS was not ready yet. Until the node has met another member, it takes the local address of a connection to one.
+/// Finds the advertised address of a node that listens on all interfaces and has no <see cref="ClusterOptions.Advertise"/>. The address
+/// that the node chose at its start may be wrong, because the network or DNS was not ready yet. Until the node has met another member, it
+/// takes the local address of a connection to a member.
 /// </summary>
-/// <param name="bound">The wildcard address that it listens on, and the port.</param>
-/// <param name="isGuess">There was no route to a seed when the node chose its first address. In this case incoming connections from members count as well.</param>
+/// <param name="bound">The wildcard address that the node listens on, and the port.</param>
+/// <param name="isGuess">
+/// There was no route to a seed when the node chose its first address. In this case incoming connections from members count as well.
+/// </param>
 internal sealed class OwnAddress(PeerAddress bound, bool isGuess)
 {
     private readonly bool _isIPv4Only = IPAddress.Any.Equals(IPAddress.Parse(bound.Host));
@@ -17,7 +20,10 @@ internal sealed class OwnAddress(PeerAddress bound, bool isGuess)
     private int _rounds;
     private bool _isDecided;
 
-    /// <summary>The node starts to dial its seeds. The first connection of a round decides, because all seeds of a round must get the same address.</summary>
+    /// <summary>
+    /// Called when the node starts to dial its seeds. The first connection of a round decides the address, because all seeds of a round
+    /// must be told the same address.
+    /// </summary>
     public void BeginRound() => _isDecided = _rounds++ > 0 && _isDecided;
 
     public void EndRound() => _rounds--;
@@ -44,8 +50,8 @@ internal sealed class OwnAddress(PeerAddress bound, bool isGuess)
     }
 
     /// <summary>
-    /// False for addresses that other machines cannot dial. A link-local one contains the number of a network interface, which differs between machines. Names of the
-    /// local network (mDNS) often resolve to one first.
+    /// False for addresses that other machines cannot dial. A link-local address contains the number of a network interface, which differs
+    /// between machines. Names of the local network (mDNS) often resolve to a link-local address first.
     /// </summary>
     public static bool IsForOthers(IPAddress local) => !IPAddress.IsLoopback(local) && !local.IsIPv6LinkLocal;
 }

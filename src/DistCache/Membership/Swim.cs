@@ -4,8 +4,9 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// The membership protocol (SWIM with Lifeguard, docs/architecture.md) as a state machine without clock, tasks or locks. Its input is a message, a reply or
-/// a tick, with the current time. Its output, requests to send and state changes, is taken with <see cref="TakeEffects"/>. Not thread-safe.
+/// The membership protocol (SWIM with Lifeguard, docs/architecture.md) as a state machine without clock, tasks or locks. Its input is a
+/// message, a reply or a tick, with the current time. Its output, requests to send and state changes, is taken with
+/// <see cref="TakeEffects"/>. Not thread-safe.
 /// </summary>
 internal sealed class Swim
 {
@@ -52,7 +53,9 @@ internal sealed class Swim
 
     public bool HasOthers => _memberTable.LiveOthers.Any();
 
-    /// <summary>This node has found other members, and no check of its name or incarnation is running. The others may be as new as this node.</summary>
+    /// <summary>
+    /// This node has found other members, and no check of its name or incarnation is running. The others may be as new as this node.
+    /// </summary>
     public bool HasMet => HasOthers && _memberTable.Namesake is null && !_merger.IsAskingAgain;
 
     /// <summary>This node has also found a live member that the slot map includes.</summary>
@@ -65,7 +68,8 @@ internal sealed class Swim
     public bool IsTakingPart => !_nameConflicts.IsNameLost && Self.State != MemberState.Left;
 
     /// <summary>
-    /// False for a newcomer that is asked about another node, which had its address before. A reply would make it a member before it knows whether its name is free.
+    /// False if this node has met no member yet and the request may be meant for a previous node at the same address. A reply would make
+    /// this node a member before it knows whether its name is free.
     /// </summary>
     public bool MayAnswer(PeerRequest request) =>
         _isNamedByAddress
@@ -93,8 +97,8 @@ internal sealed class Swim
     }
 
     /// <summary>
-    /// Detects that this process was paused or starved of processor time, and so missed replies and refutations. Its running probes are abandoned, its
-    /// suspicions are extended by the pause, and its local health gets worse. Must be called before each other input.
+    /// Detects that this process was paused or starved of processor time, and so missed replies and refutations. Its running probes are
+    /// abandoned, its suspicions are extended by the pause, and its local health gets worse. Must be called before each other input.
     /// </summary>
     public void NoticePause(long now)
     {
@@ -186,12 +190,14 @@ internal sealed class Swim
         return Answer(from, request.Updates, now);
     }
 
-    /// <summary>An empty request is that of a newcomer, which only asks for the members (<see cref="CheckName"/>).</summary>
+    /// <summary>
+    /// Handles a full exchange. An empty request comes from a joining node, which only asks for the member list (<see cref="CheckName"/>).
+    /// </summary>
     public PeerReply Exchanged(NodeIdentity from, ExchangeRequest request, SwimTime now)
     {
         if (_nameConflicts.FindNamesake(request.Members) is { } namesake)
         {
-            // The reply would make this node a member. Introduce it there instead, which checks the name first.
+            // A normal reply would make this node a member. Start an exchange with the sender instead, which checks the name first.
             _actions.Sends.Add(ExchangeWith(request.Members[0].Address, now));
             return new PeerFault(
                 FaultKind.Failed,
@@ -219,7 +225,7 @@ internal sealed class Swim
         return new IndirectProbeReply(Prober.IsAnswerOf(target, reply), Prober.IsRefusal(target, reply), records);
     }
 
-    /// <summary>The reply to one of <see cref="SwimActions.Sends"/>.</summary>
+    /// <summary>Handles the reply to one of <see cref="SwimActions.Sends"/>.</summary>
     public void Replied(SwimRequest send, PeerReply reply, SwimTime now)
     {
         if (reply is PeerFault && send.Told is { } told)
@@ -266,8 +272,8 @@ internal sealed class Swim
     }
 
     /// <summary>
-    /// The probe that a newcomer sends before it joins, to a live member that has its name. It carries no record of this node, so that the member and its
-    /// cluster do not take this node for a restart of it. Null if the name is free.
+    /// Builds the probe that a joining node sends to a live member with the same name; null if the name is free. The probe carries no
+    /// record of this node, so that the cluster does not mistake this node for a restart of that member.
     /// </summary>
     /// <param name="members">The reply to an empty exchange.</param>
     public SwimRequest? CheckName(PeerReply members) =>
@@ -297,7 +303,10 @@ internal sealed class Swim
         }
     }
 
-    /// <summary>Changes the advertised address, and a name that follows it. False if it is the same, or if this node has met another member, which knows the old one.</summary>
+    /// <summary>
+    /// Changes the advertised address, and the name if the node is named after its address. Returns false if the address is the same, or if
+    /// this node has met another member, which knows the old address.
+    /// </summary>
     public bool TryMove(PeerAddress address)
     {
         if (_memberTable.HasMet || address == Self.Address)
@@ -309,7 +318,10 @@ internal sealed class Swim
         return true;
     }
 
-    /// <summary>This node has cleared its data and takes a new incarnation: the present time if its own is one that others reject.</summary>
+    /// <summary>
+    /// Takes a new incarnation after this node has cleared its data. If the current incarnation is so far in the future that other nodes
+    /// reject it, the new incarnation is the current time.
+    /// </summary>
     public void ResetAndRejoin(SwimTime now)
     {
         if (IsTakingPart && MemberRecordValidator.Validate(Self, now) == RecordRejection.IncarnationTooFarAhead)
@@ -358,7 +370,7 @@ internal sealed class Swim
         var others = _messageBuilder.HasNews ? _memberTable.LiveOthers.ToArray() : [];
         _random.Shuffle(others);
 
-        // Each message uses up some of the news.
+        // Each message counts towards the retransmit limit, so the updates may run out within the loop.
         foreach (var entry in others.Take(SwimTiming.FanOut).TakeWhile(_ => _messageBuilder.HasNews))
         {
             _actions.Sends.Add(_messageBuilder.GossipTo(entry, now));

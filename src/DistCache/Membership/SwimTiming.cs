@@ -32,8 +32,8 @@ internal sealed record SwimTiming
     public const int FanOut = 3;
 
     /// <summary>
-    /// If a member's address refuses connections, this many other members must confirm that before the member is declared dead without a suspicion. Fewer
-    /// confirm in a smaller cluster.
+    /// If a member's address refuses connections, this many other members must confirm the refusal before the member is declared dead
+    /// without a suspicion. A smaller cluster needs fewer confirmations.
     /// </summary>
     public const int RefusalConfirmations = 2;
 
@@ -42,7 +42,7 @@ internal sealed record SwimTiming
 
     public const int HealthMaximum = 8;
 
-    /// <summary>Further changes postpone a new slot map for at most this many settle windows.</summary>
+    /// <summary>Further membership changes postpone a new slot map for at most this many settle windows.</summary>
     public const int MaximumSettleWindows = 3;
 
     private const int SuspicionMultiplier = 4;
@@ -50,29 +50,37 @@ internal sealed record SwimTiming
     private const int MinimumTellings = 8;
 
     /// <summary>
-    /// A member that lost its slots twice within this time goes into quarantine. After a member was wrongly declared dead, suspicions of it last longer for
-    /// the same time (<see cref="Patience"/>).
+    /// A member that lost its slots twice within this time goes into quarantine. After a member was wrongly declared dead, suspicions of it
+    /// last longer for the same time (<see cref="Patience"/>).
     /// </summary>
     public const long RemovalMemory = 10 * 60_000;
 
     public const long Quarantine = 5 * 60_000;
 
-    /// <summary>The shortest suspicion of a member that was recently declared dead by mistake, so that an unstable link does not move data each time.</summary>
+    /// <summary>
+    /// The shortest suspicion of a member that was recently declared dead by mistake, so that an unstable link does not move data each
+    /// time.
+    /// </summary>
     public const long Patience = 30_000;
 
     /// <summary>
-    /// For this long after its death a member is dialled about once in each probe interval. Most partitions heal soon, and until the sides find each other, each
-    /// returns values that the other has overwritten.
+    /// For this long after its death a member is dialled about once in each probe interval. Most partitions heal soon, and until the sides
+    /// find each other, each returns values that the other has overwritten.
     /// </summary>
     public const long RecentDeath = 60_000;
 
-    /// <summary>How long dead members are remembered and dialled, because a partition may heal. After that a member that returns is a new one.</summary>
+    /// <summary>
+    /// How long dead members are remembered and dialled, because a partition may heal. A member that returns later counts as a new member.
+    /// </summary>
     public const long DeadRetention = 60 * 60_000;
 
     /// <summary>How long members that left are remembered. Longer than any old update about them is gossiped.</summary>
     public const long LeftRetention = 10 * 60_000;
 
-    /// <summary>An incarnation is the start time of a node. One that is further in the future than this comes from a wrong clock and is rejected.</summary>
+    /// <summary>
+    /// An incarnation is the start time of a node. An incarnation that is further in the future than this comes from a wrong clock and is
+    /// rejected.
+    /// </summary>
     public const long MaximumIncarnationLead = 24 * 60 * 60_000L;
 
     public const int MaximumMembers = 256;
@@ -91,7 +99,10 @@ internal sealed record SwimTiming
 
     public required long SettleWindow { get; init; }
 
-    /// <summary>Shorter than the probe timeout, so that a helper can report that the target did not respond before the prober stops waiting for the helper.</summary>
+    /// <summary>
+    /// Shorter than the probe timeout, so that a helper can report that the target did not respond before the prober stops waiting for the
+    /// helper.
+    /// </summary>
     public long HelperTimeout => ProbeTimeout * 4 / 5;
 
     public static SwimTiming Of(ClusterProfile profile) =>
@@ -108,7 +119,10 @@ internal sealed record SwimTiming
 
     public long SuspicionMaximum(int members) => SuspicionMaximumFactor * SuspicionMinimum(members);
 
-    /// <summary>4 × ⌈log10(n + 1)⌉, at least 8: then practically every member gets an update. With 4, one of seven to nine members occasionally missed one.</summary>
+    /// <summary>
+    /// How often an update is gossiped: 4 × ⌈log10(n + 1)⌉ times, and at least 8 times, so that practically every member gets it. With only
+    /// 4 transmissions, a member of a cluster of seven to nine occasionally misses an update.
+    /// </summary>
     public static int RetransmitLimit(int members) =>
         Math.Max(MinimumTellings, RetransmitMultiplier * (int)Math.Ceiling(Math.Log10(members + 1)));
 }

@@ -5,12 +5,15 @@ namespace DistCache.Protocol;
 /// <summary>Sends requests to other nodes: over gRPC in production, over a virtual network in the simulation.</summary>
 internal interface IPeerTransport
 {
-    /// <summary>A connection to a peer was lost, or an attempt to connect failed in another way than by a timeout. The membership then probes that peer at once.</summary>
+    /// <summary>
+    /// Raised when a connection to a peer was lost, or an attempt to connect failed with anything but a timeout. The membership protocol
+    /// then probes that peer at once.
+    /// </summary>
     event Action<PeerAddress>? Broken;
 
     /// <summary>
-    /// A connection was established. The arguments are its local address and whether this node opened it. For an outgoing connection, raised before this node sends
-    /// its own identity; for an incoming one, after the peer has authenticated itself.
+    /// A connection was established. The arguments are its local address and whether this node opened it. For an outgoing connection,
+    /// raised before this node sends its own identity; for an incoming one, after the peer has authenticated itself.
     /// </summary>
     event Action<IPAddress, bool>? Connected
     {
@@ -19,15 +22,19 @@ internal interface IPeerTransport
     }
 
     /// <summary>
-    /// Sends a request on the connection for its channel, which is opened if necessary. Returns the reply, or a <see cref="PeerFault"/> if none came within
-    /// <paramref name="timeout"/>. After a failed attempt to connect, further requests get the same fault at once for a while, unless
-    /// <see cref="PeerRequest.SkipsBackOff"/> is set. Each message carries the sender's hybrid clock, which the receiver merges.
+    /// Sends a request on the connection for its channel, which is opened if necessary. Returns the reply, or a <see cref="PeerFault"/> if
+    /// none came within <paramref name="timeout"/>. After a failed attempt to connect, further requests get the same fault at once for a
+    /// while, unless <see cref="PeerRequest.SkipsBackOff"/> is set. Each message carries the sender's hybrid clock, which the receiver
+    /// merges.
     /// </summary>
-    /// <remarks>Large values get more time: <see cref="PeerRequest.ExtraTime"/> for the request, <see cref="PeerLimits.TimeForLargeReply"/> for the reply.</remarks>
+    /// <remarks>
+    /// Large values get more time: <see cref="PeerRequest.ExtraTime"/> for the request, <see cref="PeerLimits.TimeForLargeReply"/> for the
+    /// reply.
+    /// </remarks>
     /// <exception cref="OperationCanceledException">The caller cancelled the request.</exception>
     ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken);
 
-    /// <summary>What the node at this address said in its first message that it understands; null if it has not said anything yet.</summary>
+    /// <summary>The features that the node at this address announced in its handshake; null before the first handshake.</summary>
     PeerFeatures? FeaturesOf(PeerAddress address) => null;
 
     /// <summary>Sends the request of a call, and completes the call with the reply.</summary>

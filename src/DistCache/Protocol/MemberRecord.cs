@@ -1,8 +1,8 @@
 namespace DistCache.Protocol;
 
 /// <summary>
-/// A member as one node sees it, in gossip and full exchanges. Of two records with the same name the higher incarnation wins, then the higher refutation,
-/// then the later state in the order Alive, Suspect, Leaving, Dead, Left.
+/// A member as one node sees it, in gossip and full exchanges. Of two records with the same name the higher incarnation wins, then the
+/// higher refutation, then the later state in the order Alive, Suspect, Leaving, Dead, Left.
 /// </summary>
 /// <param name="Identity">Name and incarnation.</param>
 /// <param name="Refutation">A counter that only the member itself increases, to show that it is alive and still has its entries.</param>
@@ -10,12 +10,16 @@ namespace DistCache.Protocol;
 /// <param name="Address">The address at which peers reach it.</param>
 /// <param name="Zone">The member's failure domain; empty if none is configured.</param>
 /// <param name="ReplicaCount">The configured number of copies besides the primary's.</param>
-/// <param name="Accuser">The member that got no response, if <paramref name="State"/> is Suspect. Different accusers shorten the suspicion.</param>
-/// <param name="UnsettledMilliseconds">
-/// The time until the sender's slot map adds the member: the rest of the settle window or of a quarantine. For a dead member, the time until the slot map
-/// removes it. 0 if it does not wait.
+/// <param name="Accuser">
+/// The member that got no response, if <paramref name="State"/> is Suspect. Different accusers shorten the suspicion.
 /// </param>
-/// <param name="WaitedMilliseconds">How long the member has waited for that; 0 if it does not wait. The maximum wait is counted from there.</param>
+/// <param name="UnsettledMilliseconds">
+/// The time until the sender's slot map adds the member: the rest of the settle window or of a quarantine. For a dead member, the time
+/// until the slot map removes it. 0 if it does not wait.
+/// </param>
+/// <param name="WaitedMilliseconds">
+/// How long the member has already waited to be added or removed; 0 if it does not wait. This time counts towards the maximum wait.
+/// </param>
 internal sealed record MemberRecord(
     NodeIdentity Identity,
     uint Refutation,

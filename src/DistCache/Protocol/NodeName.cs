@@ -6,8 +6,8 @@ using DistCache.Entries;
 namespace DistCache.Protocol;
 
 /// <summary>
-/// The stable name of a node: it stays the same after a restart and is different on every node. The node's places on the hash ring depend on it.
-/// 1 to 255 bytes of well-formed UTF-8 without control characters.
+/// The stable name of a node: it stays the same after a restart and is different on every node. The node's places on the hash ring depend
+/// on it. 1 to 255 bytes of well-formed UTF-8 without control characters.
 /// </summary>
 internal readonly record struct NodeName : IComparable<NodeName>
 {

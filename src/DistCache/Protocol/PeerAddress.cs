@@ -50,7 +50,9 @@ internal readonly record struct PeerAddress(string Host, int Port)
     private static bool IsIPv6(string host) =>
         IPAddress.TryParse(host, out var address) && address.AddressFamily == AddressFamily.InterNetworkV6;
 
-    /// <summary>Characters that occur in URLs and lists but not in host names. Letters beyond ASCII are allowed: the resolver decides about them.</summary>
+    /// <summary>
+    /// Characters that occur in URLs and lists but not in host names. Letters beyond ASCII are allowed: the resolver decides about them.
+    /// </summary>
     private static bool IsNeverInAHost(char c) =>
         char.IsWhiteSpace(c) || char.IsControl(c) || "/\\?#@[],;".Contains(c, StringComparison.Ordinal);
 }

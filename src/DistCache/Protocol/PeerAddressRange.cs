@@ -8,7 +8,7 @@ namespace DistCache.Protocol;
 /// <param name="Count">The number of ports, 1 to <see cref="MaximumCount"/>.</param>
 internal readonly record struct PeerAddressRange(string Host, int FirstPort, int Count)
 {
-    /// <summary>Each port of a seed is dialled, and each port to listen on may be tried every second.</summary>
+    /// <summary>Limited because each port of a seed is dialled, and each port to listen on may be tried every second.</summary>
     public const int MaximumCount = 100;
 
     public IEnumerable<PeerAddress> Addresses

@@ -1,8 +1,9 @@
 namespace DistCache.Protocol;
 
 /// <summary>
-/// A reusable request to a peer, with a callback for its result: a reply, a fault or an exception. The callback runs once. Until then only the transport may
-/// use the object. One object can serve as the request, its pending state and the task of the caller, which saves allocations.
+/// A reusable request to a peer, with a callback for its result: a reply, a fault or an exception. The callback runs once. Until then only
+/// the transport may use the object. One object can serve as the request, its pending state and the task of the caller, which saves
+/// allocations.
 /// </summary>
 internal abstract class PeerCall
 {
@@ -22,7 +23,7 @@ internal abstract class PeerCall
     /// <summary>Identifies the call among those in flight.</summary>
     public uint Id { get; set; }
 
-    /// <summary>The part of the transport that has the call in flight.</summary>
+    /// <summary>The part of the transport that currently holds the call, and that a cancellation must reach.</summary>
     public object? Carrier { get; set; }
 
     /// <summary>Registers a callback for the caller's cancellation. It gets this call as its state.</summary>
@@ -39,7 +40,8 @@ internal abstract class PeerCall
     public void SetResult(object result) => _result = result;
 
     /// <summary>
-    /// Runs the callback. Must be called on a thread that application code may block, or before the transport has returned from <see cref="IPeerTransport.Send"/>.
+    /// Runs the callback. Must be called on a thread that application code may block, or before the transport has returned from
+    /// <see cref="IPeerTransport.Send"/>.
     /// </summary>
     public void Complete()
     {

@@ -1,21 +1,23 @@
 namespace DistCache.Protocol;
 
-/// <summary>What a node understands beyond the first release. Each node says it in the first message of a connection.</summary>
+/// <summary>The features that a node supports beyond the first release. Each node announces them in its handshake.</summary>
 [Flags]
 internal enum PeerFeatures : ulong
 {
     /// <summary>A node of the first release.</summary>
     None = 0,
 
-    /// <summary>Takes several messages in one batch.</summary>
+    /// <summary>The node accepts several messages in one batch.</summary>
     Batches = 1,
 
-    /// <summary>Leads changes, and stores their copies: see <see cref="ChangeRequest"/>.</summary>
+    /// <summary>
+    /// The node leads changes (atomic operations) and stores the copies that they produce; see <see cref="ChangeRequest"/>.
+    /// </summary>
     Changes = 2,
 
-    /// <summary>Takes part in the leases of near copies: see <see cref="LeaseRequest"/>.</summary>
+    /// <summary>The node takes part in the leases of near copies; see <see cref="LeaseRequest"/>.</summary>
     NearCopies = 4,
 
-    /// <summary>Keeps its entries on disk.</summary>
+    /// <summary>The node keeps its entries on disk.</summary>
     Persistence = 8,
 }

@@ -3,9 +3,9 @@ using System.Security.Cryptography.X509Certificates;
 namespace DistCache;
 
 /// <summary>
-/// TLS for the connections between nodes: encryption, and authentication by certificates of a trusted authority. TLS is on if a certificate is set. Set one on
-/// every node of the cluster, because nodes with and without TLS cannot connect. Handshakes check at most once a second whether the files have changed. New
-/// connections then use the renewed certificate; existing ones stay open.
+/// TLS for the connections between nodes: encryption, and authentication by certificates of a trusted authority. TLS is on if a certificate
+/// is set. Set one on every node of the cluster, because nodes with and without TLS cannot connect. Handshakes check at most once a second
+/// whether the files have changed. New connections then use the renewed certificate; existing ones stay open.
 /// </summary>
 public sealed class TlsOptions
 {
@@ -13,8 +13,8 @@ public sealed class TlsOptions
     private readonly X509Certificate2Collection _authorities = [];
 
     /// <summary>
-    /// The file with this node's certificate: PEM, followed by its intermediate certificates, or PKCS #12 (<c>.pfx</c>). The node uses it as a server and as a
-    /// client, so an extended key usage must allow both.
+    /// The file with this node's certificate: PEM, followed by its intermediate certificates, or PKCS #12 (<c>.pfx</c>). The node uses it
+    /// as a server and as a client, so an extended key usage must allow both.
     /// </summary>
     public string? CertificatePath { get; set; }
 
@@ -25,20 +25,22 @@ public sealed class TlsOptions
     public string? Password { get; set; }
 
     /// <summary>
-    /// A PEM file with the authorities that sign the nodes' certificates: roots or issuing (intermediate) authorities. Each is trusted for all that it signed, so
-    /// preferably use one that signs only for this cluster. Default: the authorities given to <see cref="TrustAuthority"/>, or else those that the system trusts.
+    /// A PEM file with the authorities that sign the nodes' certificates: roots or issuing (intermediate) authorities. Every certificate
+    /// that such an authority signed is trusted, so prefer an authority that signs only for this cluster. Default: the authorities given to
+    /// <see cref="TrustAuthority"/>, or else the authorities that the system trusts.
     /// </summary>
     public string? AuthorityPath { get; set; }
 
     /// <summary>
-    /// A DNS name that the certificates of all nodes contain, such as <c>cache.internal</c>. Every peer must have it, whatever its address is. If this is not set,
-    /// a server's certificate must match the host name or address to which the client connects, and a client may have any trusted certificate.
+    /// A DNS name that the certificates of all nodes contain, such as <c>cache.internal</c>. Every peer's certificate must contain this
+    /// name, whatever the peer's address is. If this is not set, a server's certificate must match the host name or address to which the
+    /// client connects, and a client may have any trusted certificate.
     /// </summary>
     public string? PeerName { get; set; }
 
     /// <summary>
-    /// Clients must have a certificate too (mutual TLS). Default: true. If this is false and there is no <see cref="ClusterOptions.SharedSecret"/>, every client
-    /// that reaches the port can read and write the cache.
+    /// Clients must have a certificate too (mutual TLS). Default: true. If this is false and there is no
+    /// <see cref="ClusterOptions.SharedSecret"/>, every client that reaches the port can read and write the cache.
     /// </summary>
     public bool RequireClientCertificate { get; set; } = true;
 
@@ -60,8 +62,9 @@ public sealed class TlsOptions
     }
 
     /// <summary>
-    /// Calls a function for the certificate at each handshake, instead of reading <see cref="CertificatePath"/>. The function must be fast and thread-safe, and
-    /// return a new object for a renewed certificate. If it fails, the node logs a warning and keeps using the last certificate.
+    /// Calls a function for the certificate at each handshake, instead of reading <see cref="CertificatePath"/>. The function must be fast
+    /// and thread-safe, and return a new object for a renewed certificate. If it fails, the node logs a warning and keeps using the last
+    /// certificate.
     /// </summary>
     public void UseCertificate(Func<X509Certificate2> provider)
     {
@@ -69,7 +72,9 @@ public sealed class TlsOptions
         Provider = provider;
     }
 
-    /// <summary>Trusts peers whose certificates are signed by this authority, in addition to those in <see cref="AuthorityPath"/>.</summary>
+    /// <summary>
+    /// Trusts peers whose certificates are signed by this authority, in addition to those in <see cref="AuthorityPath"/>.
+    /// </summary>
     public void TrustAuthority(X509Certificate2 authority)
     {
         ArgumentNullException.ThrowIfNull(authority);

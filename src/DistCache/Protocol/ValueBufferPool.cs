@@ -3,9 +3,9 @@ using System.Buffers;
 namespace DistCache.Protocol;
 
 /// <summary>
-/// Buffers for values while a message is handled. Arrays up to <see cref="LargestShared"/> come from the shared array pool. Longer ones are allocated with the
-/// requested length, because the shared pool would round it up to twice as much, and are kept by weak references: a series of large values reuses the same
-/// memory, and after it the garbage collector can free the arrays.
+/// Buffers for values while a message is handled. Arrays up to <see cref="LargestShared"/> come from the shared array pool. Longer arrays
+/// are allocated with the requested length, because the shared pool could round the length up to twice as much. They are kept by weak
+/// references: a series of large values reuses the same memory, and afterwards the garbage collector can free the arrays.
 /// </summary>
 internal static class ValueBufferPool
 {
@@ -17,7 +17,7 @@ internal static class ValueBufferPool
     /// <summary>A spare array is not used for a value that is shorter by more than this factor.</summary>
     private const int LongestFactor = 2;
 
-    /// <summary>The number of bytes to copy without a pause, which takes some ten microseconds.</summary>
+    /// <summary>The number of bytes to copy without yielding, which takes some tens of microseconds.</summary>
     private const int SliceBytes = 128 << 10;
 
     private static readonly Lock Gate = new();
@@ -31,7 +31,9 @@ internal static class ValueBufferPool
     public static byte[] Rent(int length) =>
         length <= LargestShared ? ArrayPool<byte>.Shared.Rent(length) : TakeSpare(length) ?? GC.AllocateUninitializedArray<byte>(length);
 
-    /// <summary>Returns an array that is no longer used. Call it at most once for each <see cref="Rent"/>. Without the call the array is garbage.</summary>
+    /// <summary>
+    /// Returns an array that is no longer used. Call it at most once for each <see cref="Rent"/>. Without the call the array is garbage.
+    /// </summary>
     public static void Return(byte[] array)
     {
         if (array.Length <= LargestShared)
@@ -48,7 +50,8 @@ internal static class ValueBufferPool
     }
 
     /// <summary>
-    /// Copies a value in slices and yields the processor in between. Copying 64 MiB at once would take ten milliseconds and more, and delay small requests.
+    /// Copies a value in slices and yields the processor in between. Copying 64 MiB at once would take ten milliseconds and more, and delay
+    /// small requests.
     /// </summary>
     public static void Copy(ReadOnlySpan<byte> source, Span<byte> destination)
     {

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace DistCache.Transport;
 
-/// <summary>Text that a peer wrote, on its way into a log or a fault: one line, and not too long.</summary>
+/// <summary>Makes text from a peer safe for a log or a fault: a single line of limited length.</summary>
 internal static class LogSanitizer
 {
     private const int MaximumLength = 256;
@@ -11,7 +11,7 @@ internal static class LogSanitizer
         string.Concat(text.Take(MaximumLength).Select(static letter => MayStand(letter) ? letter : '?'))
         + (text.Length > MaximumLength ? "…" : "");
 
-    /// <summary>Not what ends a line, or turns the direction of what follows.</summary>
+    /// <summary>False for characters that could end a line or change the direction of the text.</summary>
     private static bool MayStand(char letter) =>
         !char.IsControl(letter)
         && char.GetUnicodeCategory(letter)

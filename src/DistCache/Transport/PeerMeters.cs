@@ -2,7 +2,10 @@ using System.Diagnostics.Metrics;
 
 namespace DistCache.Transport;
 
-/// <summary>The HTTP client and server of peers measure themselves under names of their own, not among the application's requests.</summary>
+/// <summary>
+/// Prefixes the meters of the transport's HTTP client and server with "DistCache.", so that peer traffic does not appear in the
+/// application's HTTP metrics.
+/// </summary>
 internal sealed class PeerMeters : IMeterFactory
 {
     public Meter Create(MeterOptions options) =>

@@ -8,12 +8,15 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Carries messages between nodes over gRPC: see docs/wire-protocol.md. Serves peers once <see cref="StartAsync"/> was called; dials
-/// them with or without that.
+/// Carries messages between nodes over gRPC; see docs/wire-protocol.md. The transport accepts connections after <see cref="StartAsync"/>.
+/// Outgoing requests work without that call.
 /// </summary>
 internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 {
-    /// <summary>With more addresses than this, those without a connection are forgotten: pods come and go for years.</summary>
+    /// <summary>
+    /// Above this many addresses, addresses without a connection are forgotten. Otherwise the state would grow with each pod that was ever
+    /// replaced.
+    /// </summary>
     private const int RememberedAddresses = 1_024;
 
     private readonly TransportContext _context;
@@ -21,12 +24,12 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     private PeerServer? _server;
     private int _disposed;
 
-    /// <param name="settings">What to know of the options.</param>
-    /// <param name="identity">Who this node is; asked at each handshake.</param>
-    /// <param name="clock">Sent with every message and merged with every peer's.</param>
-    /// <param name="handler">Answers the requests of peers, on the reader of their stream: it must not block.</param>
-    /// <param name="time">For deadlines.</param>
-    /// <param name="logger">For refusals and connections that come and go.</param>
+    /// <param name="settings">The options that the transport needs.</param>
+    /// <param name="identity">Returns this node's current identity; called at each handshake.</param>
+    /// <param name="clock">Sent with every message, and merged with the clocks that peers send.</param>
+    /// <param name="handler">Handles the requests of peers. It runs on the stream's reader, so it must not block.</param>
+    /// <param name="time">The clock for deadlines.</param>
+    /// <param name="logger">Logs rejected, opened and lost connections.</param>
     public PeerTransport(
         TransportSettings settings,
         Func<NodeIdentity> identity,
@@ -44,10 +47,10 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         remove => _context.Connected -= value;
     }
 
-    /// <summary>Connections to the port that are open now, authenticated or not.</summary>
+    /// <summary>The number of open incoming connections, authenticated or not.</summary>
     public int ServedConnections => _server?.Connections ?? 0;
 
-    /// <summary>Opens the port, and gives the address with the port that is really bound.</summary>
+    /// <summary>Opens the port, and returns the address with the port that was actually bound.</summary>
     /// <exception cref="IOException">The port cannot be opened; the message names the address and the option.</exception>
     public async Task<PeerAddress> StartAsync(PeerAddress listen, CancellationToken cancellationToken)
     {
@@ -68,7 +71,10 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         return new ValueTask<PeerReply>(pending.Outcome);
     }
 
-    /// <summary>By the connection to the peer's latest incarnation: it may have been upgraded since, or taken back.</summary>
+    /// <summary>
+    /// Uses the handshake with the peer's latest incarnation, because the peer may have been upgraded or rolled back since an earlier
+    /// handshake.
+    /// </summary>
     public PeerFeatures? FeaturesOf(PeerAddress address) =>
         _peers.TryGetValue(address, out var connections)
             ? connections.Select(static connection => connection.Peer).MaxBy(static peer => peer?.Identity.Incarnation ?? 0)?.Features

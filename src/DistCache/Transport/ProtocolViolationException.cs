@@ -3,10 +3,12 @@ using MessagePack;
 
 namespace DistCache.Transport;
 
-/// <summary>Ends a stream: the peer did what the protocol forbids. The status and reason go to the peer, the count to the metrics.</summary>
-/// <param name="status">What the peer is told.</param>
-/// <param name="cause">The tag of the count: one of a few fixed words.</param>
-/// <param name="reason">What was got and what was expected.</param>
+/// <summary>
+/// Ends a stream because the peer violated the protocol. The peer gets the status and the reason, and a metric counts the violation.
+/// </summary>
+/// <param name="status">The gRPC status that the peer gets.</param>
+/// <param name="cause">The metric's tag: one of a few fixed words.</param>
+/// <param name="reason">What was received and what was expected.</param>
 internal sealed class ProtocolViolationException(StatusCode status, string cause, string reason) : Exception(reason)
 {
     public StatusCode Status { get; } = status;
@@ -21,7 +23,10 @@ internal sealed class ProtocolViolationException(StatusCode status, string cause
 
     public static ProtocolViolationException WrongSecret(string reason) => new(StatusCode.Unauthenticated, "secret", reason);
 
-    /// <summary>What the MessagePack package throws at bytes that are none, end too soon, or hold a number that is too large.</summary>
+    /// <summary>
+    /// True for the exceptions that decoding throws when the bytes are not valid MessagePack, are truncated, or contain a number that is
+    /// out of range.
+    /// </summary>
     public static bool IsUnreadable(Exception exception) =>
         exception
             is ProtocolViolationException
@@ -30,7 +35,10 @@ internal sealed class ProtocolViolationException(StatusCode status, string cause
                 or OverflowException
                 or ArgumentOutOfRangeException;
 
-    /// <summary>Null for what ends a stream for other reasons. The gRPC package throws at frames that are none, are cut off or too long.</summary>
+    /// <summary>
+    /// Converts the exceptions that gRPC throws for invalid, truncated or oversized frames. Returns null if the stream ended for another
+    /// reason.
+    /// </summary>
     public static ProtocolViolationException? OfStream(Exception exception) =>
         exception switch
         {
@@ -39,12 +47,13 @@ internal sealed class ProtocolViolationException(StatusCode status, string cause
             RpcException other => Malformed(other.Status.Detail),
             InvalidDataException data => Malformed(data.Message),
 
-            // Of two gigabytes and more the package says it the same way as Kestrel does the end of a connection.
+            // For a length of 2 GiB or more gRPC throws an IOException, as Kestrel does for a lost connection. Only the source tells them
+            // apart.
             IOException { Source: "Grpc.AspNetCore.Server" } length => OverLimit(length.Message),
             _ => null,
         };
 
-    /// <summary>The same as one of ours.</summary>
+    /// <summary>Converts an exception from decoding to a protocol violation.</summary>
     public static ProtocolViolationException Of(Exception exception) =>
         exception switch
         {

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Transport;
 
-/// <summary>What all connections of a node share, those it dials and those it serves.</summary>
+/// <summary>The state that all outgoing and incoming connections of a node share.</summary>
 internal sealed class TransportContext(
     TransportSettings settings,
     Func<NodeIdentity> identity,
@@ -29,25 +29,27 @@ internal sealed class TransportContext(
 
     public ILogger Logger { get; } = logger;
 
-    /// <summary>Those under way, by their nonces: so the node knows itself when one arrives at its own port.</summary>
+    /// <summary>The running dials by their nonces, so that the server can detect a dial from this node itself.</summary>
     public ConcurrentDictionary<Guid, PeerConnector> Dials { get; } = new();
 
     /// <summary>See <see cref="IPeerTransport.Connected"/>.</summary>
     public Action<IPAddress, bool>? Connected { get; set; }
 
-    /// <summary>Where calls continue when they have ended.</summary>
+    /// <summary>Runs the continuations of completed calls.</summary>
     public CompletionQueue Completions { get; } = new();
 
-    /// <summary>Carries all connections that this node dials.</summary>
+    /// <summary>The HTTP handler of all outgoing connections.</summary>
     public HttpMessageHandler Http { get; } = PeerConnector.CreateHandler(settings.KeepAlive);
 
-    /// <summary>Between the chunks of large messages.</summary>
+    /// <summary>Inserts pauses between the chunks of large messages.</summary>
     public BulkThrottle Throttle { get; } = new(time, settings.IsServing);
 
-    /// <summary>The end of all connections.</summary>
+    /// <summary>Cancelled when the transport is disposed, which ends all connections.</summary>
     public CancellationTokenSource Closing { get; } = new();
 
-    /// <summary>As a timestamp; a message that carries a large value has more time.</summary>
+    /// <summary>
+    /// Returns a deadline as a timestamp. <paramref name="extra"/> is the additional time for a message with a large value.
+    /// </summary>
     public long DeadlineAfter(TimeSpan timeout, TimeSpan extra)
     {
         var now = Time.GetTimestamp();
@@ -63,7 +65,7 @@ internal sealed class TransportContext(
             SeedHashes = Settings.SeedHashes(),
         };
 
-    /// <summary>What both sides ask of the other's Hello, in the order in which it is told.</summary>
+    /// <summary>The checks that both sides apply to the peer's Hello. Only the first mismatch is reported.</summary>
     public void Check(Hello hello)
     {
         if (hello.Cluster != Settings.Cluster)
@@ -85,8 +87,8 @@ internal sealed class TransportContext(
     }
 
     /// <summary>
-    /// Takes over the clock of a peer that has proved itself. Before that, refuses a node of another application that only has the same name for its cluster,
-    /// because neither has chosen one.
+    /// Merges the clock of an authenticated peer. Before that, rejects a node of another application whose cluster name matches only
+    /// because both use the default name.
     /// </summary>
     public async Task WelcomeAsync(Hello hello)
     {
@@ -111,13 +113,15 @@ internal sealed class TransportContext(
 
     private async Task CheckApplicationAsync(Hello hello)
     {
-        // Names of seeds lead to other addresses than a moment ago, when one of them was given to another application.
+        // Resolve the seeds again: their DNS records have probably just changed if a member's address was given to another application.
         await Settings.ResolveSeeds().ConfigureAwait(false);
         if (ApplicationCheck.Compare(Settings, hello) == Relation.Unrelated)
         {
             throw ProtocolViolationException.Mismatch(
                 "application",
-                $"The application \"{LogSanitizer.Clean(hello.Application)}\", where this node belongs to \"{Settings.Application}\". Their seeds have nothing in common. If they are meant to share a cluster, set the same Cluster.Name in both."
+                $"The application \"{LogSanitizer.Clean(hello.Application)}\", "
+                    + $"where this node belongs to \"{Settings.Application}\". Their seeds have nothing in common. "
+                    + $"If they are meant to share a cluster, set the same Cluster.Name in both."
             );
         }
 

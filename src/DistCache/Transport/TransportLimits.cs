@@ -2,130 +2,173 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>Every bound of the wire in one place. docs/wire-protocol.md repeats those that a peer must keep.</summary>
+/// <summary>All limits of the transport. docs/wire-protocol.md repeats the limits that a peer must respect.</summary>
 internal static class TransportLimits
 {
-    /// <summary>What a node sends in its Hello; another version is refused.</summary>
+    /// <summary>The version that a node sends in its Hello. A peer with another version is rejected.</summary>
     public const int ProtocolVersion = 1;
 
-    /// <summary>From the first byte of a dial to the end of the handshake, on both sides; an unauthenticated client gets no more of our time.</summary>
+    /// <summary>
+    /// The time from the start of a dial to the end of the handshake, on both sides. It limits how long an unauthenticated client can stay
+    /// connected.
+    /// </summary>
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// A connection that was silent for so long is pinged by its dialler: often enough that nothing on the way forgets it. A node has three
-    /// to each peer and three from each, and every ping wakes two processes.
+    /// The client pings a connection that has been idle for this long. That is often enough to keep the connection alive in NATs and
+    /// firewalls. Pings are not more frequent because a node has three connections to and three from each peer, and every ping wakes two
+    /// processes.
     /// </summary>
     public static readonly TimeSpan KeepAliveDelay = TimeSpan.FromSeconds(30);
 
-    /// <summary>By its listener, who is only to notice that the dialler has gone: so late that the dialler's pings spare it its own.</summary>
+    /// <summary>
+    /// The server pings a connection that has been idle for this long, only to notice that the client is gone. The delay is longer than the
+    /// client's, so that the client's pings normally make the server's unnecessary.
+    /// </summary>
     public static readonly TimeSpan ListenerKeepAliveDelay = TimeSpan.FromSeconds(60);
 
-    /// <summary>Without an answer to the ping in this time the connection is given up.</summary>
+    /// <summary>A connection is closed if a ping gets no answer within this time.</summary>
     public static readonly TimeSpan KeepAliveTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// So long after a request ran out of time, when the next one does and nothing was heard between them, a stream is given up. Soon, since one
-    /// that a cut link has left hanging would otherwise wait for TCP's next repetition, minutes after the link is mended.
+    /// A stream is closed if two requests time out at least this far apart and nothing was received in between. The time is short because a
+    /// stream that stalled on a cut link would otherwise wait for TCP's next retransmission, minutes after the link is restored.
     /// </summary>
     public static readonly TimeSpan LongestSilence = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The same on the control channel. It is the one that is always asked something, and carries nothing that would be missed: so it is dialled while the
-    /// link is cut, and stands as soon as that is mended. Then the other connections to that address are looked at (<see cref="PeerConnection.Wake"/>).
+    /// <c>LongestSilence</c> for the control channel. This channel always has traffic, and carries nothing that would be missed. So it is
+    /// redialled while the link is cut, and connects as soon as the link is restored. The other connections to that address are then
+    /// checked (<see cref="PeerConnection.Wake"/>).
     /// </summary>
     public static readonly TimeSpan LongestControlSilence = TimeSpan.FromSeconds(1);
 
-    /// <summary>A dial that has heard nothing at all from the peer's system tries once more beside what it has begun (<see cref="HappyEyeballs"/>).</summary>
+    /// <summary>
+    /// A dial that has had no TCP response for this long starts another attempt in parallel (<see cref="HappyEyeballs"/>).
+    /// </summary>
     public static readonly TimeSpan ConnectInterval = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>After that, until it is really given up: for what has come and was not read yet (<see cref="StallDetector"/>).</summary>
+    /// <summary>
+    /// The grace period before a stalled stream is closed, in which replies that have already arrived can be read
+    /// (<see cref="StallDetector"/>).
+    /// </summary>
     public static readonly TimeSpan LastLook = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
-    /// The longest message before the handshake is complete, and all that a dialler may send on a connection until then: an unauthenticated client gets no more of
-    /// our memory.
+    /// The longest message before the handshake is complete, and also the total that a client may send until then. It limits the memory
+    /// that an unauthenticated client can occupy.
     /// </summary>
     public const int HandshakeMessageBytes = 64 << 10;
 
     /// <summary>
-    /// The longest message on the control and data channels. A value of 64 KiB with its key needs 69 KiB, a full exchange of 1 024 members
-    /// with ordinary names 120 KiB. What is longer goes over the bulk channel.
+    /// The longest message on the control and data channels. A value of 64 KiB with its key needs 69 KiB, and a full exchange of 1 024
+    /// members with ordinary names needs 120 KiB. Longer messages use the bulk channel.
     /// </summary>
     public const int InlineMessageBytes = 256 << 10;
 
     /// <summary>
-    /// With more than this a batch goes in several gRPC messages: the receiver handles the first while the others come. See also <see cref="PeerFeatures.Batches"/>.
+    /// A longer batch is split into several gRPC messages, so that the receiver can handle the first while the others arrive. See also
+    /// <see cref="PeerFeatures.Batches"/>.
     /// </summary>
     public const int BatchBytes = 32 << 10;
 
-    /// <summary>A chunk while small messages are under way: what takes a processor from them for some ten microseconds at each of five copies.</summary>
+    /// <summary>
+    /// The chunk size while the data channels are busy. A chunk is copied five times on its way, and each time takes a processor away from
+    /// small messages for some tens of microseconds.
+    /// </summary>
     public const int BusyChunkBytes = 32 << 10;
 
-    /// <summary>The rest after a chunk while small messages are under way (<see cref="BulkThrottle"/>).</summary>
+    /// <summary>The shortest pause after a chunk while the data channels are busy (<see cref="BulkThrottle"/>).</summary>
     public static readonly TimeSpan ShortestRest = TimeSpan.FromMicroseconds(100);
 
-    /// <summary>No small message came after all: the shortest time that timers measure.</summary>
+    /// <summary>
+    /// The pause after a chunk ends after this time if no small message arrives. It is the shortest time that timers can measure.
+    /// </summary>
     public static readonly TimeSpan LongestRest = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>For so long after the last traffic the data channels are busy: large messages themselves make gaps in it.</summary>
+    /// <summary>
+    /// The data channels count as busy for this long after their last traffic, because large messages themselves cause gaps in that
+    /// traffic.
+    /// </summary>
     public static readonly TimeSpan BusyWithin = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>What stands around the bytes of a chunk, generously.</summary>
+    /// <summary>A generous upper bound for the encoding around a chunk's bytes.</summary>
     public const int ChunkOverheadBytes = 64;
 
-    /// <summary>The largest value of all; options may set a lower bound, never a higher one.</summary>
+    /// <summary>The largest supported value. Options may set a lower limit, never a higher one.</summary>
     public const int MaximumValueBytes = PeerLimits.MaximumValueBytes;
 
-    /// <summary>The longest message that travels in chunks: a value and what stands around it, or a batch of a transfer.</summary>
+    /// <summary>The longest chunked message: a value with its other fields, or a batch of a slot migration.</summary>
     public const int MaximumMessageBytes = MaximumValueBytes + (1 << 20);
 
-    /// <summary>Requests that a channel has in flight; further callers wait. On the serving side: requests being handled.</summary>
+    /// <summary>
+    /// The maximum number of requests in flight on a channel; further callers wait. On the server: the maximum number of requests that are
+    /// being handled.
+    /// </summary>
     public const int RequestsInFlight = 65_536;
 
-    /// <summary>Bytes of requests in flight on a channel, or pinned by their handlers; one larger request goes alone.</summary>
+    /// <summary>
+    /// The maximum bytes of requests that are in flight on a channel, or retained by their handlers. A larger request is sent alone.
+    /// </summary>
     public const int BytesInFlight = 64 << 20;
 
-    /// <summary>Replies that wait for a peer to read them; beyond it no further request of that channel is read.</summary>
+    /// <summary>
+    /// The maximum bytes of replies that wait for the peer to read them. Above this limit the server reads no more requests from that
+    /// channel.
+    /// </summary>
     public const int UnsentReplyBytes = 4 << 20;
 
-    /// <summary>Records in one list of members: 256 members and as many that are remembered as dead or gone, twice.</summary>
+    /// <summary>
+    /// The maximum number of records in a list of members: twice the sum of 256 members and 256 that are remembered as dead or left.
+    /// </summary>
     public const int MemberRecords = 1_024;
 
-    /// <summary>The reason of a refusal or fault, in bytes of UTF-8.</summary>
+    /// <summary>The longest reason of a refusal or fault, in bytes of UTF-8.</summary>
     public const int ReasonBytes = 1_024;
 
-    /// <summary>The name of a cluster: 64 characters of at most 4 bytes each.</summary>
+    /// <summary>The longest cluster name: 64 characters of at most 4 bytes each.</summary>
     public const int ClusterNameBytes = 256;
 
-    /// <summary>The name of an application.</summary>
+    /// <summary>The longest application name, in bytes of UTF-8.</summary>
     public const int ApplicationNameBytes = 256;
 
-    /// <summary>HTTP/2 streams of one connection: a channel needs one, a health probe may use a few.</summary>
+    /// <summary>The maximum number of HTTP/2 streams on one connection. A channel needs one stream; a health probe may use a few.</summary>
     public const int StreamsPerConnection = 4;
 
-    /// <summary>Connections that the port accepts: 256 members with 3 channels each, twice, and <see cref="UnauthenticatedConnectionLimit"/>.</summary>
+    /// <summary>
+    /// The maximum number of incoming connections: twice the 3 channels of 256 members, plus the 1 024 connections that
+    /// <see cref="UnauthenticatedConnectionLimit"/> allows.
+    /// </summary>
     public const int Connections = 2_560;
 
     /// <summary>
-    /// With those that have to go and are not closed yet, who do not count there: as many again, for a flood that comes faster than it can be closed.
+    /// The hard limit of open sockets, including evicted connections that are still closing. It leaves room for a flood that arrives faster
+    /// than its connections can be closed.
     /// </summary>
     public const int OpenConnections = 2 * Connections;
 
-    /// <summary>Of these, connections that have not proved who they are; beyond it one of them goes. 256 members that start at once dial 768.</summary>
+    /// <summary>
+    /// The maximum number of unauthenticated connections. Above this limit one of them is evicted. 256 members that start at once open 768.
+    /// </summary>
     public const int UnauthenticatedConnections = 1_024;
 
-    /// <summary>The same of one address before it is taken for the flood: twenty nodes of a machine that start at once have 60.</summary>
+    /// <summary>
+    /// An address with more unauthenticated connections than this is treated as the source of a flood. Twenty nodes that start at once on
+    /// one machine open 60.
+    /// </summary>
     public const int UnauthenticatedOfAddress = 64;
 
     /// <summary>
-    /// What a peer may send ahead of our reading, per stream and connection: enough for 250 MB/s at a round trip of a millisecond.
+    /// The server's HTTP/2 flow-control window, per stream and per connection: enough for 250 MB/s at a round trip of a millisecond.
     /// </summary>
     public const int ServerWindowBytes = 256 << 10;
 
-    /// <summary>The same for replies, where the sender is a peer that we dialled ourselves.</summary>
+    /// <summary>
+    /// The client's HTTP/2 flow-control window, for replies. It can be larger because the sender is a peer that this node chose to dial.
+    /// </summary>
     public const int ClientWindowBytes = 1 << 20;
 
-    /// <summary>The longest message on <paramref name="channel"/>; on the bulk channel longer ones go in chunks.</summary>
+    /// <summary>The longest message on <paramref name="channel"/>. On the bulk channel longer messages are sent in chunks.</summary>
     public static int MessageBytes(PeerChannel channel) =>
         channel == PeerChannel.Bulk ? PeerLimits.ChunkBytes + ChunkOverheadBytes : InlineMessageBytes;
 }

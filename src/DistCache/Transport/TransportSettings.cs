@@ -2,42 +2,46 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>What the wire needs to know of the options.</summary>
-/// <param name="Cluster">Nodes of another name are refused.</param>
+/// <summary>The options that the transport needs.</summary>
+/// <param name="Cluster">The cluster name. Peers with another cluster name are rejected.</param>
 internal sealed record TransportSettings(string Cluster)
 {
-    /// <summary>What every node of the cluster must know, as bytes; null for none.</summary>
+    /// <summary>The shared secret as bytes; null if there is none.</summary>
     public byte[]? Secret { get; init; }
 
-    /// <summary>What this node says that it understands.</summary>
+    /// <summary>The features that this node announces in its Hello.</summary>
     public PeerFeatures Features { get; init; } = PeerFeatures.Batches | PeerFeatures.Changes;
 
     /// <summary>The name of the application that the node belongs to.</summary>
     public string Application { get; init; } = "";
 
-    /// <summary>The cluster has a name of its own, so that only nodes that are meant to be in it have that name.</summary>
+    /// <summary>True if the cluster name is not the default, so that a matching name shows that a peer is meant to be a member.</summary>
     public bool IsClusterNamed { get; init; }
 
-    /// <summary>Brings <see cref="SeedHashes"/> up to date before this node judges another application by them. Ends within seconds.</summary>
+    /// <summary>
+    /// Refreshes <see cref="SeedHashes"/> before this node compares them with the seeds of another application. Completes within seconds.
+    /// </summary>
     public Func<Task> ResolveSeeds { get; init; } = static () => Task.CompletedTask;
 
-    /// <summary>A hash of each seed, as it is written and by each address that it resolves to; asked for at each handshake.</summary>
+    /// <summary>
+    /// Returns hashes of each seed as configured, and of each address that the seed resolves to. Called at each handshake.
+    /// </summary>
     public Func<IReadOnlyList<ulong>> SeedHashes { get; init; } = static () => [];
 
-    /// <summary>What the health check says: the node has joined, and is not leaving.</summary>
+    /// <summary>The result of the gRPC health check: true if the node has joined and is not leaving.</summary>
     public Func<bool> IsServing { get; init; } = static () => true;
 
     /// <summary>The certificates; null for plain text.</summary>
     public TlsCredentials? Tls { get; init; }
 
-    /// <summary>How soon an idle connection that is cut counts as broken.</summary>
+    /// <summary>The keep-alive timing, which decides how soon a cut is detected on an idle connection.</summary>
     public KeepAlive KeepAlive { get; init; } = KeepAlive.Default;
 }
 
-/// <summary>The pings of idle connections.</summary>
-/// <param name="DiallerDelay">After so long a silence the dialler pings.</param>
-/// <param name="ListenerDelay">The same of the listener.</param>
-/// <param name="Timeout">Without an answer for so long either gives the connection up.</param>
+/// <summary>The timing of keep-alive pings on idle connections.</summary>
+/// <param name="DiallerDelay">The idle time after which the client sends a ping.</param>
+/// <param name="ListenerDelay">The idle time after which the server sends a ping.</param>
+/// <param name="Timeout">Either side closes the connection if its ping gets no answer within this time.</param>
 internal sealed record KeepAlive(TimeSpan DiallerDelay, TimeSpan ListenerDelay, TimeSpan Timeout)
 {
     public static readonly KeepAlive Default = new(

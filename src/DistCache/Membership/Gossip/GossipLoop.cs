@@ -7,8 +7,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Runs <see cref="Swim"/>: passes it the time, messages and replies, and sends its requests. Each step holds a lock, which is released before requests are
-/// sent or events are raised. Time, network and randomness are injected, so that the simulation can run the loop on one thread.
+/// Runs <see cref="Swim"/>: passes it the time, messages and replies, and sends its requests. Each step holds a lock, which is released
+/// before requests are sent or events are raised. Time, network and randomness are injected, so that the simulation can run the loop on one
+/// thread.
 /// </summary>
 internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 {
@@ -73,18 +74,18 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     /// <summary>This node's name and current incarnation, which may be higher than at its start.</summary>
     public NodeIdentity Self => View.Self.Record.Identity;
 
-    /// <summary>A node responds at a seed's address and rejects this one.</summary>
+    /// <summary>True if a node at a seed's address responds and rejects this node.</summary>
     public bool IsRejected => _seedConnector.IsRejected;
 
-    /// <summary>Why no other node was found; null if the seeds lead only to this one.</summary>
+    /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     public string? SeedProblem => _seedConnector.FindProblem(View.Self.Address);
 
     /// <summary>
     /// Starts the loop. Completes when the first of these is true:
     /// <list type="bullet">
     /// <item>this node has found a live member that the slot map includes;</item>
-    /// <item>it has found other members, and all seeds have replied or had one probe timeout to do so: the members found so far may be as new as this node, and
-    /// not know of an existing cluster;</item>
+    /// <item>it has found other members, and all seeds have replied or had one probe timeout to do so: the members found so far may be as
+    /// new as this node, and not know of an existing cluster;</item>
     /// <item>no other node is at any of the seeds' addresses;</item>
     /// <item>the join timeout is over.</item>
     /// </list>
@@ -120,7 +121,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     /// <summary>Takes a new incarnation, which tells the others that this node has cleared its data.</summary>
     public void ResetAndRejoin() => Step(now => _swim.ResetAndRejoin(now));
 
-    /// <summary>The member replied on a data connection, which counts as an answered probe.</summary>
+    /// <summary>Records that the member replied on a data connection, which counts as an answered probe.</summary>
     public void Heard(NodeName name)
     {
         var now = Elapsed;
@@ -132,7 +133,10 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         }
     }
 
-    /// <summary>Exchanges all member records with the node at this address, see <see cref="PushPullCoalescer"/>. Does nothing after this node has left.</summary>
+    /// <summary>
+    /// Exchanges all member records with the node at this address, see <see cref="PushPullCoalescer"/>. Does nothing after this node has
+    /// left.
+    /// </summary>
     public ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken) =>
         _exchanges.ExchangeAsync(address, cancellationToken);
 
@@ -192,7 +196,8 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         {
             Step(now =>
             {
-                // Sorted, so that a simulation can be replayed: the dictionary's order depends on string hashes, which differ between processes.
+                // Sorted, so that a simulation can be replayed: the dictionary's order depends on string hashes, which differ between
+                // processes.
                 foreach (var (name, at) in _heard.ToArray().OrderBy(static heard => heard.Key))
                 {
                     _swim.Heard(name, at);
@@ -315,7 +320,10 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         return reply;
     }
 
-    /// <summary>Dials every seed that is not a member yet. True if no other node is there: each address refused the connection or belongs to this node.</summary>
+    /// <summary>
+    /// Dials every seed that is not a member yet. True if no other node is there: each address refused the connection or belongs to this
+    /// node.
+    /// </summary>
     private async Task<bool> DialSeedsAsync(CancellationToken cancellationToken)
     {
         var seeds = await _seedConnector.ResolveAsync(cancellationToken).ConfigureAwait(false);
@@ -339,8 +347,9 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
     }
 
     /// <summary>
-    /// Asks for the members before the first exchange, without a record of this node. The connection shows this node's own address (<see cref="OwnAddress"/>), which
-    /// the exchange must contain. And the members show whether this node's name is free. Returns the reason not to join, or null.
+    /// Asks for the member list before the first exchange, without sending a record of this node. The connection reveals this node's own
+    /// address (<see cref="OwnAddress"/>), which the exchange must contain. The member list shows whether this node's name is free. Returns
+    /// the reason not to join, or null.
     /// </summary>
     private async Task<PeerFault?> IntroduceAsync(SwimRequest exchange)
     {
@@ -362,7 +371,8 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
 
         return new PeerFault(
             FaultKind.Refused,
-            $"The node at {check.To} has the name {namesake.Name}, which is also that of this node at {View.Self.Address}. Give each node its own Cluster.NodeName."
+            $"The node at {check.To} has the name {namesake.Name}, which is also that of this node at {View.Self.Address}. "
+                + $"Give each node its own Cluster.NodeName."
         );
     }
 
@@ -424,7 +434,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         }
     }
 
-    /// <summary>A delay without cancellation, because a cancelled one would continue on another thread.</summary>
+    /// <summary>A delay without cancellation, because a cancelled delay would continue on another thread.</summary>
     private Task Delay(TimeSpan time) => Task.Delay(time, _time, CancellationToken.None);
 
     /// <summary>Runs the task in the background and logs unexpected exceptions.</summary>

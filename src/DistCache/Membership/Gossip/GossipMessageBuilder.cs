@@ -3,15 +3,19 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Builds the member records of a message: the sender's own record, the receiver's record if it has to refute something, then the updates that were sent least
-/// often. An update is dropped after <see cref="SwimTiming.RetransmitLimit"/> gossip messages to random members. Updates on probes are extra and do not count:
-/// when many members die at once, a storm of probes would use up the limit on a few receivers.
+/// Builds the member records of a message: the sender's own record, the receiver's record if it has to refute something, then the updates
+/// that were sent least often. An update is dropped after <see cref="SwimTiming.RetransmitLimit"/> gossip messages to random members.
+/// Updates on probes are extra and do not count: when many members die at once, a storm of probes would use up the limit on a few
+/// receivers.
 /// </summary>
 internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming timing)
 {
     public const int MaximumRecords = 64;
 
-    /// <summary>Failed sends do not count towards the retransmit limit. This factor limits all attempts, so that an update ends even if no member can be reached.</summary>
+    /// <summary>
+    /// Failed sends do not count towards the retransmit limit. This factor limits all attempts, so that an update ends even if no member
+    /// can be reached.
+    /// </summary>
     private const int MaximumAttemptsFactor = 4;
 
     /// <summary>Gossip is sent only while there are updates.</summary>
@@ -22,7 +26,7 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
     /// <param name="now">Elapsed milliseconds.</param>
     public IReadOnlyList<MemberRecord> Compose(NodeIdentity to, long now) => Compose(to, now, out _);
 
-    /// <summary>A gossip message. Its updates count as sent, unless it fails and they are given back.</summary>
+    /// <summary>Builds a gossip message. Its updates count as sent, unless the request fails and <c>GiveBack</c> is called.</summary>
     public SwimRequest GossipTo(MemberEntry to, long now)
     {
         var records = Compose(to.Record.Identity, now, out var told);
@@ -39,7 +43,7 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
         return new SwimRequest(SendKind.Gossip, to.Record.Address, new GossipRequest(records), timing.ProbeInterval, told);
     }
 
-    /// <summary>A message did not arrive: its updates are sent again, unless there are newer ones.</summary>
+    /// <summary>Queues the updates of a failed message again, unless newer updates have replaced them.</summary>
     public void GiveBack(IReadOnlyList<Broadcast> told)
     {
         foreach (
@@ -88,7 +92,10 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
         return records;
     }
 
-    /// <summary>True if the receiver is suspected or declared dead, is known with a higher incarnation, or is in a quarantine that it may not know of.</summary>
+    /// <summary>
+    /// True if the receiver is suspected or declared dead, is known with a higher incarnation, or is in a quarantine that it may not know
+    /// of.
+    /// </summary>
     private static bool IsNews(MemberEntry receiver, long heardAs, long now) =>
         receiver.State != MemberState.Alive || receiver.Record.Identity.Incarnation > heardAs || receiver.QuarantinedUntil > now;
 }

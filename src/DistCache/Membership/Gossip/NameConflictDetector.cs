@@ -3,13 +3,13 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Detects another live process with this node's name. When a record has this node's name and a higher incarnation, this node probes the record's address.
-/// If no process with that name responds, the record is from an earlier run of this node, and this node takes a higher incarnation. If one responds, this
-/// node gives up its name and leaves the cluster. Exception: if both advertise the same address and this node is named after it, this node takes another
-/// name and stays a member.
+/// Detects another live process with this node's name. When a record has this node's name and a higher incarnation, this node probes the
+/// record's address. If no process with that name responds, the record is from an earlier run of this node, and this node takes a higher
+/// incarnation. If such a process responds, this node gives up its name and leaves the cluster. Exception: if both advertise the same
+/// address and this node is named after it, this node takes another name and stays a member.
 /// <para>
-/// None of this happens to a member because of a newcomer: a node that has met no other member yet finds out first whether its name is free, and does not
-/// join while another node answers by it (<see cref="FindNamesake"/>).
+/// A joining node cannot take a member's name in this way. A node that has met no other member yet first checks whether its name is free,
+/// and does not join while another node responds under that name (<see cref="FindNamesake"/>).
 /// </para>
 /// </summary>
 internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming timing, SwimActions actions, bool isNamedByAddress)
@@ -20,8 +20,8 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
     public bool IsNameLost { get; private set; }
 
     /// <summary>
-    /// The live member at another address that has this node's name, if this node has met no member yet. Null for a node that is named after its address:
-    /// another one of that name has the same address.
+    /// Finds the live member at another address that has this node's name, if this node has met no member yet. Returns null if this node is
+    /// named after its address, because a node with the same name then has the same address.
     /// </summary>
     /// <param name="records">The members of the cluster that this node is about to join.</param>
     public MemberRecord? FindNamesake(IReadOnlyList<MemberRecord> records) =>
@@ -33,7 +33,10 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
                 && record.State is not (MemberState.Dead or MemberState.Left)
             );
 
-    /// <summary>A member probed <paramref name="target"/> at this node's address. A higher incarnation of this node's name there can only be from an earlier run.</summary>
+    /// <summary>
+    /// Handles a probe for <paramref name="target"/> that arrived at this node's address. If the target is this node's name with a higher
+    /// incarnation, that incarnation can only be an earlier run of this node.
+    /// </summary>
     public void Addressed(NodeIdentity target, SwimTime now)
     {
         if (target.Incarnation > now.Clock + SwimTiming.MaximumIncarnationLead)
@@ -57,7 +60,9 @@ internal sealed class NameConflictDetector(MemberTable memberTable, SwimTiming t
         }
     }
 
-    /// <summary>No message has arrived at the address that this node advertises. Checks whether another node responds there.</summary>
+    /// <summary>
+    /// Checks whether another node responds at the address that this node advertises. Called while no message has arrived there.
+    /// </summary>
     public void CheckOwnAddress(SwimTime now)
     {
         if (_asked is null)

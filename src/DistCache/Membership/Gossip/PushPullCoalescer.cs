@@ -3,12 +3,14 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Lets concurrent callers share one full exchange of member records (push/pull). Every request that finds a different slot map asks for one, and with many
-/// members each exchange is large.
+/// Lets concurrent callers share one full exchange of member records (push/pull). Every request that finds a different slot map asks for an
+/// exchange, and with many members each exchange is large.
 /// </summary>
 internal sealed class PushPullCoalescer(TimeProvider time, Func<PeerAddress, Task> exchange)
 {
-    /// <summary>For this long after an exchange, another one with the same address would bring nothing new. Callers return at once.</summary>
+    /// <summary>
+    /// For this long after an exchange, another exchange with the same address would bring nothing new, so callers return at once.
+    /// </summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
     private readonly Lock _lock = new();
@@ -19,13 +21,17 @@ internal sealed class PushPullCoalescer(TimeProvider time, Func<PeerAddress, Tas
     /// <summary>When the last exchange with an address ended. Entries older than <see cref="Pause"/> are removed.</summary>
     private readonly Dictionary<PeerAddress, long> _endedAt = [];
 
-    /// <summary>Exchanges all member records with the node at this address, or waits for the exchange that is running. Returns at once within <see cref="Pause"/> after the last one.</summary>
+    /// <summary>
+    /// Exchanges all member records with the node at this address, or waits for the exchange that is running. Returns at once within
+    /// <see cref="Pause"/> after the last exchange.
+    /// </summary>
     public async ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken)
     {
         TaskCompletionSource? mine = null;
         lock (_lock)
         {
-            // Each caller gets its own task. If several awaited the same one, all but the first would continue on another thread, which the simulation cannot replay.
+            // Each caller gets its own task. If several callers awaited the same task, all but the first would continue on another thread,
+            // which the simulation cannot replay.
             if (_running.TryGetValue(address, out var others))
             {
                 others.Add(mine = new TaskCompletionSource());
@@ -52,7 +58,7 @@ internal sealed class PushPullCoalescer(TimeProvider time, Func<PeerAddress, Tas
         }
         finally
         {
-            // Each caller continues in its own work item, so that one that blocks does not delay the others or this one.
+            // Each waiter continues in its own work item, so that a waiter that blocks delays no other caller.
             End(address).ForEach(waiter => ThreadPoolHop.Run(time, waiter.SetResult));
         }
     }

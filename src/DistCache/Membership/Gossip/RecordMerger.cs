@@ -2,7 +2,9 @@ using DistCache.Protocol;
 
 namespace DistCache.Membership;
 
-/// <summary>Merges the member records of a message. Limits their number, and ignores what a dead member reports about third ones.</summary>
+/// <summary>
+/// Merges the member records of a message. Limits their number, and ignores what a dead member reports about other members.
+/// </summary>
 internal sealed class RecordMerger(
     MemberTable memberTable,
     GossipMessageBuilder messageBuilder,
@@ -10,13 +12,17 @@ internal sealed class RecordMerger(
     SwimActions actions
 )
 {
-    /// <summary>The maximum number of records in a full exchange: twice what a node stores, because a newer release may store more.</summary>
+    /// <summary>
+    /// The maximum number of records in a full exchange: twice what a node stores, because a newer release may store more.
+    /// </summary>
     public const int MaximumExchangeRecords = 2 * SwimTiming.MaximumMembers;
 
     private NodeIdentity? _askedAs;
     private PeerAddress? _askedAgain;
 
-    /// <summary>A member knew only an earlier incarnation of this node and is being asked again. This happens at most once for each incarnation.</summary>
+    /// <summary>
+    /// A member knew only an earlier incarnation of this node and is being asked again. This happens at most once for each incarnation.
+    /// </summary>
     public bool IsAskingAgain => _askedAgain is not null;
 
     /// <summary>Merges the updates of a gossip message or a probe. Returns a fault if there are too many.</summary>
@@ -32,8 +38,8 @@ internal sealed class RecordMerger(
     }
 
     /// <summary>
-    /// Merges the records of a full exchange. If this node has no slot map yet, it also copies which members the other node's slot map includes, so that
-    /// both build the same one.
+    /// Merges the records of a full exchange. If this node has no slot map yet, it also adopts the set of members that the other node's
+    /// slot map includes, so that both nodes build the same slot map.
     /// </summary>
     public PeerFault? MergeExchange(IReadOnlyList<MemberRecord> members, NodeIdentity from, SwimTime now)
     {
@@ -52,10 +58,10 @@ internal sealed class RecordMerger(
         return null;
     }
 
-    /// <summary>Merges the records of a reply. The first one is the sender's own.</summary>
+    /// <summary>Merges the records of a reply. The first record is the sender's own.</summary>
     /// <param name="reply">The reply.</param>
     /// <param name="now">The current time.</param>
-    /// <param name="sent">The request; null if this node sent it as a helper.</param>
+    /// <param name="sent">The request; null if this node sent it as the helper of an indirect probe.</param>
     public void MergeReply(PeerReply reply, SwimTime now, SwimRequest? sent = null)
     {
         _askedAgain = sent is { Kind: SendKind.Exchange } && sent.To == _askedAgain ? null : _askedAgain;
@@ -93,19 +99,23 @@ internal sealed class RecordMerger(
             _ => [],
         };
 
-    /// <summary>True if the record reports this node as dead, although its sender merged this node's newer record before it replied.</summary>
+    /// <summary>
+    /// True if the record reports this node as dead, although its sender merged this node's newer record before it replied.
+    /// </summary>
     private static bool IsDeadBefore(MemberRecord record, MemberRecord told) =>
         record.State == MemberState.Dead && record.Identity.Name == told.Identity.Name && MemberTable.CompareIncarnations(record, told) < 0;
 
     /// <summary>
-    /// Always merges what a member reports about itself and about this node. Its records of other members count only if this node considers the sender alive:
-    /// a member that was partitioned declared the others dead, and its records are outdated until it has refuted its own death.
+    /// Always merges what a member reports about itself and about this node. Its records of other members count only if this node considers
+    /// the sender alive: a member that was partitioned declared the others dead, and its records are outdated until it has refuted its own
+    /// death.
     /// </summary>
     private void Apply(IReadOnlyList<MemberRecord> records, NodeIdentity from, SwimTime now)
     {
         if (from.Name == memberTable.Self.Name && records is [var twin, ..] && twin.Address == memberTable.Self.Record.Address)
         {
-            // A node does not send messages to itself, so another node has the same private address in a different network. The two cannot be members of one cluster.
+            // A node does not send messages to itself, so another node has the same private address in a different network. The two cannot
+            // be members of one cluster.
             memberTable.Reachability.Report(memberTable.Self, memberTable.Self);
             return;
         }
@@ -136,8 +146,9 @@ internal sealed class RecordMerger(
         record.Identity.Name == from.Name || record.Identity.Name == memberTable.Self.Name;
 
     /// <summary>
-    /// Copies the sender's debounce timers for members that both nodes consider alive, and for dead ones that still own slots there. If the sender knows an
-    /// earlier incarnation of this node, nothing is copied yet: this node asks again after the sender has merged the new one.
+    /// Adopts the sender's debounce timers for members that both nodes consider alive, and for dead members that still own slots in the
+    /// sender's slot map. If the sender knows an earlier incarnation of this node, nothing is adopted yet: this node asks again after the
+    /// sender has merged the new incarnation.
     /// </summary>
     private void AdoptSettled(IReadOnlyList<MemberRecord> records, NodeIdentity from, long now)
     {

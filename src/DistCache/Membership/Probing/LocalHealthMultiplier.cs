@@ -1,8 +1,8 @@
 namespace DistCache.Membership;
 
 /// <summary>
-/// The local health multiplier of Lifeguard ("LHA-Probe"). Score 0 means healthy. Each point adds one basic probe timeout and interval to those that this
-/// node uses, so that a node that is slow itself does not suspect others.
+/// The local health multiplier of Lifeguard ("LHA-Probe"). Score 0 means healthy. This node's probe timeout and probe interval are
+/// multiplied by the score plus one, so that a node that is slow itself does not suspect others.
 /// </summary>
 internal sealed class LocalHealthMultiplier
 {

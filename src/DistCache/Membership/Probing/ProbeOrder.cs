@@ -3,8 +3,8 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Round robin in a random order (SWIM, section 4.3): each member is probed once in every round, and nodes do not all probe the same member at once.
-/// A new member gets a random place in the current round.
+/// Round robin in a random order (SWIM, section 4.3): each member is probed once in every round, and nodes do not all probe the same member
+/// at once. A new member gets a random place in the current round.
 /// </summary>
 internal sealed class ProbeOrder(Random random)
 {

@@ -2,7 +2,10 @@ using DistCache.Protocol;
 
 namespace DistCache.Membership;
 
-/// <summary>A probe of one member: first a direct request, then indirect ones through helpers, which are other members. It fails when its interval is over.</summary>
+/// <summary>
+/// A probe of one member: first a direct request, then indirect requests through other members, called helpers. The probe fails when its
+/// interval is over.
+/// </summary>
 internal sealed class Probe(NodeIdentity target, PeerAddress address, long helpersAt, long endsAt)
 {
     public NodeIdentity Target { get; } = target;
@@ -33,8 +36,8 @@ internal sealed class Probe(NodeIdentity target, PeerAddress address, long helpe
 }
 
 /// <summary>
-/// The failure detector: probes members (SWIM, Das et al. 2002) with timeouts that depend on local health (Lifeguard). Runs at most one probe of each member
-/// at a time.
+/// The failure detector: probes members (SWIM, Das et al. 2002) with timeouts that depend on local health (Lifeguard). Runs at most one
+/// probe of each member at a time.
 /// </summary>
 internal sealed class Prober(
     MemberTable memberTable,
@@ -45,7 +48,9 @@ internal sealed class Prober(
     Random random
 )
 {
-    /// <summary>The maximum number of unclear members that are probed at once. After a partition heals, all members may be unclear.</summary>
+    /// <summary>
+    /// The maximum number of unclear members that are probed at once. After a partition heals, all members may be unclear.
+    /// </summary>
     private const int MaximumUnclearProbes = 32;
 
     private readonly ProbeOrder _order = new(random);
@@ -168,7 +173,7 @@ internal sealed class Prober(
             entry.RefusedAt = now;
             if (entry.IsClaimedDead)
             {
-                // Another node declared it dead and its address refuses this node: no helper is needed.
+                // Another node declared the member dead, and its address refuses this node's connection: no helper is needed.
                 return;
             }
         }
@@ -286,8 +291,9 @@ internal sealed class Prober(
         memberTable.Reachability.Missed(entry);
         if (!probe.IsRefused)
         {
-            // Helpers that replied "not reached" show that this node's own network works. Helpers that did not reply, or none to ask, suggest that it does not.
-            // The two are set off against each other: if two members died at once, each may be a helper for the other, which is no fault of this node.
+            // Helpers that replied "not reached" show that this node's own network works. Silent helpers, or having no helper to ask,
+            // suggest that it does not. Each reply cancels one silent helper: if two members died at once, each may be a helper for the
+            // other, which is no fault of this node.
             var silent = probe.Helpers.Count - probe.HelpersAnswered;
             health.Worsen(probe.Helpers.Count == 0 ? 1 : Math.Max(0, silent - probe.HelpersAnswered));
         }
@@ -319,7 +325,10 @@ internal sealed class Prober(
         }
     }
 
-    /// <summary>The member has recently replied on a data connection. This does not count if two members advertise its address, because the other one may have replied.</summary>
+    /// <summary>
+    /// True if the member has recently replied on a data connection. A reply does not count if two members advertise the same address,
+    /// because the other member may have sent it.
+    /// </summary>
     private bool IsFresh(MemberEntry entry, long now) =>
         entry.State == MemberState.Alive && entry.HeardAt > now - timing.ProbeInterval && memberTable.SharerOf(entry) is null;
 }

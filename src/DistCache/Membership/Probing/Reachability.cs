@@ -3,17 +3,17 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Tracks whether members respond at the addresses that they advertise. Without this, a member that sends messages but never responds at its address would be
-/// declared dead and refute that in an endless loop. After two failed probes of such a member, the others ignore its refutations: it is "held back" and owns
-/// no slots. The member notices that replies still report it as dead after it has refuted, and removes itself from its own slot map. Both sides wait for a
-/// response from that address.
+/// Tracks whether members respond at the addresses that they advertise. Without this, a member that sends messages but never responds at
+/// its address would be declared dead and refute that in an endless loop. After two failed probes of such a member, the others ignore its
+/// refutations: it is "held back" and owns no slots. The member notices that replies still report it as dead after it has refuted, and
+/// removes itself from its own slot map. Both sides wait for a response from that address.
 /// </summary>
 internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, SwimActions actions)
 {
     /// <summary>The number of failed probes after which a member that has never responded is held back.</summary>
     private const int Misses = 2;
 
-    /// <summary>The number of times that this node refutes before a message must have arrived at its advertised address.</summary>
+    /// <summary>How often this node refutes an accusation without receiving any message at its advertised address.</summary>
     private const int Refutations = 3;
 
     private int _accusations;
@@ -21,10 +21,10 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
     /// <summary>A message has arrived at the address that this node advertises.</summary>
     public bool WasSelfReached { get; private set; }
 
-    /// <summary>The member responded at its address, to this node or to another.</summary>
+    /// <summary>Records that the member responded at its address, to this node or to another.</summary>
     public static void Answered(MemberEntry entry) => (entry.HasAnswered, entry.Misses, entry.HeldBackAt) = (true, 0, long.MinValue);
 
-    /// <summary>A probe of the member failed.</summary>
+    /// <summary>Records a failed probe of the member.</summary>
     public void Missed(MemberEntry entry)
     {
         entry.Misses += entry.HasAnswered ? 0 : 1;
@@ -34,7 +34,7 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
         }
     }
 
-    /// <summary>The member sent a message, so its process is running and the record is not from an earlier run.</summary>
+    /// <summary>Records that the member sent a message, so its process is running and its record is not from an earlier run.</summary>
     public void Speaks(MemberEntry entry, long now)
     {
         if (entry.State == MemberState.Dead && !entry.HasAnswered)
@@ -48,7 +48,7 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
         }
     }
 
-    /// <summary>True if the member's claim to be alive must be ignored until it has responded at its advertised address.</summary>
+    /// <summary>True if the member's refutation must be ignored until the member has responded at its advertised address.</summary>
     public static bool HoldsBack(MemberEntry entry, MemberRecord record, long now)
     {
         // A member that has left is not probed, so it could never show that it is back.
@@ -61,10 +61,12 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
         return isHeldBack;
     }
 
-    /// <summary>Probes a member that this node considers dead and that seems to be alive. Addresses that have never responded are probed less often.</summary>
+    /// <summary>
+    /// Probes a member that this node considers dead and that seems to be alive. Addresses that have never responded are probed less often.
+    /// </summary>
     public void Verify(MemberEntry entry, long now)
     {
-        // An address that has responded counts no misses.
+        // Misses stays 0 for an address that has ever responded.
         if (entry.Misses < Misses)
         {
             memberTable.MembersToProbe.Add(entry.Name);
@@ -76,7 +78,7 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
         }
     }
 
-    /// <summary>A message arrived at the address that this node advertises.</summary>
+    /// <summary>Records that a message arrived at the address that this node advertises.</summary>
     public void SelfReached(long now)
     {
         if (memberTable.Self.IsHeldBack)
@@ -89,7 +91,10 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
         (_accusations, WasSelfReached) = (0, true);
     }
 
-    /// <summary>Counts a record that reports this node as suspect or dead. False if there were too many: this node is then held back, and logs that.</summary>
+    /// <summary>
+    /// Counts a record that reports this node as suspect or dead. Returns false after too many such records: this node is then held back,
+    /// and logs the problem.
+    /// </summary>
     public bool MayRefute(long now)
     {
         if (++_accusations <= Refutations)
@@ -103,7 +108,10 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
         return false;
     }
 
-    /// <summary>A member got this node's refutation and still reports it as dead. This is logged only if it happens repeatedly, not after a short network failure.</summary>
+    /// <summary>
+    /// Called when a member got this node's refutation and still reports this node as dead. The problem is logged only if it repeats, not
+    /// after a short network failure.
+    /// </summary>
     public void NotBelieved(long now)
     {
         HoldSelfBack(now);
@@ -113,8 +121,8 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
     }
 
     /// <summary>
-    /// Removes this node from its own slot map while the others cannot reach it. Otherwise it would answer reads from its own entries, while the others write to
-    /// different owners.
+    /// Removes this node from its own slot map while the others cannot reach it. Otherwise it would answer reads from its own entries,
+    /// while the others write to different owners.
     /// </summary>
     public void HoldSelfBack(long now)
     {
@@ -135,5 +143,7 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
     }
 }
 
-/// <summary>A member does not respond at the address that it advertises, or advertises the address of another member (<paramref name="Sharer"/>).</summary>
+/// <summary>
+/// A member does not respond at the address that it advertises, or advertises the address of another member (<paramref name="Sharer"/>).
+/// </summary>
 internal readonly record struct AddressProblem(NodeName Member, PeerAddress Address, NodeName? Sharer);

@@ -15,7 +15,7 @@ internal sealed class Suspicion(NodeName accuser, long startedAt)
     /// <summary>The first member that reported the suspect as unresponsive.</summary>
     public NodeName Accuser { get; } = accuser;
 
-    /// <summary>Adds an accuser. False if it was counted before, or if there are enough.</summary>
+    /// <summary>Adds an accuser. Returns false if the accuser was counted before, or if there are enough accusers.</summary>
     public bool Confirm(NodeName other) => _accusers.Count <= SwimTiming.SuspicionConfirmations && _accusers.Add(other);
 
     /// <summary>Extends the suspicion by the time for which this node was paused, because no refutation could arrive then.</summary>
@@ -24,7 +24,7 @@ internal sealed class Suspicion(NodeName accuser, long startedAt)
     /// <summary>When the member is declared dead.</summary>
     /// <param name="minimum">The duration with the maximum number of accusers, in milliseconds.</param>
     /// <param name="maximum">The duration with one accuser, in milliseconds.</param>
-    /// <param name="witnesses">The number of further members that could accuse it.</param>
+    /// <param name="witnesses">The number of further members that could accuse the suspect.</param>
     public long Deadline(long minimum, long maximum, int witnesses)
     {
         var needed = Math.Min(SwimTiming.SuspicionConfirmations, witnesses);

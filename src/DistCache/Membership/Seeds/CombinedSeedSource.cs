@@ -10,12 +10,12 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
     /// <summary>The prefix of a seed entry that names a file with addresses.</summary>
     public const string FilePrefix = "file:";
 
-    /// <summary>The prefix of a seed entry that names a central list.</summary>
+    /// <summary>The prefix of a seed entry that names a web page with addresses.</summary>
     public const string HttpPrefix = "https://";
 
     /// <summary>
-    /// Creates the sources for the entries of <see cref="ClusterOptions.Seeds"/>: <c>address:port</c> is a fixed address, <c>name:port</c> a DNS name,
-    /// <c>file:path</c> a file and <c>https://…</c> a page with addresses. Each may have a range of ports, <c>first-last</c>.
+    /// Creates the sources for the entries of <see cref="ClusterOptions.Seeds"/>: <c>address:port</c> is a fixed address, <c>name:port</c>
+    /// a DNS name, <c>file:path</c> a file and <c>https://…</c> a page with addresses. Each may have a range of ports, <c>first-last</c>.
     /// </summary>
     /// <exception cref="FormatException">An entry is none of these.</exception>
     public static ISeedSource Parse(IEnumerable<string> entries, ILogger logger) =>
@@ -23,11 +23,11 @@ internal sealed class CombinedSeedSource(IReadOnlyList<ISeedSource> sources) : I
 
     public bool HasChanged => sources.Any(source => source.HasChanged);
 
-    /// <summary>Whether the entry is no address, but says where addresses are.</summary>
+    /// <summary>True if the entry names a file or a web page with addresses, instead of being an address.</summary>
     public static bool IsList(string entry) =>
         entry.StartsWith(FilePrefix, StringComparison.Ordinal) || entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>The entry as messages show it: the address of a page without its password, and without its query, which may be a token.</summary>
+    /// <summary>The entry for logs and error messages: a URL loses its password, and its query, which may contain a token.</summary>
     public static string WithoutSecrets(string entry) =>
         entry.StartsWith(HttpPrefix, StringComparison.OrdinalIgnoreCase)
             ? HttpPrefix + entry[HttpPrefix.Length..].Split('?')[0].Split('@')[^1]

@@ -13,7 +13,7 @@ internal interface ISeedSource
 }
 
 /// <summary>The current addresses of a source.</summary>
-/// <param name="Ranges">The seeds. Nodes may listen on any of a range's ports, and need not on all.</param>
+/// <param name="Ranges">The seeds. Nodes may listen on any port of a range, and some ports may be unused.</param>
 /// <param name="IsComplete">False if a name did not resolve or a file could not be read, so that seeds may be missing.</param>
 internal readonly record struct SeedList(IReadOnlyList<PeerAddressRange> Ranges, bool IsComplete)
 {

@@ -8,13 +8,13 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Seeds that change, and are therefore read again at each attempt to find them. Logs when the source starts to fail and when it works again, instead of at
-/// each attempt.
+/// A source whose seeds can change, and are therefore read again at each attempt to find the cluster. Logs once when the source starts to
+/// fail and once when it works again.
 /// </summary>
 /// <param name="name">The source as the log shows it.</param>
-/// <param name="read">Reads the seeds, and says why some are missing. Throws if the source is of no use.</param>
+/// <param name="read">Reads the seeds, and returns the reason if some are missing. Throws if the source cannot be used at all.</param>
 /// <param name="logger">The node's logger.</param>
-/// <param name="keepsLast">While the source fails, its last seeds count.</param>
+/// <param name="keepsLast">While the source fails, the seeds of its last successful read are used.</param>
 /// <param name="hasChanged">See <see cref="ISeedSource.HasChanged"/>.</param>
 internal sealed class PolledSeedSource(
     string name,
@@ -24,10 +24,10 @@ internal sealed class PolledSeedSource(
     Func<bool>? hasChanged = null
 ) : ISeedSource
 {
-    /// <summary>A node that is alone dials all addresses of a page at once. A cluster has at most 256 members.</summary>
+    /// <summary>Limited because a node that is alone dials all addresses of a page at once. A cluster has at most 256 members.</summary>
     private const int MaximumPageAddresses = 1_024;
 
-    /// <summary>Limits how long a slow source can delay the addresses of the others.</summary>
+    /// <summary>Limits how long a slow source can delay the addresses of the other sources.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
 
     private static readonly Lazy<HttpClient> SharedClient = new(static () =>
@@ -39,7 +39,7 @@ internal sealed class PolledSeedSource(
 
     public bool HasChanged => hasChanged?.Invoke() ?? false;
 
-    /// <summary>A DNS name of any number of nodes, such as a headless service of Kubernetes.</summary>
+    /// <summary>A DNS name that resolves to any number of nodes, such as a headless service of Kubernetes.</summary>
     public static PolledSeedSource OfName(
         PeerAddressRange name,
         Func<string, CancellationToken, Task<IPAddress[]>> resolve,
@@ -55,7 +55,10 @@ internal sealed class PolledSeedSource(
             logger
         );
 
-    /// <summary>A file with an address on each line. Each tick checks its time and length, because file notifications are unreliable for mounted files.</summary>
+    /// <summary>
+    /// A file with an address on each line. Each tick checks the file's modification time and length, because file notifications are
+    /// unreliable for mounted files.
+    /// </summary>
     public static PolledSeedSource OfFile(string path, ILogger logger)
     {
         FileMark? seen = null;
@@ -63,7 +66,7 @@ internal sealed class PolledSeedSource(
 
         async Task<(ISeedSource, string?)> ReadAsync(CancellationToken token)
         {
-            // Before reading, so that a write during the read is detected as a change.
+            // Take the time and length before reading, so that a modification during the read is detected later.
             seen = Look(path);
             if (seen.Length > SeedLines.MaximumBytes)
             {
@@ -75,7 +78,7 @@ internal sealed class PolledSeedSource(
         }
     }
 
-    /// <summary>A central list with an address on each line.</summary>
+    /// <summary>A web page with an address on each line.</summary>
     public static PolledSeedSource OfPage(Uri address, ILogger logger, HttpClient? client = null) =>
         new(
             CombinedSeedSource.WithoutSecrets(address.OriginalString),
@@ -91,7 +94,7 @@ internal sealed class PolledSeedSource(
             keepsLast: true
         );
 
-    /// <summary>A function of the application.</summary>
+    /// <summary>The function that the application gave to <c>ClusterOptions.FindSeeds</c>.</summary>
     public static PolledSeedSource OfFunction(Func<CancellationToken, ValueTask<IEnumerable<string>>> find, ILogger logger) =>
         new(
             "Cluster.FindSeeds",
@@ -131,7 +134,7 @@ internal sealed class PolledSeedSource(
         timeout.CancelAfter(Timeout);
         try
         {
-            // On Linux a DNS lookup that has begun ignores its cancellation. It ends later, and its exception then counts as observed.
+            // On Linux a running DNS lookup ignores cancellation, and may fail after the timeout. The continuation observes that exception.
             var reading = read(timeout.Token);
             _ = reading.ContinueWith(
                 static ended => ended.Exception,
@@ -147,7 +150,7 @@ internal sealed class PolledSeedSource(
         {
             cancellationToken.ThrowIfCancellationRequested();
 
-            // Why a certificate is not trusted stands only in the inner exception.
+            // Only the inner exception says why a certificate is not trusted.
             var cause = exception.InnerException as AuthenticationException ?? exception;
             return (
                 keepsLast ? _last : StaticSeedSource.None,
@@ -156,7 +159,9 @@ internal sealed class PolledSeedSource(
         }
     }
 
-    /// <summary>Follows symbolic links: Kubernetes updates a ConfigMap by replacing a link.</summary>
+    /// <summary>
+    /// Gets the file's modification time and length. Follows symbolic links, because Kubernetes updates a ConfigMap by replacing a link.
+    /// </summary>
     private static FileMark Look(string path)
     {
         try

@@ -9,15 +9,17 @@ namespace DistCache.Membership;
 internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
 {
     /// <summary>
-    /// Every third attempt includes addresses that led to this node itself. They may lead to another node later: behind a load balancer, or when the
-    /// address was reassigned.
+    /// Every third attempt includes addresses that led to this node itself. They may lead to another node later: behind a load balancer, or
+    /// when the address was reassigned.
     /// </summary>
     private const int RecheckOwnEvery = 3;
 
     /// <summary>The last fault of each address that did not lead to another member.</summary>
     private readonly ConcurrentDictionary<PeerAddress, PeerFault> _faults = new();
 
-    /// <summary>The seeds that were logged as failing: a whole range that does not respond, or the one address that rejects this node.</summary>
+    /// <summary>
+    /// The seeds that were logged as failing: a whole range that does not respond, or a single address that rejects this node.
+    /// </summary>
     private readonly ConcurrentDictionary<PeerAddressRange, bool> _reported = new();
 
     private volatile IReadOnlyList<PeerAddressRange> _ranges = [];
@@ -27,7 +29,10 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
     /// <summary>True if the seeds may have changed since the last attempt.</summary>
     public bool HasChanged => seeds.HasChanged;
 
-    /// <summary>The seeds' addresses, usually without those that led to this node itself (<see cref="RecheckOwnEvery"/>), and whether these are all.</summary>
+    /// <summary>
+    /// Returns the seeds' addresses, and whether the list is complete. Addresses that led to this node itself are usually left out
+    /// (<see cref="RecheckOwnEvery"/>).
+    /// </summary>
     public async ValueTask<(IReadOnlyList<PeerAddress> Addresses, bool IsComplete)> ResolveAsync(CancellationToken cancellationToken)
     {
         var list = await seeds.ResolveAsync(cancellationToken).ConfigureAwait(false);
@@ -73,10 +78,13 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
         return fault.Kind is FaultKind.NotListening or FaultKind.Refused or FaultKind.Self;
     }
 
-    /// <summary>A node responds at a seed's address and rejects this one.</summary>
+    /// <summary>True if a node at a seed's address responds and rejects this node.</summary>
     public bool IsRejected => _faults.Values.Any(static fault => fault.Kind == FaultKind.Refused);
 
-    /// <summary>Why the seeds led to no other node; null if they lead only to this one. Free ports of a range that includes this node are no problem.</summary>
+    /// <summary>
+    /// Why the seeds led to no other node; null if they lead only to this node. Unused ports in a range that includes this node do not
+    /// count as a problem.
+    /// </summary>
     public string? FindProblem(PeerAddress self)
     {
         if (!_isComplete || _ranges.Count == 0)

@@ -8,7 +8,7 @@ internal static class SeedLines
     /// <summary>Longer text is not a list of seeds.</summary>
     public const int MaximumBytes = 1 << 20;
 
-    /// <summary>A line that is no address takes no other line away.</summary>
+    /// <summary>Parses the lines. An invalid line is skipped and reported as the problem; the other lines are still used.</summary>
     public static (List<PeerAddressRange> Addresses, string? Problem) Parse(string[] lines, int maximumAddresses = int.MaxValue)
     {
         List<PeerAddressRange> addresses = [];
@@ -28,7 +28,8 @@ internal static class SeedLines
                 if (count > maximumAddresses)
                 {
                     problem =
-                        $"The list has more than {maximumAddresses} addresses. Those from line {i + 1} on are not used; a few seeds are enough.";
+                        $"The list has more than {maximumAddresses} addresses. "
+                        + $"Those from line {i + 1} on are not used; a few seeds are enough.";
                     break;
                 }
 
@@ -44,7 +45,7 @@ internal static class SeedLines
         return (addresses, problem);
     }
 
-    /// <summary>A list that comes from elsewhere may be anything.</summary>
+    /// <summary>Shortens a line for the log and replaces control characters, because an external list may contain anything.</summary>
     private static string LogText(string line)
     {
         const int Shown = 100;

@@ -5,7 +5,9 @@ namespace DistCache.Membership;
 /// <summary>Chooses the addresses to dial. Leaves out this node's own address and those of live members.</summary>
 internal sealed class SeedSelector(MemberTable memberTable, Random random)
 {
-    /// <summary>The maximum number of seeds that a node dials at once after it has found other members. A DNS name may resolve to hundreds.</summary>
+    /// <summary>
+    /// The maximum number of seeds that a node dials at once after it has found other members. A DNS name may resolve to hundreds.
+    /// </summary>
     private const int MaximumDials = 16;
 
     /// <summary>An alias of a live member is dialled with a probability of one in ten, in case it now leads to another node.</summary>
@@ -13,11 +15,14 @@ internal sealed class SeedSelector(MemberTable memberTable, Random random)
 
     private const int MaximumAliases = 1_024;
 
-    /// <summary>Members by an address at which they responded but which they do not advertise, for example an IP address instead of a name.</summary>
+    /// <summary>
+    /// Members by an address at which they responded but which they do not advertise, for example an IP address instead of a name.
+    /// </summary>
     private readonly Dictionary<PeerAddress, NodeName> _aliases = [];
 
     /// <summary>
-    /// The seeds to dial, and one dead member. After a partition all seeds may be on one side; the other side's nodes are then found only as dead members.
+    /// The seeds to dial, and one dead member. After a partition all seeds may be on one side; the other side's nodes are then found only
+    /// as dead members.
     /// </summary>
     public IReadOnlyCollection<PeerAddress> Choose(IEnumerable<PeerAddress> seeds)
     {

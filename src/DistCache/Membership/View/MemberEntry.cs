@@ -8,7 +8,7 @@ internal sealed class MemberEntry(MemberRecord record, long since)
     /// <summary>The current record. <see cref="MemberTable.Tell"/> adds the accuser and the debounce times for messages.</summary>
     public MemberRecord Record { get; set; } = record;
 
-    /// <summary>The update that is still to be gossiped. A newer one replaces it.</summary>
+    /// <summary>The update that is still to be gossiped. A newer update replaces it.</summary>
     public Broadcast? Broadcast { get; set; }
 
     /// <summary>When the member entered its current state.</summary>
@@ -17,19 +17,21 @@ internal sealed class MemberEntry(MemberRecord record, long since)
     /// <summary>Set while the member is Suspect, and while a Leaving member does not respond.</summary>
     public Suspicion? Suspicion { get; set; }
 
-    /// <summary>Another member declared this one dead, and this node has not verified that yet.</summary>
+    /// <summary>Another member declared this member dead, and this node has not verified that yet.</summary>
     public bool IsClaimedDead { get; set; }
 
     /// <summary>The slot map includes this member, unless it is in quarantine.</summary>
     public bool IsSettled { get; set; }
 
-    /// <summary>When the member came or went, while the slot map does not reflect that yet.</summary>
+    /// <summary>When the member joined or died; null once the slot map reflects that.</summary>
     public long? UnsettledSince { get; set; }
 
-    /// <summary>Until then the member owns no slots.</summary>
+    /// <summary>The member owns no slots until this time.</summary>
     public long QuarantinedUntil { get; set; } = long.MinValue;
 
-    /// <summary>The member was wrongly declared dead. Until this time a suspicion of it lasts at least <see cref="SwimTiming.Patience"/>.</summary>
+    /// <summary>
+    /// The member was wrongly declared dead. Until this time a suspicion of it lasts at least <see cref="SwimTiming.Patience"/>.
+    /// </summary>
     public long PatientUntil { get; set; } = long.MinValue;
 
     /// <summary>When the member lost its slots because it was declared dead, within <see cref="SwimTiming.RemovalMemory"/>.</summary>
@@ -48,8 +50,9 @@ internal sealed class MemberEntry(MemberRecord record, long since)
     public int Misses { get; set; }
 
     /// <summary>
-    /// When this node last ignored the member's claim to be alive, because its advertised address has never responded; otherwise <see cref="long.MinValue"/>.
-    /// For this node's own entry: when others ignored its claim. See <see cref="Reachability"/>.
+    /// When this node last ignored the member's refutation, because its advertised address has never responded; otherwise
+    /// <see cref="long.MinValue"/>. In this node's own entry: when other members ignored this node's refutation. See
+    /// <see cref="Reachability"/>.
     /// </summary>
     public long HeldBackAt { get; set; } = long.MinValue;
 

@@ -3,8 +3,8 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// The members that this node knows, including itself, and the rules for merging records: the higher incarnation wins, then the higher refutation, then
-/// the later state. Each change is gossiped.
+/// The members that this node knows, including itself, and the rules for merging records: the higher incarnation wins, then the higher
+/// refutation, then the later state. Each update is gossiped.
 /// </summary>
 internal sealed class MemberTable
 {
@@ -14,7 +14,7 @@ internal sealed class MemberTable
     private readonly Random _random;
     private readonly Dictionary<NodeName, MemberEntry> _entries = [];
 
-    /// <summary>Cached, because it is read far more often than it changes.</summary>
+    /// <summary>The number of other members in the state Alive. Cached, because it is read far more often than it changes.</summary>
     private int _aliveOthers;
 
     public MemberTable(MemberRecord self, SwimTiming timing, LocalHealthMultiplier health, SwimActions actions, Random random, long now)
@@ -47,7 +47,9 @@ internal sealed class MemberTable
     /// <summary>Members whose state is unclear, for example because another node declared them dead. They are probed soon.</summary>
     public HashSet<NodeName> MembersToProbe { get; } = [];
 
-    /// <summary>A record with this node's name and a higher incarnation. <see cref="NameConflictDetector"/> checks whether its process is alive.</summary>
+    /// <summary>
+    /// A record with this node's name and a higher incarnation. <see cref="NameConflictDetector"/> checks whether its process is alive.
+    /// </summary>
     public MemberRecord? Namesake { get; private set; }
 
     public MemberEntry? Find(NodeName name) => _entries.GetValueOrDefault(name);
@@ -118,7 +120,8 @@ internal sealed class MemberTable
             Mark(entry, MemberState.Suspect, $"it did not respond to {accuser}", now);
         }
 
-        // About three members probe the suspect at once, whatever the size of the cluster, so that the suspicion is confirmed or refuted sooner.
+        // About three members probe the suspect at once, whatever the size of the cluster, so that the suspicion is confirmed or refuted
+        // sooner.
         if (accuser != Self.Name && _random.Next(LiveCount) < SwimTiming.IndirectProbes)
         {
             MembersToProbe.Add(entry.Name);
@@ -129,8 +132,8 @@ internal sealed class MemberTable
         Become(entry, entry.Record with { State = state }, why, now);
 
     /// <summary>
-    /// Takes an incarnation above <paramref name="incarnation"/>, because that one was an earlier run of this node or lost a name conflict, or because this node has
-    /// cleared its data.
+    /// Takes an incarnation above <paramref name="incarnation"/>, because that incarnation was an earlier run of this node or lost a name
+    /// conflict, or because this node has cleared its data.
     /// </summary>
     public void RefuteWithHigherIncarnation(long incarnation, long now, string? why = null)
     {
@@ -149,8 +152,8 @@ internal sealed class MemberTable
     }
 
     /// <summary>
-    /// Takes the present time as incarnation, because the wall clock was ahead at the start and has been set right. Forgets all other members: they
-    /// may have been met with incarnations of the same kind, and would stay dead for as long as these are remembered.
+    /// Takes the current time as the incarnation, because the wall clock was ahead at the start and has been corrected. Forgets all other
+    /// members: their known incarnations may be in the future too, and would keep them dead for as long as their records are retained.
     /// </summary>
     public void StartOver(SwimTime now)
     {
@@ -176,7 +179,10 @@ internal sealed class MemberTable
         Spread(Self);
     }
 
-    /// <summary>Another node responds at this node's advertised address, and both are named after it. This node takes another name and owns no slots.</summary>
+    /// <summary>
+    /// Called when another node responds at this node's advertised address, and both nodes are named after that address. This node takes
+    /// another name and owns no slots.
+    /// </summary>
     public void YieldName(NodeName name, long now)
     {
         Namesake = null;
@@ -241,7 +247,8 @@ internal sealed class MemberTable
 
     private void AddMember(MemberRecord record, NodeName source, SwimTime now)
     {
-        // Ignore that an unknown member without slots has died or left. Nodes remove such records at different times, and would hand them back to each other indefinitely.
+        // Ignore that an unknown member without slots has died or left. Nodes remove such records at different times, and would hand them
+        // back to each other indefinitely.
         if (record.State is MemberState.Dead or MemberState.Left && !record.IsDeadInPlace)
         {
             return;
@@ -301,7 +308,8 @@ internal sealed class MemberTable
                 Become(entry, record, "it advertises two addresses and the higher one counts", now);
                 break;
             case MemberState.Alive when entry.State == MemberState.Dead:
-                // Another node still considers it alive. The probe carries the record that it is dead, so that it can refute.
+                // Another node still considers the member alive. The probe tells the member that it was declared dead, so that it can
+                // refute.
                 Reachability.Verify(entry, now);
                 break;
             case MemberState.Suspect when entry.State is MemberState.Alive or MemberState.Suspect:
@@ -314,7 +322,7 @@ internal sealed class MemberTable
                 Mark(entry, MemberState.Dead, $"{source} declared it dead, and it did not respond to others either", now);
                 break;
             case MemberState.Dead when entry.IsLive:
-                // This node has no sign of a failure yet, so it probes the member before it accepts the claim.
+                // This node has no sign of a failure yet, so it probes the member before it accepts the report.
                 entry.IsClaimedDead = true;
                 MembersToProbe.Add(entry.Name);
                 break;
@@ -347,7 +355,8 @@ internal sealed class MemberTable
             return;
         }
 
-        // A dead node with this name was an earlier run of this node. Otherwise it may be another live process, even at the same address: check that before deciding.
+        // A dead node with this name was an earlier run of this node. Otherwise it may be another live process, even at the same address:
+        // check that before deciding.
         if (record.State is MemberState.Dead or MemberState.Left)
         {
             RefuteWithHigherIncarnation(record.Identity.Incarnation, now.Elapsed);

@@ -3,8 +3,9 @@ using DistCache.Protocol;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Decides which members the slot map includes ("settled" members). A member is added or removed one settle window after it came or went, so that ten pods
-/// that start together move data once. Each further change restarts the window, for at most <see cref="SwimTiming.MaximumSettleWindows"/> windows.
+/// Decides which members the slot map includes ("settled" members). A member is added or removed one settle window after it joined or died,
+/// so that ten pods that start together move data once. Each further membership change restarts the window, for at most
+/// <see cref="SwimTiming.MaximumSettleWindows"/> windows.
 /// </summary>
 internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entries, SwimTiming timing)
 {
@@ -14,7 +15,9 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
     /// <summary>The longest time for which a member waits until it is settled. A longer time in a record means a quarantine.</summary>
     public long LongestWait => timing.SettleWindow * SwimTiming.MaximumSettleWindows;
 
-    /// <summary>The member came, left, died or came back. Not called for a suspicion, which does not change the slot map.</summary>
+    /// <summary>
+    /// Records that the member joined, left, died or returned. Not called for a suspicion, which does not change the slot map.
+    /// </summary>
     public void Note(MemberEntry entry, long now)
     {
         if (entry.State is MemberState.Leaving or MemberState.Left)
@@ -47,15 +50,15 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
     }
 
     /// <summary>
-    /// Copies the debounce timers of the node through which this node joined, so that both build the same slot map. Members of one burst are settled together:
-    /// one window after the last change, or when their maximum wait is over.
+    /// Adopts the debounce timers of the node through which this node joined, so that both build the same slot map. Members of one burst
+    /// are settled together: one window after the last membership change, or when their maximum wait is over.
     /// </summary>
-    /// <param name="self">This node. It has just come if the other node does not know it.</param>
+    /// <param name="self">This node. If the other node does not know it, it counts as having joined just now.</param>
     /// <param name="told">Members, with the records that the other node sent.</param>
     /// <param name="now">Elapsed milliseconds.</param>
     public void Adopt(MemberEntry self, IReadOnlyCollection<(MemberEntry Entry, MemberRecord Record)> told, long now)
     {
-        // The first call discards the time of earlier changes: this node did not see when those members came.
+        // The first call discards the time of earlier membership changes, because this node did not see when those members joined.
         _lastChange = _hasAdopted ? _lastChange : long.MinValue;
         _hasAdopted = true;
         var longest = told.Select(static member => member.Record.UnsettledMilliseconds)
@@ -82,10 +85,13 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
     }
 
     /// <summary>
-    /// Takes over a quarantine that ends later than the known one, because others may have seen deaths that this node missed. Differences below a second are
-    /// ignored: they come from the time that a message takes. True if the quarantine changed.
+    /// Takes over a quarantine that ends later than the known one, because others may have seen deaths that this node missed. Differences
+    /// below a second are ignored: they come from the time that a message takes. True if the quarantine changed.
     /// </summary>
-    /// <remarks>Records carry the remaining time instead of a flag that the member clears itself: a refutation that crosses the flag on its way would clear it too early.</remarks>
+    /// <remarks>
+    /// Records carry the remaining time instead of a flag that the member clears itself: a refutation that crosses the flag on its way
+    /// would clear it too early.
+    /// </remarks>
     public bool MergeQuarantine(MemberEntry entry, int unsettledMilliseconds, long now)
     {
         const long Slack = 1_000;
@@ -99,7 +105,9 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
         return true;
     }
 
-    /// <summary>Adds the member's debounce timers to a record: how much longer it waits until it is settled, and how long it has waited.</summary>
+    /// <summary>
+    /// Adds the member's debounce timers to a record: how much longer it waits until it is settled, and how long it has waited.
+    /// </summary>
     public MemberRecord Tell(MemberRecord record, MemberEntry entry, long now)
     {
         var remaining = Remaining(entry, now);
@@ -114,11 +122,13 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
         return entry.QuarantinedUntil > now ? Math.Min(due, entry.QuarantinedUntil) : due;
     }
 
-    /// <summary>Adds the members whose window is over to the slot map, or removes them, and ends quarantines. True if anything changed.</summary>
+    /// <summary>
+    /// Adds the members whose window is over to the slot map, or removes them, and ends quarantines. True if anything changed.
+    /// </summary>
     public bool Settle(long now)
     {
-        // A removal counts towards a quarantine only if this node sees most of the members: a partitioned node declares all others dead, and must not
-        // quarantine them when it is back.
+        // A removal counts towards a quarantine only if this node sees most of the members: a partitioned node declares all others dead,
+        // and must not quarantine them when it is back.
         var live = entries.Count(static entry => entry.IsLive);
         var recently = now - (2 * timing.SuspicionMaximum(live));
         var isMajority = live > entries.Count(entry => entry.State == MemberState.Dead && entry.Since > recently);
@@ -143,7 +153,8 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
             }
         }
 
-        // While no settled member was alive, the slot map included all live members, suspects too. Settle the suspects now, or they would drop out of it.
+        // While no settled member was alive, the slot map included all live members, suspects too. Settle the suspects now, or they would
+        // drop out of the slot map.
         if (countedAll && Settled(now).Exists(static entry => entry.IsLive))
         {
             due.FindAll(static entry => entry.State == MemberState.Suspect).ForEach(Count);
@@ -153,8 +164,9 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
     }
 
     /// <summary>
-    /// The members that the slot map includes. Quarantines are ignored if they concern half of the live members or more, because the others could not carry the
-    /// load. If no settled member is alive, for example when all nodes start together, the slot map includes all live members instead.
+    /// The members that the slot map includes. Quarantines are ignored if they concern half of the live members or more, because the others
+    /// could not carry the load. If no settled member is alive, for example when all nodes start together, the slot map includes all live
+    /// members instead.
     /// </summary>
     public HashSet<NodeName> SettledNames(long now)
     {
@@ -200,8 +212,8 @@ internal sealed class MembershipDebouncer(IReadOnlyCollection<MemberEntry> entri
     private static HashSet<NodeName> Names(IEnumerable<MemberEntry> entries) => [.. entries.Select(entry => entry.Name)];
 
     /// <remarks>
-    /// Each node runs its own window. If one node has just settled a new member and another one sees a further change before it does, their slot maps differ for up
-    /// to a window. During that time a write may find no owner that agrees.
+    /// Each node runs its own window. If node A has just settled a new member, and node B sees a further membership change before it does
+    /// the same, their slot maps differ for up to one window. During that time a write may find no owner with the same slot map.
     /// </remarks>
     private long Due(MemberEntry entry) =>
         Math.Min(Math.Max(entry.UnsettledSince!.Value, _lastChange) + timing.SettleWindow, entry.UnsettledSince.Value + LongestWait);

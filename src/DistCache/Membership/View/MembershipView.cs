@@ -6,7 +6,9 @@ namespace DistCache.Membership;
 /// <summary>One member in a view.</summary>
 /// <param name="Record">The member's current record.</param>
 /// <param name="IsSettled">The slot map includes the member. Members are added and removed after the settle window.</param>
-/// <param name="IsHeldBack">The member does not respond at the address that it advertises. For this node: the others cannot reach it there.</param>
+/// <param name="IsHeldBack">
+/// The member does not respond at the address that it advertises. For this node: the others cannot reach it there.
+/// </param>
 internal sealed record Member(MemberRecord Record, bool IsSettled, bool IsHeldBack = false)
 {
     public NodeName Name => Record.Identity.Name;
@@ -18,7 +20,9 @@ internal sealed record Member(MemberRecord Record, bool IsSettled, bool IsHeldBa
 
 /// <summary>An immutable snapshot of the membership.</summary>
 /// <param name="Self">This node.</param>
-/// <param name="Members">All members ordered by name, including this node. Members that died or left stay in it for a retention time.</param>
+/// <param name="Members">
+/// All members ordered by name, including this node. Members that died or left stay in it for a retention time.
+/// </param>
 internal sealed record MembershipView(Member Self, ImmutableArray<Member> Members)
 {
     public Member? Find(NodeName name)

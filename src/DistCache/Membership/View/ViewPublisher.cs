@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Membership;
 
 /// <summary>
-/// Raises views one after another, in the order in which they were built. If a thread enqueues a view while another thread raises one, it returns at once,
-/// and the other thread raises the new view as well.
+/// Raises views one after another, in the order in which they were built. If a thread calls <c>Raise</c> while another thread is raising a
+/// view, the call returns at once, and the other thread raises the new view as well.
 /// </summary>
 internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
 {
@@ -20,7 +20,9 @@ internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
     /// <summary>The latest view. It may not have been raised yet.</summary>
     public MembershipView Current => _current;
 
-    /// <summary>Must be called by one thread at a time, in the order of the views. A view that equals the previous one is dropped.</summary>
+    /// <summary>
+    /// Must be called by one thread at a time, in the order of the views. A view that equals the previous one is dropped.
+    /// </summary>
     public void Enqueue(MembershipView view)
     {
         if (view.Self != _current.Self || !view.Members.SequenceEqual(_current.Members))

@@ -3,22 +3,25 @@ using DistCache.Entries;
 namespace DistCache.Protocol;
 
 /// <summary>
-/// Asks the node that leads a key to compute its next entry from the present one. Unlike a write it must not be made twice: a second increment would count.
+/// A change, that is, an atomic operation: asks the key's leader to compute the next entry from the current entry. Unlike a write, a change
+/// is not idempotent: an increment that ran twice would count twice.
 /// </summary>
 /// <param name="Key">The entry's key.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHash) : PeerRequest
 {
-    /// <summary>A version of the sender that no other request has. The leader knows by it a request that arrives twice.</summary>
+    /// <summary>A unique version from the sender's clock. The leader uses it to detect a request that arrives twice.</summary>
     public EntryVersion Id { get; init; }
 
     /// <summary>
-    /// The last reading of the hybrid clock that the new entry's version may have. So a request that is late replaces no write which began
-    /// after its deadline. 0 from a node of release 0.2.
+    /// The highest hybrid clock value that the new entry's version may have, so that a late request cannot replace a write that began after
+    /// its deadline. 0 if the sender runs release 0.2.
     /// </summary>
     public ulong Deadline { get; init; }
 
-    /// <summary>A wrong "there is no entry" would do harm: see <see cref="ChangeReply.AreOwnersSilent"/>.</summary>
+    /// <summary>
+    /// True if the change would do harm when it wrongly treats the entry as absent; see <see cref="ChangeReply.AreOwnersSilent"/>.
+    /// </summary>
     public virtual bool NeedsPresentEntry => true;
 
     public override PeerChannel Channel => PeerChannel.Data;
@@ -27,17 +30,19 @@ internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHa
 /// <summary>Adds to a number, which is stored as decimal text. The entry keeps its expiration.</summary>
 /// <param name="Key">The entry's key.</param>
 /// <param name="By">What to add; negative to subtract.</param>
-/// <param name="WhenCreated">The expiration if there is no entry yet, which counts as 0.</param>
+/// <param name="WhenCreated">The expiration of a new entry. A missing entry counts as 0.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 internal sealed record IncrementRequest(ReadOnlyMemory<byte> Key, long By, RemainingTime WhenCreated, ulong SlotMapHash)
     : ChangeRequest(Key, SlotMapHash);
 
-/// <summary>Stores or removes an entry if the present one has the expected version.</summary>
+/// <summary>Stores or removes an entry if the current entry has the expected version.</summary>
 /// <param name="Key">The entry's key.</param>
 /// <param name="Condition">Which version is expected.</param>
 /// <param name="Expected">The version for <see cref="ChangeCondition.Version"/>.</param>
 /// <param name="Remove">Removes the entry; there is no value.</param>
-/// <param name="KeepsExpiration">The new entry expires when the present one would. <paramref name="Remaining"/> counts only if there is none.</param>
+/// <param name="KeepsExpiration">
+/// The new entry keeps the expiration of the current entry. <paramref name="Remaining"/> is then used only if there is no current entry.
+/// </param>
 /// <param name="Remaining">The time until the new entry expires.</param>
 /// <param name="Value">The new value.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
@@ -52,10 +57,12 @@ internal sealed record CompareAndSetRequest(
     ulong SlotMapHash
 ) : ChangeRequest(Key, SlotMapHash)
 {
-    /// <summary>The condition also holds if the present entry is a lock with this id as its value. Empty for none.</summary>
+    /// <summary>The condition also holds if the current entry is a lock with this id as its value. Empty if not used.</summary>
     public ReadOnlyMemory<byte> LockId { get; init; }
 
-    /// <summary>The entry can be made again at any time, as an object of <c>HybridCache</c> can. It need not wait for silent owners.</summary>
+    /// <summary>
+    /// The entry can be recreated at any time, like an object of <c>HybridCache</c>, so the change need not wait for silent owners.
+    /// </summary>
     public bool IsExpendable { get; init; }
 
     public override bool NeedsPresentEntry => !IsExpendable && (Condition != ChangeCondition.Always || KeepsExpiration);
@@ -65,14 +72,17 @@ internal sealed record CompareAndSetRequest(
     /// <summary>The value travels twice: to the leader, and from there to the other owners.</summary>
     public override TimeSpan ExtraTime => 2 * PeerLimits.TimeFor(Value.Length);
 
-    /// <summary>Asks the leader whether a key has no entry, and stores nothing. The outcome <see cref="ChangeOutcome.Changed"/> says yes.</summary>
+    /// <summary>
+    /// Creates a request that asks the leader whether a key is absent, and stores nothing. The outcome <see cref="ChangeOutcome.Changed"/>
+    /// means that the key is absent.
+    /// </summary>
     public static CompareAndSetRequest IsAbsent(ReadOnlyMemory<byte> key) =>
         new(key, ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
 }
 
 internal enum ChangeCondition : byte
 {
-    /// <summary>Whatever is there.</summary>
+    /// <summary>There is no condition.</summary>
     Always,
 
     /// <summary>There is no entry.</summary>
@@ -84,16 +94,18 @@ internal enum ChangeCondition : byte
 
 internal enum ChangeOutcome : byte
 {
-    /// <summary>The new entry is stored, in enough copies.</summary>
+    /// <summary>Enough copies of the new entry are stored.</summary>
     Changed,
 
-    /// <summary>The present entry is not the expected one. It stays, and the reply has its version.</summary>
+    /// <summary>The condition does not hold. The current entry stays, and the reply has its version.</summary>
     NotExpected,
 
     /// <summary>The receiver does not lead the key in its own slot map. Nothing was changed.</summary>
     NotMine,
 
-    /// <summary>The receiver cannot find out what the last acknowledged entry is, or the request is past its deadline. Nothing was changed.</summary>
+    /// <summary>
+    /// The receiver cannot find out what the last acknowledged entry is, or the request is past its deadline. Nothing was changed.
+    /// </summary>
     Refused,
 
     /// <summary>Too few copies of the new entry were stored. Whether the change will last is unknown.</summary>
@@ -105,33 +117,36 @@ internal enum ChangeOutcome : byte
     /// <summary>The new entry does not fit into the receiver's memory budget. Nothing was changed.</summary>
     TooLarge,
 
-    /// <summary>The present value is no number. Nothing was changed.</summary>
+    /// <summary>The current value is not a number. Nothing was changed.</summary>
     NoNumber,
 
     /// <summary>The sum exceeds 64 bits. Nothing was changed.</summary>
     Overflow,
 
-    /// <summary>A member does not know changes yet. Nothing was changed.</summary>
+    /// <summary>A member runs a release that does not support changes. Nothing was changed.</summary>
     NotUpgraded,
 }
 
 /// <summary>The reply to a <see cref="ChangeRequest"/>.</summary>
 /// <param name="Outcome">What happened.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
-/// <param name="Version">The version of the new entry, or of the present one that was not expected.</param>
+/// <param name="Version">The version of the new entry, or of the current entry if the condition did not hold.</param>
 /// <param name="Number">The sum, after an increment.</param>
 internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, EntryVersion Version = default, long Number = 0) : PeerReply
 {
-    /// <summary>The reason of a refusal: the entry may exist only at members that are silent. Asking again at once is of no use.</summary>
+    /// <summary>
+    /// The request was refused because the entry may exist only on members that do not respond. An immediate retry would fail too.
+    /// </summary>
     public bool AreOwnersSilent { get; init; }
 }
 
 /// <summary>
-/// Sends a copy of a changed entry, which the receiver stores only if it has no other node's version above <paramref name="MadeFrom"/>: that one would be lost. The
-/// reply is a <see cref="ReplicateReply"/>.
+/// Sends an owner its copy of the entry that a change has produced. The receiver refuses the copy if it has a version above
+/// <paramref name="MadeFrom"/> from a node other than the sender, because that version would be lost. The reply is a
+/// <see cref="ReplicateReply"/>.
 /// </summary>
 /// <param name="Entry">The new entry.</param>
-/// <param name="MadeFrom">The version that it was computed from.</param>
+/// <param name="MadeFrom">The version from which the new entry was computed.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="IsTemporary">The receiver need not own the slot.</param>
 internal sealed record ChangeCopyRequest(EntryRecord Entry, EntryVersion MadeFrom, ulong SlotMapHash, bool IsTemporary) : PeerRequest

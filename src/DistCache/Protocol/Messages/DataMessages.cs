@@ -7,7 +7,9 @@ namespace DistCache.Protocol;
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Renew">The read renews a sliding expiration.</param>
 /// <param name="WithValue">False for a refresh, which needs no value.</param>
-/// <param name="AsHolder">Reads the receiver's entry even if it does not own the slot, because the slot's owner is still importing it.</param>
+/// <param name="AsHolder">
+/// Reads the receiver's entry even if it does not own the slot, because the slot's owner is still importing it.
+/// </param>
 internal sealed record ReadRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHash, bool Renew, bool WithValue, bool AsHolder) : PeerRequest
 {
     // Settable, because the request object is reused for many reads.
@@ -19,13 +21,16 @@ internal sealed record ReadRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHash, 
 
     public bool WithValue { get; set; } = WithValue;
 
-    /// <summary>The sender's number in its lease, if it wants to keep the value; 0 if not.</summary>
+    /// <summary>The sender's holder number from its lease, if it wants to keep a near copy of the value; otherwise 0.</summary>
     public uint Holder { get; set; }
 
     /// <summary>The sender's activity, as W3C trace context, if it is recorded.</summary>
     public string? Trace { get; set; }
 
-    /// <summary>Set by the receiver: a value above <see cref="PeerLimits.InlineBytes"/> is not copied, and the answer is <see cref="PeerFault.ForBulk"/>.</summary>
+    /// <summary>
+    /// Set by the receiver: a value above <see cref="PeerLimits.InlineBytes"/> is not copied, and the answer is
+    /// <see cref="PeerFault.ForBulk"/>.
+    /// </summary>
     public bool IsInline { get; set; }
 
     public override PeerChannel Channel => PeerChannel.Data;
@@ -95,12 +100,16 @@ internal sealed record ReadReply(
 /// <summary>Asks an owner to coordinate a write: to store the entry and send it to the other owners.</summary>
 /// <param name="Key">The entry's key.</param>
 /// <param name="Remove">Removes the entry; there is no value.</param>
-/// <param name="Version">The version, chosen by the node whose application writes, so that a request that arrives late or twice changes nothing.</param>
+/// <param name="Version">
+/// The version, chosen by the node whose application writes, so that a request that arrives late or twice changes nothing.
+/// </param>
 /// <param name="Remaining">The time until the entry expires; for a removal, how long the tombstone is kept.</param>
 /// <param name="Value">The entry's value.</param>
 /// <param name="Ack">The number of copies that the sender requires.</param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
-/// <param name="SkipsPrimary">The sender skipped the owners before the receiver because they did not respond. The receiver does not wait for them either.</param>
+/// <param name="SkipsPrimary">
+/// The sender skipped the owners before the receiver because they did not respond. The receiver does not wait for them either.
+/// </param>
 internal sealed record WriteRequest(
     ReadOnlyMemory<byte> Key,
     bool Remove,
@@ -128,13 +137,21 @@ internal enum WriteOutcome : byte
     /// <summary>Fewer copies were stored than required. They are kept, so the effect of the write is unknown.</summary>
     Unavailable,
 
-    /// <summary>The entry does not fit into the memory budget of the receiver, or of other owners for which there is no temporary replica.</summary>
+    /// <summary>
+    /// The entry does not fit into the memory budget of the receiver, or of other owners for which there is no temporary replica.
+    /// </summary>
     TooLarge,
 
-    /// <summary>An owner has a higher version. The sender retries with a version above that. The copies in the reply have this version or a higher one.</summary>
+    /// <summary>
+    /// An owner has a higher version. The sender retries with a version above the owner's. The copies that the reply counts have the
+    /// request's version or a higher one.
+    /// </summary>
     Older,
 
-    /// <summary>Fewer members are reachable than <see cref="ReplicationOptions.MinimumMembers"/>. Nothing was written. The counts in the reply are members, not copies.</summary>
+    /// <summary>
+    /// Fewer members are reachable than <see cref="ReplicationOptions.MinimumMembers"/>. Nothing was written. The counts in the reply are
+    /// members, not copies.
+    /// </summary>
     TooFewMembers,
 }
 
@@ -145,7 +162,8 @@ internal sealed record WriteReply(WriteOutcome Outcome, ulong SlotMapHash, int N
 }
 
 /// <summary>
-/// Sends an owner its copy of an entry. With <paramref name="IsTemporary"/> the receiver is a temporary replica for an owner that did not respond.
+/// Sends an owner its copy of an entry. With <paramref name="IsTemporary"/> the receiver is a temporary replica for an owner that did not
+/// respond.
 /// </summary>
 internal sealed record ReplicateRequest(EntryRecord Entry, ulong SlotMapHash, bool IsTemporary) : PeerRequest
 {
@@ -170,12 +188,14 @@ internal enum ReplicateOutcome : byte
 
 internal sealed record ReplicateReply(ReplicateOutcome Outcome, EntryVersion Held, ulong SlotMapHash) : PeerReply;
 
-/// <summary>A use of an entry with sliding expiration, sent to its other owners.</summary>
+/// <summary>An access to an entry with sliding expiration, which is reported to the entry's other owners.</summary>
 internal readonly record struct Renewal(ReadOnlyMemory<byte> Key, EntryVersion Version, long Idle);
 
 internal sealed record TouchRequest(IReadOnlyList<Renewal> Renewals) : PeerRequest
 {
-    /// <summary>The first message to a new incarnation of a member. It ignores earlier failures to connect to that address.</summary>
+    /// <summary>
+    /// True for the first message to a new incarnation of a member. A greeting ignores earlier failures to connect to that address.
+    /// </summary>
     public bool IsGreeting { get; init; }
 
     public override PeerChannel Channel => PeerChannel.Data;
@@ -194,23 +214,28 @@ internal static class PeerLimits
     /// <summary>Larger values are sent in chunks on the bulk connection.</summary>
     public const int InlineBytes = 64 << 10;
 
-    /// <summary>The largest supported value. <see cref="MemoryOptions.MaximumValueBytes"/> may set a lower limit, not a higher one.</summary>
+    /// <summary>
+    /// The largest supported value. <see cref="MemoryOptions.MaximumValueBytes"/> may set a lower limit, not a higher one.
+    /// </summary>
     public const int MaximumValueBytes = 64 << 20;
 
-    /// <summary>The transfer rate on which timeouts for large values are based, about 270 Mbit/s. Any link between nodes should be faster.</summary>
+    /// <summary>
+    /// The transfer rate on which timeouts for large values are based, about 270 Mbit/s. Any link between nodes should be faster.
+    /// </summary>
     public const int SlowestBytesPerSecond = 32 << 20;
 
     /// <summary>The longest chunk that a node accepts.</summary>
     public const int ChunkBytes = 1 << 20;
 
     /// <summary>
-    /// The length of the chunks that a node sends. A chunk delays smaller messages, and occupies a processor, for some tens of microseconds.
+    /// The length of the chunks that a node sends. A chunk delays smaller messages, and occupies a processor, for some tens of
+    /// microseconds.
     /// </summary>
     public const int SentChunkBytes = 128 << 10;
 
     /// <summary>
-    /// The additional time for a reply with a large value, whose length is not known yet: the time for the largest one, and as long again for a burst of them that waits
-    /// in a queue.
+    /// The additional time for a reply with a large value, whose length is not known yet: 2 s for the largest value, and another 2 s in
+    /// case the reply is queued behind a burst of large values.
     /// </summary>
     public static readonly TimeSpan TimeForLargeReply = TimeSpan.FromSeconds(4);
 

@@ -1,8 +1,8 @@
 namespace DistCache.Protocol;
 
 /// <summary>
-/// Checks that a member responds. The request and its reply also carry updates about members. The first one is the sender's own record, so that the target
-/// learns of a sender that it does not know.
+/// Checks that a member responds. The request and its reply also carry updates about members. The first update is the sender's own record,
+/// so that the target learns of a sender that it does not know.
 /// </summary>
 internal sealed record ProbeRequest(NodeIdentity Target, IReadOnlyList<MemberRecord> Updates) : PeerRequest
 {
@@ -11,7 +11,9 @@ internal sealed record ProbeRequest(NodeIdentity Target, IReadOnlyList<MemberRec
     public override bool SkipsBackOff => true;
 }
 
-/// <summary>The reply to a probe or a gossip message. The first update is the sender's own record, which shows which node is at that address now.</summary>
+/// <summary>
+/// The reply to a probe or a gossip message. The first update is the sender's own record, which shows which node is at that address now.
+/// </summary>
 internal sealed record ProbeReply(IReadOnlyList<MemberRecord> Updates) : PeerReply;
 
 /// <summary>Asks a helper to probe <paramref name="Target"/>, because the sender got no response from it.</summary>
@@ -35,8 +37,8 @@ internal sealed record GossipRequest(IReadOnlyList<MemberRecord> Updates) : Peer
 }
 
 /// <summary>
-/// Exchanges the records of all members (push/pull), the sender's own first. Sent when a node joins, at regular intervals, and when two nodes have different slot
-/// maps.
+/// Exchanges the records of all members (push/pull), the sender's own first. Sent when a node joins, at regular intervals, and when two
+/// nodes have different slot maps.
 /// </summary>
 internal sealed record ExchangeRequest(IReadOnlyList<MemberRecord> Members) : PeerRequest
 {

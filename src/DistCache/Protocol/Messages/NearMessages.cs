@@ -1,38 +1,53 @@
 namespace DistCache.Protocol;
 
-/// <summary>Asks a primary for a lease: while it lasts, the sender may answer from the copies that it got from that primary.</summary>
+/// <summary>
+/// Asks a primary for a lease. While the lease lasts, the sender may answer reads from the near copies that it got from that primary.
+/// </summary>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 internal sealed record LeaseRequest(ulong SlotMapHash) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
-/// <summary>The lease, or none.</summary>
-/// <param name="Holder">The number under which the primary knows the holder, for <see cref="ReadRequest.Holder"/>. 0 if there is no lease.</param>
-/// <param name="Session">With a higher one than before, all copies from this primary must go.</param>
-/// <param name="Drops">The number of the last <see cref="DropRequest"/> to this holder. Without all of them the lease does not count.</param>
-/// <param name="Milliseconds">How long the lease lasts, from when it was asked for.</param>
+/// <summary>Grants or refuses a lease.</summary>
+/// <param name="Holder">
+/// The number under which the primary knows the holder, for <see cref="ReadRequest.Holder"/>. 0 if there is no lease.
+/// </param>
+/// <param name="Session">If the session is higher than before, the holder must drop all near copies from this primary.</param>
+/// <param name="Drops">
+/// The number of the last <see cref="DropRequest"/> to this holder. The lease is valid only once the holder has received all drop requests
+/// up to this number.
+/// </param>
+/// <param name="Milliseconds">How long the lease lasts, measured from when the holder sent its request.</param>
 internal sealed record LeaseReply(uint Holder, ulong Session, ulong Drops, int Milliseconds) : PeerReply
 {
     public static readonly LeaseReply None = new(0, 0, 0, 0);
 }
 
-/// <summary>Tells a holder that an entry in this bucket changes.</summary>
+/// <summary>Tells a lease holder to drop its near copies in this bucket, because an entry in the bucket is being modified.</summary>
 internal sealed record DropRequest(ulong Session, ulong Number, uint Bucket) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
-/// <summary>Tells a member that the sender begins to lead slots, by a new slot map or in place of a silent primary.</summary>
-/// <param name="Number">Of two claims the one with the higher number has the later slot map.</param>
+/// <summary>
+/// An announcement that the sender starts to lead slots, because of a new slot map or in place of a silent primary. The receiver drops the
+/// near copies that this could make stale.
+/// </summary>
+/// <param name="Number">
+/// Orders the sender's announcements: a higher number has a later slot map. 0 if the sender replaces a silent primary.
+/// </param>
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
-/// <param name="Skipped">The primary whose copies must go; the sender itself if it has a new slot map: then all copies must go.</param>
+/// <param name="Skipped">
+/// The silent primary, whose near copies the receiver must drop. If this is the sender itself, it announces its slot map: the receiver
+/// drops the sender's near copies if both have the same slot map, and all near copies otherwise.
+/// </param>
 internal sealed record RecallRequest(ulong Number, ulong SlotMapHash, NodeIdentity Skipped) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
-/// <summary>The copies have gone.</summary>
-/// <param name="Number">That of the receiver's own last <see cref="RecallRequest"/> for a new slot map.</param>
-/// <param name="SlotMapHash">The slot map in that.</param>
+/// <summary>Confirms that the near copies were dropped, and returns the replying node's own announcement.</summary>
+/// <param name="Number">The number of the replying node's last <see cref="RecallRequest"/> for a new slot map.</param>
+/// <param name="SlotMapHash">The hash of the slot map in that announcement.</param>
 internal sealed record RecallReply(ulong Number, ulong SlotMapHash) : PeerReply;

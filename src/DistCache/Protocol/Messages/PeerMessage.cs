@@ -11,12 +11,13 @@ internal enum PeerChannel : byte
 }
 
 /// <summary>
-/// A request from one node to another. The sender must not change the memory that a request refers to until it has the reply. At the receiver that memory is
-/// valid until the handler's task has completed; to keep it longer, copy it.
+/// A request from one node to another. The sender must not change the memory that a request refers to until it has the reply. At the
+/// receiver that memory is valid until the handler's task has completed; to keep it longer, copy it.
 /// </summary>
 /// <remarks>
-/// There is no message that cancels a request. Most requests are handled as soon as they are read, so it would come too late; and a write that stopped half-way
-/// would leave fewer copies, with a result that the writer does not know. Long requests end by the receiver's own timeout.
+/// There is no message that cancels a request. Most requests are handled as soon as they are read, so a cancellation would come too late. A
+/// write that stopped half-way would also leave fewer copies, with a result that the writer does not know. Long requests end by the
+/// receiver's own timeout.
 /// </remarks>
 internal abstract record PeerRequest
 {
@@ -26,8 +27,8 @@ internal abstract record PeerRequest
     public virtual TimeSpan ExtraTime => TimeSpan.Zero;
 
     /// <summary>
-    /// True if the request must not fail because of an earlier attempt to connect. The transport makes a new attempt instead of returning the remembered fault,
-    /// because the node may have restarted since.
+    /// True if the request must not fail because of an earlier attempt to connect. The transport makes a new attempt instead of returning
+    /// the remembered fault, because the node may have restarted since.
     /// </summary>
     /// <remarks>
     /// Without this, probes could declare a healthy node dead:
@@ -35,7 +36,8 @@ internal abstract record PeerRequest
     /// <item>X crashes. Its address refuses connections of P and Q.</item>
     /// <item>X restarts, and P and Q learn of it.</item>
     /// <item>P probes the new incarnation and Q confirms the failure, both from a remembered refusal.</item>
-    /// <item>All members declare X dead although it is healthy. After the second time X is in quarantine and owns no slots for five minutes.</item>
+    /// <item>All members declare X dead although it is healthy. After the second time X is in quarantine and owns no slots for five
+    /// minutes.</item>
     /// </list>
     /// </remarks>
     public virtual bool SkipsBackOff => false;
@@ -47,7 +49,10 @@ internal abstract record PeerReply
     /// <summary>The owner of the memory that the reply refers to, if it is borrowed.</summary>
     public IDisposable? Loan { get; set; }
 
-    /// <summary>Returns borrowed memory. The consumer of the reply calls it once. Without the call the garbage collector has more to do, but nothing breaks.</summary>
+    /// <summary>
+    /// Returns borrowed memory. The consumer of the reply calls it once. Without the call the garbage collector has more to do, but nothing
+    /// breaks.
+    /// </summary>
     public virtual void Release() => Loan?.Dispose();
 }
 
@@ -73,9 +78,9 @@ internal enum FaultKind : byte
     Failed,
 
     /// <summary>
-    /// The address refused the connection (ECONNREFUSED): the machine is running and no process listens on the port. This is evidence that the node is dead, unlike
-    /// <see cref="Unreachable"/>. An unknown host, a missing route or a connection that was accepted and then reset must not be reported as this, because nodes with
-    /// too many connections, and proxies, reset connections too.
+    /// The address refused the connection (ECONNREFUSED): the machine is running and no process listens on the port. This is evidence that
+    /// the node is dead, unlike <see cref="Unreachable"/>. An unknown host, a missing route or a connection that was accepted and then
+    /// reset must not be reported as this, because nodes with too many connections, and proxies, reset connections too.
     /// </summary>
     NotListening,
 }
@@ -90,12 +95,12 @@ internal sealed record PeerFault(FaultKind Kind, string Reason) : PeerReply
     /// <summary>A timeout on the bulk connection. The peer may still respond quickly to small requests.</summary>
     public static readonly PeerFault LargeTimedOut = new(FaultKind.TimedOut, "No reply in time to a request on the bulk connection.");
 
-    /// <summary>From a handler to the transport: the sender is to ask again on the bulk connection.</summary>
+    /// <summary>Returned by a handler to make the transport tell the sender to repeat the request on the bulk channel.</summary>
     public static readonly PeerFault ForBulk = new(FaultKind.Failed, "The reply is too long for this channel.");
 
     /// <summary>
-    /// The request never left this node, so it may be sent again. The kind does not tell that: whatever ends a stream also ends the
-    /// requests that the peer has carried out. Not sent to other nodes.
+    /// True if the request never left this node, so that it is safe to send again. The fault's kind does not show this, because a broken
+    /// stream also fails requests that the peer has already executed. This flag is not sent to other nodes.
     /// </summary>
     public bool IsUnsent { get; init; }
 }

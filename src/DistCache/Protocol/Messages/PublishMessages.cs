@@ -1,9 +1,15 @@
 namespace DistCache.Protocol;
 
-/// <summary>Brings a published message to a member. The reply is an <see cref="Ack"/>, whether or not anything subscribes there.</summary>
-/// <param name="Sender">The member that publishes. A connection does not tell it: that may be older than the member's incarnation.</param>
-/// <param name="Number">The sender numbers its messages from 1 on. Each goes to all members, so a gap is a loss.</param>
-/// <param name="ChannelName">The channel's name.</param>
+/// <summary>
+/// Delivers a pub/sub message to a member. The reply is an <see cref="Ack"/>, whether or not the member has a subscriber.
+/// </summary>
+/// <param name="Sender">
+/// The publishing member. The connection's identity cannot be used, because the connection may be older than the member's incarnation.
+/// </param>
+/// <param name="Number">
+/// The sender's sequence number, starting at 1. Each message goes to all members, so a gap means a lost message.
+/// </param>
+/// <param name="ChannelName">The name of the pub/sub channel.</param>
 /// <param name="Message">What was published.</param>
 internal sealed record PublishRequest(NodeIdentity Sender, long Number, ReadOnlyMemory<byte> ChannelName, ReadOnlyMemory<byte> Message)
     : PeerRequest
@@ -13,9 +19,9 @@ internal sealed record PublishRequest(NodeIdentity Sender, long Number, ReadOnly
     public override TimeSpan ExtraTime => PeerLimits.TimeFor(Message.Length);
 }
 
-/// <summary>Tells a member that watches keys which ones have changed. The reply is an <see cref="Ack"/>.</summary>
-/// <param name="Sender">The member whose callers have changed them.</param>
-/// <param name="Number">The sender numbers these requests from 1 on. Each goes to all members that watch.</param>
+/// <summary>Tells a member that watches keys which keys have changed. The reply is an <see cref="Ack"/>.</summary>
+/// <param name="Sender">The member whose callers modified the keys.</param>
+/// <param name="Number">The sender's sequence number, starting at 1. Each request goes to all members that watch keys.</param>
 /// <param name="Keys">Keys that were written or removed.</param>
 /// <param name="Prefixes">Prefixes that were cleared.</param>
 internal sealed record KeysChangedRequest(
@@ -30,7 +36,10 @@ internal sealed record KeysChangedRequest(
 
 /// <summary>Asks a member for the numbers of the last messages that it has sent. Only members with a subscriber ask.</summary>
 /// <param name="Sender">The member that asks.</param>
-/// <param name="Watches">The sender wants a <see cref="KeysChangedRequest"/> for each change, until it has not asked for a while.</param>
+/// <param name="Watches">
+/// The sender wants a <see cref="KeysChangedRequest"/> whenever keys are modified. This subscription expires unless the sender keeps
+/// asking.
+/// </param>
 internal sealed record LastNumbersRequest(NodeIdentity Sender, bool Watches) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
@@ -39,5 +48,7 @@ internal sealed record LastNumbersRequest(NodeIdentity Sender, bool Watches) : P
 /// <summary>The reply to a <see cref="LastNumbersRequest"/>.</summary>
 /// <param name="Sender">The member that answers. After a restart it has another incarnation and counts from 1 again.</param>
 /// <param name="Published">The number of its last <see cref="PublishRequest"/>; 0 if there was none.</param>
-/// <param name="Changed">The number of its last <see cref="KeysChangedRequest"/>. Changes that no member watched count too, as one.</param>
+/// <param name="Changed">
+/// The number of its last <see cref="KeysChangedRequest"/>. Modifications that no member watched also advance the number, together by one.
+/// </param>
 internal sealed record LastNumbersReply(NodeIdentity Sender, long Published, long Changed) : PeerReply;

@@ -1,15 +1,15 @@
 namespace DistCache.Protocol;
 
-/// <summary>How far a member is with its start.</summary>
+/// <summary>The progress of a member's start.</summary>
 internal enum StartPhase : byte
 {
     /// <summary>The start is finished: the member answers reads.</summary>
     Finished,
 
-    /// <summary>The member checks its files, or does not know yet whether they count.</summary>
+    /// <summary>The member is checking its files, or has not decided yet whether to load them.</summary>
     Deciding,
 
-    /// <summary>The member's files count, and it reads them.</summary>
+    /// <summary>The member has decided to load its files, and is reading them.</summary>
     Reading,
 
     /// <summary>The member has read its files, and waits for the others.</summary>
@@ -19,7 +19,7 @@ internal enum StartPhase : byte
     Empty,
 }
 
-/// <summary>Asks a member how far it is with its start, and what its files say.</summary>
+/// <summary>Asks a member for its start phase, and for the cluster state that its files record.</summary>
 internal sealed record StartStateRequest : PeerRequest
 {
     public static readonly StartStateRequest Instance = new();
@@ -27,35 +27,41 @@ internal sealed record StartStateRequest : PeerRequest
     public override PeerChannel Channel => PeerChannel.Control;
 }
 
-/// <summary>The reply.</summary>
-/// <param name="Phase">How far the sender is.</param>
-/// <param name="SavedName">The name that the sender had when it wrote its files; its present one without files.</param>
-/// <param name="AgeMilliseconds">How long ago that was, by the sender's own clock, so that wrong clocks do not matter.</param>
-/// <param name="SavedMembers">The members that were alive then; empty without files.</param>
+/// <summary>The reply to a <c>StartStateRequest</c>.</summary>
+/// <param name="Phase">The sender's start phase.</param>
+/// <param name="SavedName">The name that the sender had when it wrote its files; its current name if it has no files.</param>
+/// <param name="AgeMilliseconds">
+/// How long ago the files were written. Measured by the sender's own clock, so that clock skew does not matter.
+/// </param>
+/// <param name="SavedMembers">The members that were alive when the files were written; empty if there are no files.</param>
 internal sealed record StartStateReply(StartPhase Phase, NodeName SavedName, long AgeMilliseconds, IReadOnlyList<NodeName> SavedMembers)
     : PeerReply
 {
-    /// <summary>The sender does not know yet what its files say.</summary>
+    /// <summary>True if the sender is still checking its files.</summary>
     public bool IsChecking => Phase == StartPhase.Deciding && SavedMembers.Count == 0;
 }
 
 /// <summary>
-/// Asks a member to write all entries to its disk, because the whole cluster is about to stop, and whether that is done. Sent again until it is.
+/// Asks a member to save all entries to its disk, because the whole cluster is about to stop. The sender repeats the request until the
+/// reply says that the save is done.
 /// </summary>
-/// <param name="Number">The clock of the node that asks. A higher number asks for later entries.</param>
+/// <param name="Number">A hybrid clock value of the sender. A higher number starts a new save, which includes later entries.</param>
 internal sealed record SaveRequest(ulong Number) : PeerRequest
 {
-    /// <summary>The number that takes the last request back, because a member cannot save its entries.</summary>
+    /// <summary>The number that cancels the last save, for example because a member cannot save its entries.</summary>
     public const ulong Cancelled = 0;
 
     public override PeerChannel Channel => PeerChannel.Control;
 }
 
-/// <summary>The reply.</summary>
+/// <summary>The reply to a <c>SaveRequest</c>.</summary>
 /// <param name="IsDone">The entries are written and synced.</param>
-/// <param name="Problem">Why they cannot be written; empty if they can.</param>
+/// <param name="Problem">Why the entries cannot be written; empty if there is no problem.</param>
 internal sealed record SaveReply(bool IsDone, string Problem) : PeerReply
 {
-    /// <summary>The request was taken back, by another caller too. Only a higher number begins a new save, so that a request that arrives late does not.</summary>
+    /// <summary>
+    /// The save was cancelled, possibly by another caller. Only a higher number starts a new save, so that a late request cannot restart a
+    /// cancelled save.
+    /// </summary>
     public static readonly SaveReply TakenBack = new(IsDone: false, "taken back");
 }

@@ -1,14 +1,14 @@
 namespace DistCache.Protocol;
 
-/// <summary>Asks a member for its numbers.</summary>
+/// <summary>Asks a member for its status and statistics.</summary>
 /// <param name="EventsAfter">
-/// How many lines of the member's log the asker knows: the reply has the later ones, and the operations of the application, which the member counts only while it is asked for them.
-/// Null for neither.
+/// The number of the member's log lines that the sender already has. The reply contains the later lines, and the counts of the
+/// application's operations, which the member collects only while it is asked for them. With null the reply contains neither.
 /// </param>
 internal sealed record StatusRequest(long? EventsAfter) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
-/// <summary>The reply: JSON, because nothing but hints depends on it, and another release may have other fields.</summary>
+/// <summary>The member's status as JSON, because the status is only informational and another release may have other fields.</summary>
 internal sealed record StatusReply(ReadOnlyMemory<byte> Json) : PeerReply;

@@ -3,8 +3,8 @@ using DistCache.Entries;
 namespace DistCache.Protocol;
 
 /// <summary>
-/// Asks a member of which slots it has entries, after the slot map has changed. The sender asks again until the receiver has the same slot map. Only then is the
-/// import complete, because the receiver no longer coordinates writes by the old one.
+/// Asks a member in which slots it has entries, after the slot map has changed. The sender asks again until the receiver has the same slot
+/// map. Only then is the import complete, because the receiver no longer coordinates writes by the old slot map.
 /// </summary>
 internal sealed record SlotInventoryRequest(ulong SlotMapHash) : PeerRequest
 {
@@ -15,10 +15,13 @@ internal sealed record SlotInventoryRequest(ulong SlotMapHash) : PeerRequest
 /// <param name="SlotMapHash">The hash of the sender's slot map.</param>
 /// <param name="Held">The slots of which the sender has entries or tombstones.</param>
 /// <param name="Missing">
-/// Departed and stale members. Includes the sender itself if it was paused and does not know yet whether the others declared it dead meanwhile.
+/// Departed and stale members. Includes the sender itself if it was paused and does not know yet whether the others declared it dead
+/// meanwhile.
 /// </param>
 /// <param name="IsWhole">The sender has imported all slots that it owns.</param>
-/// <param name="TombstoneLifetime">The shortest tombstone lifetime in the cluster, as far as the sender knows; zero if the sender's release does not send it.</param>
+/// <param name="TombstoneLifetime">
+/// The shortest tombstone lifetime in the cluster, as far as the sender knows; zero if the sender's release does not send it.
+/// </param>
 internal sealed record SlotInventoryReply(
     ulong SlotMapHash,
     SlotSet Held,
@@ -34,27 +37,34 @@ internal sealed record SlotInventoryReply(
 /// <summary>A dead member that may only be paused or cut off, and may have the only copies of some slots.</summary>
 /// <param name="Identity">The member.</param>
 /// <param name="Address">Its address.</param>
-/// <param name="Slots">The slots that it owned only together with members that are gone too.</param>
-/// <param name="Since">The hybrid clock when that was noticed.</param>
-/// <param name="Milliseconds">For how much longer it is waited for.</param>
+/// <param name="Slots">The slots whose other owners are all gone too.</param>
+/// <param name="Since">The hybrid clock value at which the loss of these owners was noticed.</param>
+/// <param name="Milliseconds">How much longer the cluster waits for the member.</param>
 internal sealed record SilentOwner(NodeIdentity Identity, PeerAddress Address, SlotSet Slots, ulong Since, long Milliseconds);
 
-/// <summary>A member that was declared dead. It may return with its entries within <paramref name="Milliseconds"/>; 0 means that it is too late.</summary>
+/// <summary>
+/// A member that was declared dead. It may return with its entries within <paramref name="Milliseconds"/>; 0 means that it is too late.
+/// </summary>
 internal readonly record struct DepartedMember(NodeIdentity Identity, long Milliseconds)
 {
-    /// <summary>The member is stale: after its return it stays excluded until one of the two sides has cleared its data and rejoined.</summary>
+    /// <summary>
+    /// The member is stale: after its return it stays excluded until one of the two sides has cleared its data and rejoined.
+    /// </summary>
     public bool IsTooLate => Milliseconds <= 0;
 }
 
-/// <summary>Asks for the next batch of the receiver's entries in some slots. <paramref name="Cursor"/> is 0 in the first request, then the one of the last reply.</summary>
+/// <summary>
+/// Asks for the next batch of the receiver's entries in some slots. <paramref name="Cursor"/> is 0 in the first request, then the cursor of
+/// the last reply.
+/// </summary>
 internal sealed record TransferRequest(SlotSet Slots, ulong Cursor, int MaximumBytes) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Bulk;
 }
 
 /// <summary>
-/// A batch of a slot migration. <paramref name="IsEnd"/> is true if no entries follow after <paramref name="Cursor"/>. <paramref name="Lookups"/> is the sender's
-/// total number of reads, which shows the receiver whether the sender is busy.
+/// A batch of a slot migration. <paramref name="IsEnd"/> is true if no entries follow after <paramref name="Cursor"/>.
+/// <paramref name="Lookups"/> is the sender's total number of reads, which shows the receiver whether the sender is busy.
 /// </summary>
 internal sealed record TransferReply(IReadOnlyList<EntryRecord> Entries, ulong Cursor, bool IsEnd, long Lookups) : PeerReply;
 
@@ -68,16 +78,20 @@ internal sealed record CompareRequest(IReadOnlyList<KeyVersion> Held, ulong Slot
 }
 
 /// <summary>
-/// The positions of the entries in the request that the sender of this reply lacks. <paramref name="IsOwner"/> is false if it does not own all of their slots,
-/// is still importing them or has a different slot map: then the receiver must keep its entries.
+/// The positions of the entries in the request that the sender of this reply lacks. <paramref name="IsOwner"/> is false if it does not own
+/// all of their slots, is still importing them or has a different slot map: then the receiver must keep its entries.
 /// </summary>
 internal sealed record CompareReply(bool IsOwner, IReadOnlyList<int> Lacking) : PeerReply;
 
-/// <summary>Asks another owner which of these slots differ from the sender's. <paramref name="Digests"/> has one digest for each slot, in order.</summary>
+/// <summary>
+/// Asks another owner which of these slots differ from the sender's. <paramref name="Digests"/> has one digest for each slot, in order.
+/// </summary>
 internal sealed record DigestRequest(SlotSet Slots, IReadOnlyList<long> Digests, ulong SlotMapHash) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Bulk;
 }
 
-/// <summary>The slots with a different digest. Empty, with <paramref name="IsSameTable"/> false, if the nodes have different slot maps.</summary>
+/// <summary>
+/// The slots with a different digest. Empty, with <paramref name="IsSameTable"/> false, if the nodes have different slot maps.
+/// </summary>
 internal sealed record DigestReply(bool IsSameTable, SlotSet Differing) : PeerReply;

@@ -5,8 +5,8 @@ using System.Runtime.CompilerServices;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The connection under a channel that this node dials. It takes all that is there in one call of the system: TLS and the HTTP/2 client above it read a
-/// header, then what that announces, and before each ask, by a read of no bytes, whether there is anything.
+/// The buffered socket of an outgoing connection. It reads all available bytes with one system call. Without the buffer, TLS and the HTTP/2
+/// client would read each header and each payload separately, each after a zero-byte read that waits for data.
 /// </summary>
 internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
 {
@@ -16,10 +16,10 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
     private long _writes;
     private volatile bool _hasHeard;
 
-    /// <summary>At least one byte came from the peer.</summary>
+    /// <summary>True once at least one byte has arrived from the peer.</summary>
     public bool HasHeard => _hasHeard;
 
-    /// <summary>How often it has been written to.</summary>
+    /// <summary>The number of writes to the socket so far.</summary>
     public long Writes => Volatile.Read(ref _writes);
 
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
@@ -50,14 +50,15 @@ internal sealed class BufferedSocketStream(Socket socket) : NetworkStream(socket
 }
 
 /// <summary>
-/// TLS over it. In TLS 1.3 the dialler believes that all is agreed before the listener has looked at its certificate. Whether that was taken shows in one
-/// thing only, whatever exception the end of the connection comes as: a listener that takes it says something over TLS, and one that does not never does.
+/// The TLS stream of an outgoing connection. In TLS 1.3 the client completes its handshake before the server has validated the client
+/// certificate, and a rejection may surface as any kind of exception. The only reliable sign is data: a server that accepts the certificate
+/// sends something over TLS, and a server that rejects it never does.
 /// </summary>
 internal sealed class DialledTlsStream(BufferedSocketStream connection) : SslStream(connection)
 {
     private volatile bool _isAccepted;
 
-    /// <summary>The listener has taken this node's certificate.</summary>
+    /// <summary>True once the server is known to have accepted this node's certificate.</summary>
     public bool IsAccepted => _isAccepted;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

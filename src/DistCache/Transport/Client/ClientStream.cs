@@ -4,7 +4,9 @@ using Grpc.Core;
 
 namespace DistCache.Transport;
 
-/// <summary>The dialler's end of a stream that stands: requests go out through its writer, and replies end the pending calls, in whatever order they come.</summary>
+/// <summary>
+/// The client's end of an established stream. Requests go out through its writer. Replies complete the pending calls, in any order.
+/// </summary>
 internal sealed class ClientStream(
     TransportContext context,
     PeerAddress address,
@@ -20,14 +22,14 @@ internal sealed class ClientStream(
     /// <summary>Null until the stream runs.</summary>
     public StallDetector? Stall { get; private set; }
 
-    /// <summary>Gives the reason why the stream broke.</summary>
+    /// <summary>Runs the stream until it breaks, and returns the reason.</summary>
     public async Task<PeerFault> RunAsync()
     {
         var silence = peer.Channel == PeerChannel.Control ? TransportLimits.LongestControlSilence : TransportLimits.LongestSilence;
         using var stall = Stall = new StallDetector(context.Time, silence, () => Writer.SentBytes, GiveUp);
         using var closing = context.Closing.Token.Register(() => _end.TrySetResult(PeerConnection.Closing));
 
-        // What breaks the writer the reader hears of too, and it knows more: the peer's status.
+        // The writer's exception is ignored: the reader sees the same failure, and also gets the peer's status.
         _ = Task.Run(async () => await Writer.RunAsync(connector.SendAsync).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
         _ = Task.Run(() => ReadLoopAsync(new MessageReceiver(context, peer, OnReply), connector.WaitForBytesAsync()));
         var fault = await _end.Task.ConfigureAwait(false);
@@ -39,8 +41,8 @@ internal sealed class ClientStream(
         _end.TrySetResult(new PeerFault(FaultKind.Unreachable, $"{address} has not been heard since a request ran out of time."));
 
     /// <summary>
-    /// On a thread of the pool that nothing waits for: reads what is there, hands the reading over with the next read, and then lets the
-    /// calls continue whose replies it has read.
+    /// Reads the available replies, starts the next read, and then runs the continuations of the completed calls. The continuations may
+    /// block, so this must run on a thread-pool thread that nothing waits for.
     /// </summary>
     private async Task ReadLoopAsync(MessageReceiver receiver, ValueTask<int> arrival)
     {
@@ -85,7 +87,7 @@ internal sealed class ClientStream(
 
     private void OnReply(MessageHead head, ref BodyReader reader, Batch memory)
     {
-        // A note that a newer peer sends, or a reply that no caller waits for any more.
+        // Ignore a request or notification from a newer peer, and a reply that no caller waits for any more.
         if (head.IsRequest || !MessageCodec.IsKnown(head.Kind) || pending.Remove(head.Id) is not { } call)
         {
             return;

@@ -4,22 +4,22 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Where calls continue when they have ended: the one place of the transport that runs an application's code, and the one change of thread of a
-/// request. A reader that has no more to read drains the queue itself, after its next read has begun, so that nothing waits for it;
-/// any other thread has the thread pool do it.
+/// Runs the continuations of completed calls. This is the only place where the transport runs application code, and the only thread switch
+/// of a request. A stream's reader with nothing left to read drains the queue itself, after it has started its next read, so that nothing
+/// waits for its thread. Any other thread leaves the draining to the thread pool.
 /// <para>
-/// A caller that blocks delays no other: as long as more calls wait there is a helper in the pool, queued or at work. While one is queued,
-/// requests that drained calls send are written together when the drain, or that helper, gets to it: 32 callers that wake up together
-/// ask together.
+/// A continuation that blocks delays no other call: while more calls wait, a helper work item is queued or running in the thread pool.
+/// While a helper is queued, requests that the continuations send are held back until the drain ends or the helper starts. So 32 callers
+/// that wake up together send their next requests in one batch.
 /// </para>
 /// </summary>
 internal sealed class CompletionQueue : IThreadPoolWorkItem
 {
-    /// <summary>This thread is draining.</summary>
+    /// <summary>True while this thread is draining the queue.</summary>
     [ThreadStatic]
     private static bool _isDraining;
 
-    /// <summary>This thread handles requests that came together, which blocks nowhere.</summary>
+    /// <summary>True while this thread handles a batch of incoming requests, which never blocks.</summary>
     [ThreadStatic]
     private static bool _isHandling;
 
@@ -29,10 +29,10 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
 
     private bool HasQueuedHelper => Volatile.Read(ref _helper) != 0;
 
-    /// <summary>Takes a call that has ended; the queue must be drained after it.</summary>
+    /// <summary>Queues a completed call. The caller must then call <c>Drain</c> or <c>Schedule</c>.</summary>
     public void Add(PeerCall call) => _ended.Enqueue(call);
 
-    /// <summary>Ends a call with a fault or an exception. It continues in the thread pool.</summary>
+    /// <summary>Completes a call with a fault or an exception. Its continuation runs in the thread pool.</summary>
     public void Fail(PeerCall call, object failure)
     {
         call.SetResult(failure);
@@ -40,7 +40,7 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
         Schedule();
     }
 
-    /// <summary>Has the thread pool drain.</summary>
+    /// <summary>Queues a helper in the thread pool to drain the queue, unless the queue is empty or a helper is queued already.</summary>
     public void Schedule()
     {
         if (!_ended.IsEmpty && Interlocked.Exchange(ref _helper, 1) == 0)
@@ -51,13 +51,16 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
 
     void IThreadPoolWorkItem.Execute()
     {
-        // In this order: a thread that defers a write looks for the helper after it did.
+        // The order matters: clear the flag, then wake the writers. Wake defers its writer first and checks the flag afterwards, so one of
+        // the two threads wakes the writer.
         Interlocked.Exchange(ref _helper, 0);
         WakeDeferred();
         Drain();
     }
 
-    /// <summary>Lets calls continue, here, until no more wait. Not for a thread that anything else waits for.</summary>
+    /// <summary>
+    /// Runs continuations on this thread until the queue is empty. Must not be called on a thread that other work waits for.
+    /// </summary>
     public void Drain()
     {
         var isOutermost = !_isDraining;
@@ -72,7 +75,10 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
         WakeDeferred();
     }
 
-    /// <summary>Until <see cref="EndHandling"/> on the same thread, what is sent is put off: for requests that came together.</summary>
+    /// <summary>
+    /// Defers what this thread sends until it calls <see cref="EndHandling"/>, so that the messages caused by one batch of requests are
+    /// sent together.
+    /// </summary>
     public static void BeginHandling() => _isHandling = true;
 
     public void EndHandling()
@@ -81,7 +87,7 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
         WakeDeferred();
     }
 
-    /// <summary>Wakes the writer, now or when a helper that is sure to come gets to it.</summary>
+    /// <summary>Wakes the writer now, or defers the wake-up if <c>EndHandling</c> or a queued helper is certain to do it.</summary>
     public void Wake(BatchWriter writer)
     {
         if (!_isHandling && !(_isDraining && HasQueuedHelper))
@@ -95,7 +101,7 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
             _deferred.Enqueue(writer);
         }
 
-        // The helper may have begun in between, and not seen this one.
+        // The helper may have started in the meantime and missed this writer.
         if (!_isHandling && !HasQueuedHelper)
         {
             WakeDeferred();

@@ -4,14 +4,20 @@ using System.Net.Sockets;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Connects by several attempts at once: another one joins whenever <see cref="TransportLimits.ConnectInterval"/> has passed without an answer, and the first
-/// that is answered decides, by a yes or a no. TCP itself repeats after 1, 3 and 7 seconds, so a link that is whole again is found by a new attempt; a peer that is far
-/// away, or a system that repeats what was refused before it says so, as Windows does for 2 seconds, is heard by the first one. A dial has time for ten.
+/// Connects with overlapping attempts. A new attempt starts whenever <see cref="TransportLimits.ConnectInterval"/> passes without an
+/// answer, up to ten within the handshake timeout. The first attempt that succeeds or fails decides the result.
+/// <para>
+/// New attempts find a restored link sooner than TCP, which retransmits only after 1, 3 and 7 seconds. Earlier attempts stay open because
+/// their answer may be slow: the peer may be far away, and Windows retries a refused connection for 2 seconds before it reports the
+/// refusal.
+/// </para>
 /// </summary>
 internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<Socket>> connect, TimeProvider time)
 {
-    /// <param name="addresses">Each attempt asks one after the other, and each attempt begins with the next of them: one may be silent.</param>
-    /// <param name="cancellationToken">Ends all attempts.</param>
+    /// <param name="addresses">
+    /// Each attempt tries all addresses in turn. Each new attempt starts one address further, because an address may never answer.
+    /// </param>
+    /// <param name="cancellationToken">Cancels all attempts.</param>
     /// <exception cref="SocketException">An attempt was refused by all addresses.</exception>
     public async Task<Socket> RunAsync(IPAddress[] addresses, CancellationToken cancellationToken)
     {
@@ -40,7 +46,7 @@ internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<So
         }
     }
 
-    /// <summary>An attempt of its own socket: the connection, or an exception with the socket closed.</summary>
+    /// <summary>Makes one attempt on a new socket. Returns the connected socket, or closes the socket and throws.</summary>
     public static async Task<Socket> ConnectAsync(IPAddress[] addresses, int port, CancellationToken cancellationToken)
     {
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -56,7 +62,7 @@ internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<So
         }
     }
 
-    /// <summary>It may be answered just now: nothing wants that connection any more.</summary>
+    /// <summary>Closes the socket of a cancelled attempt, which may have connected just before its cancellation.</summary>
     private static async Task CloseAsync(Task<Socket> attempt)
     {
         await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -5,9 +5,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Transport;
 
 /// <summary>
-/// One channel to one address, connected or not: dials at the first use, shares a dial among all that wait for it, and remembers a failure
-/// for a while that doubles up to a second, so that a dead peer costs next to nothing. Only a request for news dials meanwhile
-/// (<see cref="PeerRequest.SkipsBackOff"/>).
+/// One channel to one address, connected or not. The first call dials, and all waiting calls share that dial. After a failure, calls fail
+/// at once during an exponential back-off of up to 1 s, so that a dead peer costs almost nothing. During the back-off only probes, member
+/// exchanges and greetings try to connect (<see cref="PeerRequest.SkipsBackOff"/>).
 /// </summary>
 internal sealed class PeerConnection(
     TransportContext context,
@@ -25,7 +25,10 @@ internal sealed class PeerConnection(
 
     private readonly Lock _lock = new();
 
-    /// <summary>Requests for news that came during the dial, which may have been refused before them and not know it yet: they get one more.</summary>
+    /// <summary>
+    /// The ids of calls that skip the back-off and arrived during the current dial. The peer may have refused that dial before they
+    /// arrived, so they get another dial if it fails.
+    /// </summary>
     private readonly HashSet<uint> _latecomers = [];
     private volatile ClientStream? _stream;
     private PeerFault? _fault;
@@ -35,13 +38,13 @@ internal sealed class PeerConnection(
     private bool _wasWoken;
     private bool _wakeAgain;
 
-    /// <summary>What the peer said in the last handshake, also of one that is over; null before the first.</summary>
+    /// <summary>The peer's Hello from the last handshake, even if that connection has ended; null before the first handshake.</summary>
     public Hello? Peer { get; private set; }
 
-    /// <summary>There is neither a stream nor a dial.</summary>
+    /// <summary>True if there is neither a stream nor a running dial.</summary>
     public bool IsIdle { get; private set; } = true;
 
-    /// <summary>Made by the first call, under the lock.</summary>
+    /// <summary>Created by the first call, under the lock.</summary>
     private PendingRequests Pending =>
         field ??= new(
             context.Time,
@@ -50,7 +53,7 @@ internal sealed class PeerConnection(
             channel == PeerChannel.Bulk ? null : channels[(int)PeerChannel.Bulk].Send
         );
 
-    /// <summary>Takes a call over, to be ended by its deadline; or ends it at once.</summary>
+    /// <summary>Takes ownership of a call. The call completes by its deadline, or synchronously if it cannot be sent.</summary>
     public void Send(PeerCall call)
     {
         if (_stream is not null && Pending.TrySend(call))
@@ -68,7 +71,7 @@ internal sealed class PeerConnection(
         Pending.Flush();
     }
 
-    /// <summary>Null if the call was added; else what it ends with.</summary>
+    /// <summary>Adds the call and returns null, or returns the fault or exception with which the call must fail.</summary>
     private object? Add(PeerCall call)
     {
         var skipsBackOff = call.Request.SkipsBackOff;
@@ -99,9 +102,13 @@ internal sealed class PeerConnection(
     }
 
     /// <summary>
-    /// Another connection to this peer was just established. If this one hangs since the link was cut, it need not wait for TCP's next repetition. If
-    /// the last dial failed, the next one starts at once; so it does if the one under way fails, which may have been refused before the peer's port was
-    /// open, and not know it yet. But only once for each dial of our own: connections that break as soon as they stand would wake each other without end.
+    /// Called when a connection to this peer was just established, which shows that the peer is reachable. A stream that seems stalled is
+    /// closed instead of waiting for TCP's next retransmission. If the last dial failed, a new dial starts at once. A running dial is
+    /// repeated if it fails, because it may have been refused before the peer's port was open.
+    /// <para>
+    /// A dial that was started by a wake-up gets no further wake-up. Otherwise connections that break right after their handshake would
+    /// wake each other forever.
+    /// </para>
     /// </summary>
     private void Wake()
     {
@@ -128,7 +135,7 @@ internal sealed class PeerConnection(
         ThreadPool.UnsafeQueueUserWorkItem(static connection => _ = connection.RunAsync(), this, preferLocal: false);
     }
 
-    /// <summary>One connection, from its dial to its end.</summary>
+    /// <summary>Runs one connection, from its dial to its end.</summary>
     private async Task RunAsync()
     {
         using var connector = new PeerConnector(context, address, channel);
@@ -160,14 +167,14 @@ internal sealed class PeerConnection(
         }
         finally
         {
-            // Whatever a logger throws.
+            // This must run even if a logger throws.
             Pending.Flush();
             End(await running.ConfigureAwait(false), context.Time.GetElapsedTime(since));
         }
     }
 
-    /// <param name="fault">What all that wait get.</param>
-    /// <param name="stood">How long there was a stream; null if the dial failed.</param>
+    /// <param name="fault">The fault for the pending calls.</param>
+    /// <param name="stood">How long the stream was open; null if the dial failed.</param>
     private void End(PeerFault fault, TimeSpan? stood)
     {
         List<PeerCall> calls;
@@ -180,7 +187,7 @@ internal sealed class PeerConnection(
                 return;
             }
 
-            // One that stood for a while is dialled again at once; one that breaks right away counts as a failed dial.
+            // A stream that lasted at least 1 s may be dialled again at once. A stream that broke sooner counts as a failed dial.
             var wasSound = stood >= LargestBackOff;
             (_stream, IsIdle, _failures) = (null, true, wasSound ? 0 : _failures);
             calls = Pending.Close(id => wasSound || _latecomers.Contains(id), out var isEmpty);
@@ -217,12 +224,13 @@ internal sealed class PeerConnection(
         }
         else if (_logged != fault.Kind)
         {
-            // A line when an address begins to fail, or fails otherwise. Of one that has never answered, such as a free port in a range of seeds, the membership tells what matters.
+            // Log once when an address starts to fail, and again when the kind of fault changes. An address that has never answered, such
+            // as an unused port in a range of seeds, is logged at Debug level: the membership logs what matters about it.
             _logged = fault.Kind;
             Log.ConnectFailed(context.Logger, Peer is null ? LogLevel.Debug : LogLevel.Information, address, channel, fault.Reason);
         }
 
-        // Not after a dial's silence: a probe for that would dial again, and the next 5 s would begin at once.
+        // Do not report a dial that timed out: the resulting probe would dial again at once, and wait for another 5 s.
         if (fault.Kind != FaultKind.TimedOut)
         {
             broken(address);

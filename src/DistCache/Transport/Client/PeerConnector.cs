@@ -8,8 +8,8 @@ using Grpc.Net.Client;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Dials one channel: a connection of its own, the Hello each way and, with a secret, the proofs, all within
-/// <see cref="TransportLimits.HandshakeTimeout"/>. A failure is a fault with its reason, never an exception.
+/// Dials one channel: opens a dedicated connection, exchanges the Hello messages and, with a shared secret, the proofs, all within
+/// <see cref="TransportLimits.HandshakeTimeout"/>. A failure is returned as a fault with its reason, never thrown.
 /// </summary>
 internal sealed class PeerConnector(TransportContext context, PeerAddress address, PeerChannel channel) : IDisposable
 {
@@ -23,12 +23,15 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     private RequestStream? _requests;
     private Stream? _replies;
 
-    /// <summary>The dial has arrived at this node's own port.</summary>
+    /// <summary>True if the dial has arrived at this node's own port.</summary>
     public bool IsSelf { get; set; }
 
     public IAsyncStreamReader<Batch> Replies => _call!.ResponseStream;
 
-    /// <summary>For all connections of a node: it looks for silent ones once a second or so, and one for each connection would do that for each.</summary>
+    /// <summary>
+    /// Creates the HTTP handler that all connections of a node share. Each handler checks for idle connections about once a second, so a
+    /// handler per connection would multiply that work.
+    /// </summary>
     public static SocketsHttpHandler CreateHandler(KeepAlive keepAlive) =>
         new()
         {
@@ -49,7 +52,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             KeepAlivePingTimeout = keepAlive.Timeout,
         };
 
-    /// <summary>Gives one of the two.</summary>
+    /// <summary>Returns either the peer's Hello or a fault.</summary>
     public async Task<(Hello? Peer, PeerFault? Fault)> DialAsync()
     {
         using var closing = context.Closing.Token.Register(_lifetime.Cancel);
@@ -68,21 +71,26 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         }
     }
 
-    /// <summary>Sends one gRPC message; its bytes may stay here while others follow at once.</summary>
+    /// <summary>Sends one gRPC message. If more messages follow at once, its bytes may stay buffered until they do.</summary>
     public async Task SendAsync(Batch batch, bool isFollowed = false)
     {
         await _call!.RequestStream.WriteAsync(batch).ConfigureAwait(false);
         if (!isFollowed || _requests!.Length >= TransportLimits.BatchBytes)
         {
-            // What breaks the connection the reader hears of too, and it knows more: the peer's status.
+            // The exception is ignored: the reader sees the same failure, and also gets the peer's status.
             await _requests!.SendAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    /// <summary>Completes with 0 when there is something to read. Then gRPC need not wait itself, which would cost a kilobyte of tasks for each message.</summary>
+    /// <summary>
+    /// A zero-byte read, which completes with 0 when data is available. Waiting inside gRPC instead would allocate about a kilobyte of
+    /// tasks for each message.
+    /// </summary>
     public ValueTask<int> WaitForBytesAsync() => _replies!.ReadAsync(Memory<byte>.Empty);
 
-    /// <summary>Why a stream ended: by the status that the peer sent last, or by what broke the connection.</summary>
+    /// <summary>
+    /// Converts the end of a stream to a fault, from the peer's final status or from the exception that broke the connection.
+    /// </summary>
     public PeerFault ToFault(Status status) =>
         status switch
         {
@@ -103,13 +111,15 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         _call?.Dispose();
     }
 
-    /// <summary>As DNS spells it: a header is ASCII, names need not be.</summary>
+    /// <summary>
+    /// The address for the Host header. An international host name is converted to Punycode, because headers must be ASCII.
+    /// </summary>
     internal static string AuthorityOf(PeerAddress address) =>
         address.Host.Contains(':') ? address.ToString() : $"{new Uri($"http://{address}").IdnHost}:{address.Port}";
 
     private async Task<Hello> GreetAsync()
     {
-        // The HTTP client gives each host a connection of its own.
+        // The HTTP client pools connections by host, so a unique host name gives this dial a connection of its own.
         var scheme = context.Settings.Tls is null ? "http" : "https";
         var grpc = GrpcChannel.ForAddress(
             $"{scheme}://connection-{Guid.NewGuid()}",
@@ -194,7 +204,8 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             ),
             _ => new PeerFault(
                 FaultKind.Refused,
-                $"{address} does not speak the protocol of a DistCache node: {((exception as RpcException)?.Status.DebugException ?? exception).Message}"
+                $"{address} does not speak the protocol of a DistCache node: "
+                    + $"{((exception as RpcException)?.Status.DebugException ?? exception).Message}"
             ),
         };
 
@@ -213,18 +224,20 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     {
         if (_socket is not null)
         {
-            // The client tries again by itself where a connection ends early. What the first one came to is what the dial came to.
+            // The HTTP client retries by itself if a connection ends early. Refuse the retry: the first connection decides the result of
+            // the dial.
             throw new IOException("The connection ended before there was an answer.");
         }
 
-        // The client continues to connect for others when a request is cancelled; there are no others.
+        // The HTTP client keeps connecting after a request is cancelled, for the benefit of other requests. This connection has no others,
+        // so cancel it with the dial.
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _lifetime.Token);
         var addresses = await Dns.GetHostAddressesAsync(address.Host, either.Token).ConfigureAwait(false);
         var race = new HappyEyeballs((targets, token) => HappyEyeballs.ConnectAsync(targets, address.Port, token), context.Time);
         var socket = await race.RunAsync(addresses, either.Token).ConfigureAwait(false);
         _socket = new BufferedSocketStream(socket);
 
-        // The client would keep the connection for the next request to the same host.
+        // Close the socket explicitly, or the HTTP client would keep it in its pool.
         _lifetime.Token.UnsafeRegister(static stream => ((Stream)stream!).Dispose(), _socket);
         context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
         return context.Settings.Tls is { } tls
@@ -232,7 +245,10 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
             : _socket;
     }
 
-    /// <summary>Between gRPC and HTTP: leads the request to this dial, and its bytes through a <see cref="RequestStream"/>.</summary>
+    /// <summary>
+    /// Sits between gRPC and the HTTP client. Associates the HTTP request with this dial, and routes the request body through a
+    /// <see cref="RequestStream"/>.
+    /// </summary>
     private sealed class DialHandler(PeerConnector connector, PeerAddress address, HttpMessageHandler http) : DelegatingHandler(http)
     {
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)

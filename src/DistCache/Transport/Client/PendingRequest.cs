@@ -2,7 +2,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>A call that is awaited as a task. Its awaiter continues where calls do (<see cref="CompletionQueue"/>).</summary>
+/// <summary>A call that is awaited as a task. The awaiter's continuation runs in the <see cref="CompletionQueue"/>.</summary>
 internal sealed class PendingRequest(PeerRequest request) : PeerCall
 {
     private readonly TaskCompletionSource<PeerReply> _outcome = new();

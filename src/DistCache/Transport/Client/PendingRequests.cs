@@ -3,20 +3,22 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The calls of one channel, from when they are made until they end. They wait in turn for a stream and for room among those in flight, are sent, and wait
-/// for their replies. The thread that takes a call out ends it, and its request is not read any more.
+/// The calls of one channel, from their start until they complete. Calls queue for a stream and for room within the in-flight limits, are
+/// sent, and wait for their replies. The thread that removes a call is responsible for completing it. After the removal the call's request
+/// is no longer read.
 /// <para>
-/// Deadlines share one timer, set for the earliest. It does not run while nothing waits: each of the channels to a peer that is asked something now
-/// and then would wake a thread of the pool for nothing some time after. After a read it runs on: a lone caller would stop and start it each time.
+/// All deadlines share one timer, which is set for the earliest deadline. The timer is stopped when no call is left, because otherwise each
+/// rarely used channel would later wake a thread-pool thread for nothing. After a read the timer keeps running, because a single caller
+/// that reads in a loop would stop and start it for each read.
 /// </para>
 /// </summary>
 /// <param name="time">The clock of the deadlines.</param>
-/// <param name="completions">Where calls continue.</param>
-/// <param name="onTimeout">A request that was sent has run out of time.</param>
+/// <param name="completions">Runs the continuations of completed calls.</param>
+/// <param name="onTimeout">Called when a request that was sent has timed out.</param>
 /// <param name="sendOnBulk">Takes over a call that is too long for this channel; null if this is the bulk channel.</param>
 internal sealed class PendingRequests(TimeProvider time, CompletionQueue completions, Action onTimeout, Action<PeerCall>? sendOnBulk)
 {
-    /// <summary>The timer rings no more often than this, so a deadline is met up to so much late.</summary>
+    /// <summary>The shortest interval at which the timer repeats, so a call may time out up to this much late.</summary>
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(10);
 
     private readonly Lock _lock = new();
@@ -29,7 +31,9 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     private uint _lastId;
     private long _ringsAt = long.MaxValue;
 
-    /// <summary>Takes a call over and sends it, as nearly all are. False if it would have to wait, or is cancelled.</summary>
+    /// <summary>
+    /// The fast path: takes ownership of a call and sends it. Returns false if the call would have to wait, or is cancelled.
+    /// </summary>
     public bool TrySend(PeerCall call)
     {
         BatchWriter? writer;
@@ -50,7 +54,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         return true;
     }
 
-    /// <summary>Takes a call over, and gives its id. <see cref="Flush"/> follows.</summary>
+    /// <summary>Queues a call and returns its id. The caller must then call <see cref="Flush"/>.</summary>
     public uint Add(PeerCall call)
     {
         (call.Carrier, call.Weight) = (this, null);
@@ -60,7 +64,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             _unsent.Enqueue(_lastId);
             if (call.CancellationToken.IsCancellationRequested)
             {
-                // The token's callback may have come before the call was here.
+                // The token's callback may have run before the call was added.
                 completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
             }
 
@@ -68,7 +72,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         }
     }
 
-    /// <summary>Sends what waits, as far as there is a stream and room.</summary>
+    /// <summary>Sends queued calls, if there is a stream and as far as the in-flight limits allow.</summary>
     public void Flush()
     {
         BatchWriter? written = null;
@@ -96,10 +100,13 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         }
     }
 
-    /// <summary>A stream stands. <see cref="Flush"/> follows.</summary>
+    /// <summary>Sets the writer of a new stream. The caller must then call <see cref="Flush"/>.</summary>
     public void Open(BatchWriter writer) => Volatile.Write(ref _writer, writer);
 
-    /// <summary>The stream or the dial is over: takes out all calls but the unsent ones that are to wait for the next dial.</summary>
+    /// <summary>
+    /// Called when the stream has ended or the dial has failed. Removes and returns all calls, except unsent calls that are to wait for the
+    /// next dial.
+    /// </summary>
     public List<PeerCall> Close(Func<uint, bool> stays, out bool isEmpty)
     {
         lock (_lock)
@@ -118,7 +125,10 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         }
     }
 
-    /// <summary>Takes out the call that a reply is for; null if nothing waits for it. <see cref="Flush"/> follows the last of a batch.</summary>
+    /// <summary>
+    /// Removes the call that a reply belongs to; null if no call waits for the reply. The caller must call <see cref="Flush"/> after the
+    /// last reply of a batch.
+    /// </summary>
     public PeerCall? Remove(uint id)
     {
         lock (_lock)
@@ -140,7 +150,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         Flush();
     }
 
-    /// <summary>For a call that was taken out, since its request or its reply is too long for this channel.</summary>
+    /// <summary>Moves a removed call to the bulk channel, because its request or its reply is too long for this channel.</summary>
     public void SendOnBulk(PeerCall call)
     {
         if (sendOnBulk is null)
@@ -152,7 +162,8 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             return;
         }
 
-        // In as much more time as the longest takes. Not here: if there is no connection, the caller continues at once.
+        // Extend the deadline by the time for the largest reply. Send from the thread pool, because without a connection the call would
+        // fail synchronously and run its continuation on this thread.
         call.Deadline += Math.Min(
             (long)(PeerLimits.TimeForLargeReply.TotalSeconds * time.TimestampFrequency),
             long.MaxValue - call.Deadline
@@ -162,8 +173,8 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     }
 
     /// <summary>
-    /// About what the request weighs among those in flight: its key and value. Each request that can be large must be here, or the peer
-    /// closes the stream when several exceed its limit together.
+    /// The approximate size of a request for the limit of bytes in flight: its key and value. Every kind of request that can be large must
+    /// be listed here. Otherwise several such requests could together exceed the peer's limit, and the peer would close the stream.
     /// </summary>
     internal static int WeightOf(PeerRequest request) =>
         request switch
@@ -176,7 +187,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             _ => 0,
         };
 
-    /// <summary>One request that is larger than the limit goes alone.</summary>
+    /// <summary>A request that is larger than the limit is sent when no other request is in flight.</summary>
     private bool HasRoomLocked(PeerCall call) =>
         _requestsInFlight == 0
         || (
@@ -206,7 +217,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         }
         catch (Exception exception)
         {
-            // A defect of the request: its sender hears of it.
+            // The request cannot be encoded, which is a bug. Its caller gets the exception.
             completions.Fail(RemoveLocked(call), exception);
         }
     }

@@ -28,21 +28,26 @@ internal sealed class RequestContent : HttpContent
 }
 
 /// <summary>
-/// Where gRPC writes requests. The package writes a message and then flushes it: for the HTTP/2 client two things, one after the other, each with two
-/// changes of thread, which a lone caller waits for. Here messages gather until <see cref="SendAsync"/>, which asks for both at once.
+/// The buffer into which gRPC writes requests. The gRPC library writes a message and then flushes it. The HTTP/2 client runs these two
+/// steps one after the other, each with two thread switches that add to a single caller's latency. This buffer collects messages until
+/// <see cref="SendAsync"/>, which starts the write and the flush together.
 /// </summary>
-/// <param name="stream">The HTTP/2 client's.</param>
-/// <param name="socketWrites">How often the connection below has been written to.</param>
+/// <param name="stream">The HTTP/2 client's request stream.</param>
+/// <param name="socketWrites">Returns the number of writes to the underlying socket so far.</param>
 internal sealed class RequestStream(Stream stream, Func<long> socketWrites) : MemoryStream
 {
-    /// <summary>One frame of HTTP/2: such a write is one step of the connection below, and its flush may be asked for before it is done.</summary>
+    /// <summary>
+    /// The size of one HTTP/2 frame. The HTTP/2 client writes this much in a single step, so the flush may be started before the write has
+    /// completed.
+    /// </summary>
     private const int OneFrameBytes = 16 << 10;
 
     private readonly CopiedBytes _bytes = new(socketWrites);
 
     /// <summary>
-    /// The client copies bytes when the peer has room for them, which may be after the flush that was asked for with them. So they are on their way when the
-    /// connection was written to after they were copied, and need another flush if not.
+    /// Writes and flushes the collected bytes. The HTTP/2 client copies the bytes only when the peer's flow-control window has room, which
+    /// may be after the flush. The bytes have been sent if the socket was written to after they were copied. Otherwise a second flush is
+    /// needed.
     /// </summary>
     public async Task SendAsync()
     {
@@ -56,7 +61,7 @@ internal sealed class RequestStream(Stream stream, Func<long> socketWrites) : Me
         }
         finally
         {
-            // Also if the flush fails: the application would hear of a failure that no code has observed.
+            // Await the write even if the flush fails. Otherwise the application could see an unobserved task exception.
             await write.ConfigureAwait(false);
         }
 
@@ -66,7 +71,10 @@ internal sealed class RequestStream(Stream stream, Func<long> socketWrites) : Me
         }
     }
 
-    /// <summary>Notes when they are copied: the client's one loop does that, and writes to the connection.</summary>
+    /// <summary>
+    /// Memory that records the number of socket writes at the moment when its bytes are copied. The HTTP/2 client's single write loop both
+    /// copies the bytes and writes to the socket.
+    /// </summary>
     private sealed class CopiedBytes(Func<long> socketWrites) : MemoryManager<byte>
     {
         private ReadOnlyMemory<byte> _bytes;

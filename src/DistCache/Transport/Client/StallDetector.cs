@@ -1,17 +1,17 @@
 namespace DistCache.Transport;
 
 /// <summary>
-/// Finds that a stream hangs, as a cut link leaves it: a request ran out of time, another one some seconds later, and between
-/// them nothing was heard and next to nothing taken.
+/// Detects a stalled stream, as a cut link leaves it. A stream is stalled if two requests time out some seconds apart, and in between
+/// nothing was received and almost nothing could be sent.
 /// <para>
-/// Not at once. Where this process had no thread to spare for so long, what the peer said is here and waits to be read, as this did. So it looks
-/// once more after <see cref="TransportLimits.LastLook"/>; and again, if its own turn comes as late as that.
+/// If the thread pool was starved, replies may be waiting unread. So the detector checks once more after
+/// <see cref="TransportLimits.LastLook"/> before it closes the stream. If that check itself runs late by as much again, it is repeated.
 /// </para>
 /// </summary>
-/// <param name="time">For the silence.</param>
-/// <param name="longest">How long it may last: <see cref="TransportLimits.LongestSilence"/> for this channel.</param>
-/// <param name="sentBytes">What the stream has taken so far.</param>
-/// <param name="giveUp">It hangs.</param>
+/// <param name="time">The clock.</param>
+/// <param name="longest">The longest tolerated silence on this channel; see <see cref="TransportLimits.LongestSilence"/>.</param>
+/// <param name="sentBytes">Returns the number of bytes that the stream has accepted so far.</param>
+/// <param name="giveUp">Called when the stream is stalled.</param>
 internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<long> sentBytes, Action giveUp) : IDisposable
 {
     private readonly Lock _lock = new();
@@ -23,8 +23,8 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
     private bool _isLooking;
 
     /// <summary>
-    /// A request ran out of time some while ago, and nothing has come since. Longer ago than the ping takes, it says nothing: a stream that hung would be
-    /// over by now, and one that stands may have been idle.
+    /// True if a request timed out between 250 ms and 35 s ago, and nothing has been received since. An older timeout proves nothing: the
+    /// keep-alive ping would have closed a stalled stream by now, and a healthy stream may have been idle.
     /// </summary>
     public bool IsDoubtful
     {
@@ -40,7 +40,7 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
         }
     }
 
-    /// <summary>Something came.</summary>
+    /// <summary>Records that data has arrived.</summary>
     public void Heard(long now) => Volatile.Write(ref _heardAt, now);
 
     public void RanOutOfTime()
@@ -89,7 +89,10 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
         giveUp();
     }
 
-    /// <summary>Heard; or it took more than its window holds, as a peer does to which large values go, and which has nothing to say to them yet.</summary>
+    /// <summary>
+    /// True if data has arrived since the timeout, or if the stream has accepted more than one flow-control window. The second case is a
+    /// peer that is reading large values and has nothing to reply yet.
+    /// </summary>
     private bool IsAliveLocked() =>
         _silentSince <= Volatile.Read(ref _heardAt) || sentBytes() - _sentThen > TransportLimits.ServerWindowBytes;
 

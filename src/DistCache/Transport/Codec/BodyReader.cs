@@ -10,23 +10,24 @@ namespace DistCache.Transport;
 internal delegate T ReadElement<out T>(ref BodyReader reader);
 
 /// <summary>
-/// Reads messages that an unauthenticated client may have written. Every form of a type is accepted, every length is checked before anything is
-/// allocated, and what cannot be read ends in one of the exceptions that <see cref="ProtocolViolationException.IsUnreadable"/> knows.
+/// Reads messages that an unauthenticated client may have written. Every MessagePack encoding of a type is accepted, and every length is
+/// checked before anything is allocated. Invalid input throws one of the exceptions that
+/// <see cref="ProtocolViolationException.IsUnreadable"/> recognizes.
 /// </summary>
 internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
 {
     private MessagePackReader _reader = new(bytes);
     private MessageHead _head;
 
-    /// <summary>The elements that remain of the array that is being read.</summary>
+    /// <summary>The number of unread elements in the current array.</summary>
     private long _left;
 
     public readonly int Consumed => (int)_reader.Consumed;
 
-    /// <summary>The array that is being read has one more field, which early nodes do not send.</summary>
+    /// <summary>True if the current array has another field. Nodes of earlier releases omit trailing fields.</summary>
     public readonly bool HasMore => _left > 0;
 
-    /// <summary>The first three elements of every message; its fields follow.</summary>
+    /// <summary>Reads the first three elements of a message, which precede its fields.</summary>
     public MessageHead ReadHead()
     {
         _left = _reader.ReadArrayHeader();
@@ -38,7 +39,7 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
                 );
     }
 
-    /// <summary>An array inside a message. What a newer peer has added behind the known fields is skipped.</summary>
+    /// <summary>Reads a nested array. Fields that a newer peer has added after the known fields are skipped.</summary>
     public T ReadArray<T>(ReadElement<T> read)
     {
         var count = Next().ReadArrayHeader();
@@ -49,7 +50,10 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
         return element;
     }
 
-    /// <summary>For a message to which clients may have added fields of their own, since these were to be passed over: one of another type is.</summary>
+    /// <summary>
+    /// True if an optional field of this type follows. A field of another type is skipped: the protocol promises to ignore unknown trailing
+    /// fields, so a client may have put its own field there.
+    /// </summary>
     public bool HasOptional(MessagePackType type)
     {
         if (!HasMore || _reader.NextMessagePackType == type)
@@ -69,7 +73,7 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
                 ? count
                 : throw ProtocolViolationException.Malformed($"A list of {count} elements, where at most {maximum} are allowed.");
 
-        // Without a capacity: what is announced costs nothing before it has come.
+        // Do not preallocate: a count that the peer only announces must not cost memory.
         List<T>? list = null;
         for (var i = 0; i < count; i++)
         {
@@ -94,17 +98,19 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
 
     public long? ReadInt64OrNil() => _reader.IsNil && Next().TryReadNil() ? null : ReadInt64();
 
-    /// <summary>One of the values from 0 to <paramref name="last"/>, of an enum of bytes or of ints.</summary>
+    /// <summary>
+    /// Reads an enum value from 0 to <paramref name="last"/>. The enum's underlying type must be <c>byte</c> or <c>int</c>.
+    /// </summary>
     public T ReadEnum<T>(T last)
         where T : struct, Enum =>
         Unsafe.SizeOf<T>() == 1
             ? Unsafe.BitCast<byte, T>((byte)ReadUpTo(Unsafe.BitCast<T, byte>(last)))
             : Unsafe.BitCast<uint, T>((uint)ReadUpTo(Unsafe.BitCast<T, uint>(last)));
 
-    /// <summary>A part of the message itself, not a copy.</summary>
+    /// <summary>Returns a slice of the message's memory, without copying.</summary>
     public ReadOnlyMemory<byte> ReadBytes(int maximum)
     {
-        // The package takes text for bytes, too.
+        // Check the type first, because MessagePackReader.ReadBytes also accepts strings.
         var bytes =
             Next().NextMessagePackType == MessagePackType.Binary ? _reader.ReadBytes()!.Value.First : throw NoBytes(_reader.NextCode);
         return bytes.Length <= maximum ? bytes : throw TooLong(bytes.Length, maximum);
@@ -122,8 +128,9 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
         : Encoding.UTF8.GetString(text);
 
     /// <summary>
-    /// Skips the rest of the array that is being read. A loop, where the package's own skip recurses into nested ones until the stack ends: an element with parts
-    /// adds them to what is to be skipped, and each takes at least a byte, so the message bounds the work.
+    /// Skips the rest of the current array. This is a loop because the MessagePack library's own skip is recursive, and deep nesting would
+    /// overflow the stack. A nested array or map adds its elements to the number to skip. Each element takes at least one byte, so the
+    /// message's length bounds the work.
     /// </summary>
     public void SkipRest(long keep = 0)
     {
@@ -140,7 +147,7 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
         }
     }
 
-    /// <summary>No other message may follow this one.</summary>
+    /// <summary>Skips the remaining fields, and throws if any bytes follow the message.</summary>
     public void End()
     {
         SkipRest();
@@ -157,7 +164,7 @@ internal ref struct BodyReader(ReadOnlyMemory<byte> bytes)
         return ref _reader;
     }
 
-    // Apart, so that the methods above are short enough to be inlined.
+    // Separate methods, so that the methods above are short enough to be inlined.
     private static ProtocolViolationException TooFew(MessageHead head) =>
         ProtocolViolationException.Malformed(
             $"A message of kind {(uint)head.Kind} with {head.Fields} fields, where more are expected, in it or in one of its arrays."

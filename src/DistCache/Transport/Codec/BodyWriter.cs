@@ -5,7 +5,10 @@ namespace DistCache.Transport;
 
 internal delegate void WriteElement<in T>(ref BodyWriter writer, T element);
 
-/// <summary>Writes the body of one message, and counts its fields: MessagePack, of which docs/wire-protocol.md uses nil, booleans, integers, str, bin and arrays.</summary>
+/// <summary>
+/// Writes one message as MessagePack, and counts its fields. Of that format, docs/wire-protocol.md uses nil, booleans, integers, str, bin
+/// and arrays.
+/// </summary>
 internal ref struct BodyWriter
 {
     private readonly MessageBuffer _buffer;
@@ -21,7 +24,7 @@ internal ref struct BodyWriter
         Write((uint)kind).Write(id).Write(clock);
     }
 
-    /// <summary>The next <paramref name="count"/> elements are one.</summary>
+    /// <summary>Starts a nested array. The next <paramref name="count"/> elements count as one field of the message.</summary>
     [UnscopedRef]
     public ref BodyWriter Array(int count)
     {
@@ -59,7 +62,7 @@ internal ref struct BodyWriter
         return ref this;
     }
 
-    /// <summary>No number of ours is negative: it takes the unsigned forms.</summary>
+    /// <summary>Writes the number as unsigned, because the protocol has no negative integers.</summary>
     [UnscopedRef]
     public ref BodyWriter Write(long value) => ref Write(checked((ulong)value));
 
@@ -77,7 +80,7 @@ internal ref struct BodyWriter
         return ref this;
     }
 
-    /// <summary>A value, which the buffer may leave where it is.</summary>
+    /// <summary>Writes a value. For a long value the buffer may keep a reference instead of copying the bytes.</summary>
     [UnscopedRef]
     public ref BodyWriter Value(ReadOnlyMemory<byte> value)
     {
@@ -86,7 +89,7 @@ internal ref struct BodyWriter
             return ref Write(value.Span);
         }
 
-        // The package's own header would take room for the value.
+        // Write the header by hand, because MessagePackWriter.WriteBinHeader would reserve buffer space for the whole value.
         Next()
             .WriteRaw(
                 (byte[])
@@ -103,7 +106,7 @@ internal ref struct BodyWriter
         return ref this;
     }
 
-    /// <summary>Gives the complete message. Its first byte gets the number of its elements.</summary>
+    /// <summary>Stores the number of elements in the message's first byte, and returns the complete message.</summary>
     public ReadOnlyMemory<byte> End()
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(_elements, MessagePackRange.MaxFixArrayCount);

@@ -2,7 +2,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>The messages that concern the channel itself; docs/wire-protocol.md has their table.</summary>
+/// <summary>Writes and reads the messages that control the channel itself; docs/wire-protocol.md lists them.</summary>
 internal static class ControlCodec
 {
     private const int MaximumSeedHashes = 1_024;
@@ -28,7 +28,7 @@ internal static class ControlCodec
             .End()
             .ToArray();
 
-    /// <summary>The protocol is judged before the fields after it are read: another version may have others there.</summary>
+    /// <summary>Checks the protocol version before it reads the later fields, because another version may have different fields.</summary>
     public static Hello ReadHello(ReadOnlyMemory<byte> message) => ReadWhole(message, static (ref reader) =>
         {
             var head = reader.ReadHead();
@@ -90,8 +90,8 @@ internal static class ControlCodec
     }
 }
 
-/// <summary>A part of a message that was too long to go at once.</summary>
-/// <param name="WholeBytes">The length of the message.</param>
-/// <param name="Offset">Where the part begins; parts of one message come in order.</param>
-/// <param name="Part">Its bytes.</param>
+/// <summary>A part of a message that is too long to be sent in one piece.</summary>
+/// <param name="WholeBytes">The length of the whole message.</param>
+/// <param name="Offset">The part's offset in the message. The parts of a message arrive in order.</param>
+/// <param name="Part">The part's bytes.</param>
 internal readonly record struct Chunk(int WholeBytes, int Offset, ReadOnlyMemory<byte> Part);

@@ -3,7 +3,10 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>What several messages have in common, each an array of its own so that a newer version may add to it.</summary>
+/// <summary>
+/// Writes and reads the elements that several messages share. A compound element is an array of its own, so that a newer release can add
+/// fields to it.
+/// </summary>
 internal static class ElementCodec
 {
     private const int MaximumZoneBytes = MemberRecord.MaximumZoneLength * 4;
@@ -57,7 +60,7 @@ internal static class ElementCodec
             static (ref reader) => reader.ReadArray(static (ref fields) => new PrefixClear(fields.ReadKey(), fields.ReadVersion()))
         );
 
-    /// <summary>Reasons are for logs: ours are short, a longer one is cut.</summary>
+    /// <summary>Writes a reason for the peer's log. Reasons are normally short; a long reason is truncated.</summary>
     public static ref BodyWriter Reason(this ref BodyWriter writer, string reason) =>
         ref writer.Write(reason[..Math.Min(reason.Length, TransportLimits.ReasonBytes / 4)]);
 

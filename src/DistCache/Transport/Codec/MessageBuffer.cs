@@ -3,28 +3,30 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>Bytes of messages that gather, in one piece of pooled memory. Not thread-safe.</summary>
-/// <param name="leavesOutValue">A long value is not copied: it is sent from where it is.</param>
+/// <summary>Collects encoded messages in one pooled array. Not thread-safe.</summary>
+/// <param name="leavesOutValue">If true, a long value is not copied into the buffer, but sent from its own memory.</param>
 internal sealed class MessageBuffer(bool leavesOutValue = false) : IBufferWriter<byte>
 {
     private const int SmallestCapacity = 512;
 
-    /// <summary>A larger array is given back after it was sent: a burst does not stay for the life of a connection.</summary>
+    /// <summary>
+    /// A larger array is returned to the pool after it was sent, so that a burst does not hold memory for the life of the connection.
+    /// </summary>
     private const int LargestKeptCapacity = 1 << 20;
 
     private byte[] _bytes = [];
 
     public int Length { get; set; }
 
-    /// <summary>The value that is sent from where it is; empty if there is none.</summary>
+    /// <summary>The value that is sent from its own memory; empty if there is none.</summary>
     public ReadOnlyMemory<byte> LeftOut { get; set; }
 
-    /// <summary>Where that belongs.</summary>
+    /// <summary>The offset in the buffer at which <c>LeftOut</c> belongs.</summary>
     public int ValueAt { get; set; }
 
     public Memory<byte> Written => _bytes.AsMemory(0, Length);
 
-    /// <summary>Changes a pooled array for a longer one that begins with the same <paramref name="filled"/> bytes.</summary>
+    /// <summary>Replaces a pooled array with a longer array that begins with the same <paramref name="filled"/> bytes.</summary>
     public static byte[] Grow(byte[] bytes, int filled, int capacity)
     {
         var longer = ValueBufferPool.Rent(capacity);
@@ -53,7 +55,7 @@ internal sealed class MessageBuffer(bool leavesOutValue = false) : IBufferWriter
 
     public bool LeavesOut(ReadOnlyMemory<byte> value) => leavesOutValue && value.Length > PeerLimits.SentChunkBytes && LeftOut.IsEmpty;
 
-    /// <summary>Begins again; gives memory back if it is much, or all of it if <paramref name="forGood"/>.</summary>
+    /// <summary>Empties the buffer. Returns the array to the pool if it is large, or if <paramref name="forGood"/> is true.</summary>
     public void Clear(bool forGood = false)
     {
         Length = 0;

@@ -18,7 +18,7 @@ internal static class MessageCodec
         writer.End();
     }
 
-    /// <summary>Null for a kind that this version does not know. Fields that it does not know are skipped.</summary>
+    /// <summary>Reads a message; null for a kind that this release does not know. Unknown fields are skipped.</summary>
     public static object? Read(MessageHead head, ref BodyReader reader)
     {
         var message = ByKind.TryGetValue((int)head.Kind, out var format) ? format.Read(ref reader) : null;
@@ -28,7 +28,7 @@ internal static class MessageCodec
 
     public static bool IsKnown(MessageKind kind) => kind == MessageKind.AskOnBulk || ByKind.ContainsKey((int)kind);
 
-    /// <summary>The kind that answers a request, if it is not a fault.</summary>
+    /// <summary>The kind of the reply to a request that does not fail.</summary>
     public static MessageKind ReplyTo(PeerRequest request) => FormatOf(request).Reply;
 
     private static MessageFormat FormatOf(object message) =>

@@ -5,13 +5,16 @@ using MessagePack;
 
 namespace DistCache.Transport;
 
-/// <summary>How one kind of message is written and read, and which kind answers it. What is read refers to the memory of the message.</summary>
+/// <summary>
+/// How one kind of message is written and read, and which kind answers it. Keys and values of a decoded message refer to the received
+/// bytes.
+/// </summary>
 internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type Type, WriteElement<object> Write, ReadElement<object> Read)
 {
-    /// <summary>More than W3C trace context needs.</summary>
+    /// <summary>The maximum length of a trace context; more than the W3C format needs.</summary>
     private const int TraceBytes = 100;
 
-    /// <summary>The tables of docs/wire-protocol.md. A number is never used again for something else.</summary>
+    /// <summary>All kinds of message, as listed in docs/wire-protocol.md. The number of a kind is never reused.</summary>
     public static readonly MessageFormat[] All =
     [
         Of(
@@ -303,7 +306,7 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
     private static MessageFormat Of<T>(uint kind, T withoutFields)
         where T : class => Of(kind, (ref _, _) => { }, (ref _) => withoutFields);
 
-    /// <summary>The last two fields are left out where they say nothing.</summary>
+    /// <summary>The last two fields are optional, and omitted if they are not set.</summary>
     private static void WriteRead(ref BodyWriter writer, ReadRequest read)
     {
         writer.Write(read.Key.Span).Write(read.SlotMapHash).Write(read.Renew).Write(read.WithValue).Write(read.AsHolder);
@@ -317,7 +320,7 @@ internal sealed record MessageFormat(MessageKind Kind, MessageKind Reply, Type T
         }
     }
 
-    /// <summary>The last field is left out where it says nothing.</summary>
+    /// <summary>The last field is optional, and omitted if its list is empty.</summary>
     private static void WriteInventory(ref BodyWriter writer, SlotInventoryReply reply)
     {
         writer

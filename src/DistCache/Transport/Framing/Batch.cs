@@ -5,11 +5,12 @@ using Grpc.Core;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The bytes of one gRPC message: one message of ours, or several, one behind the other, for a peer that takes <see cref="PeerFeatures.Batches"/>. One that was
-/// received stands in pooled memory, which requests and replies may refer to: it goes back to the pool when all who retained it have disposed it.
+/// The bytes of one gRPC message: one DistCache message, or several in a row if the peer supports <see cref="PeerFeatures.Batches"/>. A
+/// received batch is in pooled memory, to which decoded requests and replies may refer. The memory is reference-counted, and returns to the
+/// pool when every user has disposed the batch.
 /// </summary>
 /// <param name="bytes">The messages.</param>
-/// <param name="rented">The pooled array that they stand in; none if they are only sent.</param>
+/// <param name="rented">The pooled array that contains the messages; null for an outgoing batch.</param>
 internal sealed class Batch(ReadOnlyMemory<byte> bytes, byte[]? rented = null) : IDisposable
 {
     public static readonly Marshaller<Batch> Marshaller = new(Write, Read);
@@ -30,13 +31,13 @@ internal sealed class Batch(ReadOnlyMemory<byte> bytes, byte[]? rented = null) :
 
     private static void Write(Batch batch, SerializationContext context)
     {
-        // With a length the package needs no buffer of its own.
+        // If the length is known, gRPC needs no intermediate buffer.
         context.SetPayloadLength(batch.Bytes.Length);
         context.GetBufferWriter().Write(batch.Bytes.Span);
         context.Complete();
     }
 
-    /// <summary>The package takes its memory back at the end of this.</summary>
+    /// <summary>Copies the payload, because gRPC reuses its memory after this method returns.</summary>
     private static Batch Read(DeserializationContext context)
     {
         var length = context.PayloadLength;

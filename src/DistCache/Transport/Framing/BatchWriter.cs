@@ -6,15 +6,15 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The one writer of a stream. Any thread appends messages under a short lock; a single loop, which continues on the thread that wakes it, sends
-/// all that has gathered, while the next batch gathers. On the bulk channel a long message goes in chunks, one with each batch and every long message
-/// in turn, so that none waits for another to end.
+/// The only writer of a stream. Any thread appends messages under a short lock. A single loop, which continues on the thread that wakes it,
+/// sends the collected messages while the next batch is collected. On the bulk channel a long message is sent in chunks, one chunk with
+/// each batch. Long messages take turns, so that none has to wait until another is complete.
 /// </summary>
-/// <param name="channel">Its channel.</param>
+/// <param name="channel">The stream's channel.</param>
 /// <param name="clock">Sent with every message.</param>
-/// <param name="features">What the receiver takes: a node of the first release takes each message by itself.</param>
-/// <param name="throttle">Of long messages.</param>
-/// <param name="onSent">Something was sent, or the stream is over.</param>
+/// <param name="features">The receiver's features. A node of the first release accepts only one message per batch.</param>
+/// <param name="throttle">Slows down long messages in favor of small messages.</param>
+/// <param name="onSent">Called after a batch was sent, and when the writer is closed.</param>
 internal sealed class BatchWriter(
     PeerChannel channel,
     HybridClock clock,
@@ -35,7 +35,7 @@ internal sealed class BatchWriter(
     private long _sentBytes;
     private bool _closed;
 
-    /// <summary>More waits to be sent than a reader of requests should add to.</summary>
+    /// <summary>True if so many bytes are unsent that the server must stop reading requests.</summary>
     public bool IsFull
     {
         get
@@ -48,12 +48,15 @@ internal sealed class BatchWriter(
         }
     }
 
-    /// <summary>What the stream has taken so far. Beyond a window the peer must have read it.</summary>
+    /// <summary>
+    /// The number of bytes that the stream has accepted so far. The peer must have read all but one flow-control window of them.
+    /// </summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
     /// <summary>
-    /// Appends what <see cref="MessageCodec"/> writes, or drops it if the stream is over; the caller wakes the loop when it has no more. A reply is released when
-    /// it is not needed any more. False if the message is too long for this channel: it stays with the caller.
+    /// Encodes a message with <see cref="MessageCodec"/> and appends it, or drops it if the writer is closed. The caller must wake the loop
+    /// after its last message. The writer releases a reply when it no longer needs it. Returns false if the message is too long for this
+    /// channel; the caller then still owns the message.
     /// </summary>
     public bool Append(uint id, object message)
     {
@@ -92,8 +95,8 @@ internal sealed class BatchWriter(
     }
 
     /// <summary>
-    /// Stops sending what goes in chunks under <paramref name="id"/>: from here on its value is not read. If the peer has seen any of it, it is told,
-    /// and the loop is still at work.
+    /// Stops sending the chunked message with this <paramref name="id"/>. Its value is not read after this call. If chunks were already
+    /// sent, the peer gets an Abandon message. That needs no wake-up, because the loop is still running.
     /// </summary>
     public void Abandon(uint id)
     {
@@ -113,17 +116,23 @@ internal sealed class BatchWriter(
 
     public void Wake() => _work.Writer.TryWrite(true);
 
-    /// <summary>True if its wake-up was not put off already; see <see cref="CompletionQueue"/>.</summary>
+    /// <summary>Marks the wake-up as deferred. Returns false if it was deferred already; see <see cref="CompletionQueue"/>.</summary>
     public bool TryDefer() => Interlocked.Exchange(ref _isDeferred, 1) == 0;
 
-    /// <summary>A full fence before it is woken: a thread that finds the wake-up still put off relies on it.</summary>
+    /// <summary>
+    /// Clears the mark with a full fence and then wakes the loop. A thread that still sees the mark relies on this wake-up to send its
+    /// message.
+    /// </summary>
     public void WakeDeferred()
     {
         Interlocked.Exchange(ref _isDeferred, 0);
         Wake();
     }
 
-    /// <summary>Takes nothing more; the loop ends when it has sent what is there, without the rest of long messages unless they are to be finished.</summary>
+    /// <summary>
+    /// Stops accepting messages. The loop ends when it has sent the collected messages. Unfinished long messages are dropped unless
+    /// <paramref name="finishLong"/> is true.
+    /// </summary>
     public void Close(bool finishLong)
     {
         lock (_lock)
@@ -141,8 +150,10 @@ internal sealed class BatchWriter(
         onSent?.Invoke();
     }
 
-    /// <summary>The loop. Ends when closed, or with the exception of the stream.</summary>
-    /// <param name="send">Sends one gRPC message; told whether more follow at once, so that it may keep the bytes until then.</param>
+    /// <summary>Runs the send loop. It ends when the writer is closed, or with the stream's exception.</summary>
+    /// <param name="send">
+    /// Sends one gRPC message. The second argument is true if more messages follow at once, so that the flush can wait.
+    /// </param>
     public async Task RunAsync(Func<Batch, bool, Task> send)
     {
         do
@@ -168,8 +179,8 @@ internal sealed class BatchWriter(
         } while (await _work.Reader.WaitToReadAsync().ConfigureAwait(false));
     }
 
-    /// <summary>Takes all that has gathered, with the next part of the long message whose turn it is.</summary>
-    /// <param name="isCut">There is more of that message.</param>
+    /// <summary>Takes all collected messages, and the next chunk of the long message whose turn it is.</summary>
+    /// <param name="isCut">True if that long message has more chunks.</param>
     private bool TryTake(out bool isCut)
     {
         lock (_lock)
@@ -200,14 +211,17 @@ internal sealed class BatchWriter(
         }
     }
 
-    /// <summary>Messages, and where the gRPC messages that they go in end.</summary>
+    /// <summary>Encoded messages, and the offset at which each gRPC message ends.</summary>
     private sealed class Gathered
     {
         public MessageBuffer Bytes { get; } = new();
 
         public List<int> Ends { get; } = [];
 
-        /// <summary>A message has been written, here or into a buffer of its own. It goes together with those before it, unless that would be longer than <paramref name="batchBytes"/>.</summary>
+        /// <summary>
+        /// Adds a message that was encoded into this buffer or into a separate buffer. The message joins the last gRPC message, unless that
+        /// would become longer than <paramref name="batchBytes"/>.
+        /// </summary>
         public void Add(MessageBuffer body, int batchBytes)
         {
             if (body != Bytes)

@@ -3,10 +3,13 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Lets large messages give way to small ones: both need the same processors, and a large one takes all there is. While there is traffic on
-/// any data channel of this node, a large message goes in smaller chunks and rests after each until that traffic has had its turn: until the first
-/// sign of it that comes <see cref="TransportLimits.ShortestRest"/> later, which is sooner than any timer rings. Traffic is what comes at least twice
-/// within <see cref="TransportLimits.LongestRest"/>: with less of it rests would last for as long as timers do, and a large message without end.
+/// Gives small messages priority over large messages, which would otherwise take all processor time. While any data channel of this node is
+/// busy, a large message is sent in smaller chunks and pauses after each chunk. The pause ends with the first small message that arrives at
+/// least <see cref="TransportLimits.ShortestRest"/> later, which is sooner than a timer can fire.
+/// <para>
+/// The channels count as busy only if two batches arrive within <see cref="TransportLimits.LongestRest"/>. With less traffic each pause
+/// would last until its timer fires, and a large message would take far too long.
+/// </para>
 /// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="isServing">False for a node that joins or leaves. Such a node sends at full speed, so that it hands over in time.</param>
@@ -18,12 +21,12 @@ internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = nu
     private long _busyAt = time.GetTimestamp() - time.TimestampFrequency;
     private int _count;
 
-    /// <summary>How much of a large message is sent in one go.</summary>
+    /// <summary>The current chunk size for large messages.</summary>
     public int ChunkBytes => IsBusy ? TransportLimits.BusyChunkBytes : PeerLimits.SentChunkBytes;
 
     private bool IsBusy => time.GetElapsedTime(Volatile.Read(ref _busyAt)) < TransportLimits.BusyWithin && isServing?.Invoke() != false;
 
-    /// <summary>Something came on a data channel.</summary>
+    /// <summary>Records that a batch arrived on a data channel, and ends the pauses that have lasted long enough.</summary>
     public void NoteSmall(long now)
     {
         if (time.GetElapsedTime(Volatile.Read(ref _lastAt), now) < TransportLimits.LongestRest)
@@ -61,7 +64,7 @@ internal sealed class BulkThrottle(TimeProvider time, Func<bool>? isServing = nu
         return Task.WhenAny(rest.Task, Task.Delay(TransportLimits.LongestRest, time, CancellationToken.None));
     }
 
-    /// <summary>Goes on in the thread pool, and not where small messages are read.</summary>
+    /// <summary>A pause. Its continuation runs in the thread pool, not on the thread that reads small messages.</summary>
     private sealed class Rest(long since) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public long Since { get; } = since;

@@ -3,24 +3,26 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Puts long messages together again from their chunks: the one place where that is done. What a peer announces is bounded for the channel as a
-/// whole, and memory is taken as it is filled: announcing costs nothing. Used by one reader.
+/// Reassembles long messages from their chunks. The total length that a peer may announce is limited per channel. Memory is allocated as
+/// the bytes arrive, so an announced length alone costs nothing. Not thread-safe.
 /// </summary>
 internal sealed class ChunkAssembler
 {
-    /// <summary>All that a sender may have in flight, and one that goes alone.</summary>
+    /// <summary>The sender's limit of bytes in flight, plus one message of the maximum length, which is sent alone.</summary>
     private const long MaximumBytes = (long)TransportLimits.BytesInFlight + TransportLimits.MaximumMessageBytes;
 
-    /// <summary>Room for so many times what has come: 64 MiB in chunks of 1 MiB are copied once, at 8 MiB.</summary>
+    /// <summary>
+    /// The buffer grows to this many times the received bytes. A message of 64 MiB in chunks of 1 MiB is then copied once, at 8 MiB.
+    /// </summary>
     private const int Growth = 8;
 
-    /// <summary>What the least ones count for: they cost more than their bytes.</summary>
+    /// <summary>The minimum that a message counts towards the limit, because tracking a tiny message costs more than its bytes.</summary>
     private const int SmallestCharge = 4 << 10;
 
     private readonly Dictionary<uint, (int WholeBytes, int Filled, byte[] Bytes)> _assemblies = [];
     private long _chargedBytes;
 
-    /// <summary>Takes a chunk; gives the message when it is whole.</summary>
+    /// <summary>Adds a chunk. Returns the message once it is complete, otherwise null.</summary>
     public Batch? Add(uint id, Chunk chunk)
     {
         var (wholeBytes, filled, bytes) = Remove(id) ?? (chunk.WholeBytes, 0, []);
@@ -36,7 +38,8 @@ internal sealed class ChunkAssembler
         if (chunk.WholeBytes != wholeBytes || chunk.Offset != filled || chunk.Part.IsEmpty || end > wholeBytes)
         {
             throw ProtocolViolationException.Malformed(
-                $"A chunk of {chunk.Part.Length} bytes at {chunk.Offset} of {chunk.WholeBytes}, where one at {filled} of {wholeBytes} is expected."
+                $"A chunk of {chunk.Part.Length} bytes at {chunk.Offset} of {chunk.WholeBytes}, "
+                    + $"where one at {filled} of {wholeBytes} is expected."
             );
         }
 

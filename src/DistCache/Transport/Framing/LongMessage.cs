@@ -3,8 +3,8 @@ using DistCache.Protocol;
 namespace DistCache.Transport;
 
 /// <summary>
-/// A message that goes in chunks. Only what stands around its value is encoded: the value stays where it is and is copied chunk by chunk,
-/// under the lock of the writer, so that a caller that abandons the message may use the value's memory for something else.
+/// A message that is sent in chunks. Only the fields around its value are encoded in advance. The value stays in the caller's memory and is
+/// copied chunk by chunk under the writer's lock, so that the caller may reuse that memory as soon as it has abandoned the message.
 /// </summary>
 internal sealed class LongMessage(uint id, MessageBuffer body, PeerReply? reply)
 {
@@ -14,7 +14,7 @@ internal sealed class LongMessage(uint id, MessageBuffer body, PeerReply? reply)
 
     public int Sent { get; private set; }
 
-    /// <summary>The next bytes, from before the value, from the value, or from behind it.</summary>
+    /// <summary>Returns the next chunk, which lies entirely before, inside or after the value.</summary>
     public Chunk Take(int maximumBytes)
     {
         var rest =

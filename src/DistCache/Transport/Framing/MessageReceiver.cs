@@ -2,15 +2,15 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>Handles one message: what it leaves unread is skipped.</summary>
-/// <param name="head">Its beginning.</param>
-/// <param name="reader">Stands before its fields.</param>
-/// <param name="memory">What it refers to. A handler that needs it after the call retains it.</param>
+/// <summary>Handles one message. Fields that the handler does not read are skipped.</summary>
+/// <param name="head">The message's head.</param>
+/// <param name="reader">A reader that is positioned at the message's first field.</param>
+/// <param name="memory">The batch that contains the message. A handler that needs the bytes after it returns must retain the batch.</param>
 internal delegate void MessageHandler(MessageHead head, ref BodyReader reader, Batch memory);
 
 /// <summary>
-/// The receiving end of a stream, the same at dialler and listener: takes batches apart, merges the sender's clock, and puts together what came in
-/// chunks. Used by one reader at a time.
+/// The receiving end of a stream, on both client and server. Splits batches into messages, merges the sender's clock, and reassembles
+/// chunked messages. Used by one reader at a time.
 /// </summary>
 internal sealed class MessageReceiver(TransportContext context, Hello peer, MessageHandler handle)
 {
@@ -35,7 +35,7 @@ internal sealed class MessageReceiver(TransportContext context, Hello peer, Mess
     }
 
     /// <summary>Handles the next message; false if it was the last of its batch.</summary>
-    /// <exception cref="ProtocolViolationException">It is none.</exception>
+    /// <exception cref="ProtocolViolationException">The bytes are not a valid message.</exception>
     public bool HandleNext()
     {
         try
@@ -60,7 +60,7 @@ internal sealed class MessageReceiver(TransportContext context, Hello peer, Mess
         return false;
     }
 
-    /// <summary>Gives the reader, which stands behind the message.</summary>
+    /// <summary>Handles one message, and returns the reader positioned after it.</summary>
     private BodyReader Handle(ReadOnlyMemory<byte> bytes, Batch memory)
     {
         var reader = new BodyReader(bytes);

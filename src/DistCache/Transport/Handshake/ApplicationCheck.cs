@@ -1,26 +1,28 @@
 namespace DistCache.Transport;
 
-/// <summary>What another application's node is to this one.</summary>
+/// <summary>How a peer's application relates to this node's application.</summary>
 internal enum Relation
 {
-    /// <summary>It belongs to the same application, or at least one of the two does not say, or they name their cluster.</summary>
+    /// <summary>
+    /// Both nodes belong to the same application, or one of them sends no application name, or the cluster has an explicit name.
+    /// </summary>
     Member,
 
-    /// <summary>Another application, and nothing shows that the two are not meant to share a cluster, as a web application and its worker do.</summary>
+    /// <summary>Another application that may be meant to share the cluster, as a web application and its worker do.</summary>
     Partner,
 
-    /// <summary>Another application that looks for its cluster elsewhere. It has probably taken over the address of a former member.</summary>
+    /// <summary>Another application, with no seed in common. Its node has probably taken over the address of a former member.</summary>
     Unrelated,
 }
 
 /// <summary>
-/// Keeps two applications apart that both leave the cluster's name at its default. Otherwise they become one cluster when the address of one's former
-/// node is given to a node of the other.
+/// Keeps two applications apart that both use the default cluster name. Otherwise they would merge into one cluster when a node of one
+/// application gets the address of a former node of the other.
 /// </summary>
 internal static class ApplicationCheck
 {
     /// <param name="settings">This node's own settings.</param>
-    /// <param name="peer">The peer's Hello, whose cluster has the same name.</param>
+    /// <param name="peer">The peer's Hello, which has the same cluster name.</param>
     public static Relation Compare(TransportSettings settings, Hello peer)
     {
         if (
@@ -33,7 +35,7 @@ internal static class ApplicationCheck
             return Relation.Member;
         }
 
-        // A node without seeds is found by others, who know what they look for.
+        // A node without seeds cannot be judged by them: it relies on being found by nodes that have it as a seed.
         var seeds = settings.SeedHashes();
         return seeds.Count == 0 || peer.SeedHashes.Count == 0 || seeds.Intersect(peer.SeedHashes).Any()
             ? Relation.Partner

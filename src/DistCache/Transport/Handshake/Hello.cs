@@ -2,14 +2,16 @@ using DistCache.Protocol;
 
 namespace DistCache.Transport;
 
-/// <summary>The first message each way: which node speaks, and on which channel.</summary>
+/// <summary>The first message in each direction. It identifies the sender and the channel.</summary>
 /// <param name="Protocol">The version of docs/wire-protocol.md that the sender speaks.</param>
-/// <param name="Cluster">The name of its cluster.</param>
-/// <param name="Identity">Its name and incarnation.</param>
-/// <param name="Nonce">16 random bytes, new for each connection: a node knows itself by them, and no proof is good twice.</param>
-/// <param name="Clock">Its hybrid clock.</param>
-/// <param name="Channel">What the dialler wants the connection for; the listener repeats it.</param>
-/// <param name="HasSecret">A proof of the shared secret follows, and one is expected.</param>
+/// <param name="Cluster">The sender's cluster name.</param>
+/// <param name="Identity">The sender's name and incarnation.</param>
+/// <param name="Nonce">
+/// 16 random bytes, new for each connection. They let a node detect that it dialled itself, and prevent the replay of a proof.
+/// </param>
+/// <param name="Clock">The sender's hybrid clock.</param>
+/// <param name="Channel">The channel that the client wants the connection for. The server repeats it.</param>
+/// <param name="HasSecret">The sender has a shared secret: it will send a proof, and expects the peer's proof.</param>
 internal sealed record Hello(
     uint Protocol,
     string Cluster,
@@ -22,12 +24,12 @@ internal sealed record Hello(
 {
     public const int NonceBytes = 16;
 
-    /// <summary>None of a node of the first release.</summary>
+    /// <summary>The sender's features; <c>None</c> for a node of the first release.</summary>
     public PeerFeatures Features { get; init; }
 
-    /// <summary>The name of the application that the node belongs to; empty if it does not say.</summary>
+    /// <summary>The name of the sender's application; empty if the sender does not send it.</summary>
     public string Application { get; init; } = "";
 
-    /// <summary>A hash of each of its seeds, as it is written and by each address that it resolves to.</summary>
+    /// <summary>Hashes of the sender's seeds: of each seed as configured, and of each address that the seed resolves to.</summary>
     public IReadOnlyList<ulong> SeedHashes { get; init; } = [];
 }

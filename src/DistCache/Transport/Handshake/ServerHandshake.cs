@@ -6,13 +6,14 @@ using Microsoft.AspNetCore.Http;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The listener's side of the handshake: the dialler's Hello, ours, and with a secret the dialler's proof before ours, all within
-/// <see cref="TransportLimits.HandshakeTimeout"/>.
+/// The server's side of the handshake. The client sends its Hello, and the server replies with its own. With a shared secret the client
+/// then sends its proof, and the server replies with its own. All this must complete within <see cref="TransportLimits.HandshakeTimeout"/>.
+/// <para>The wire protocol calls the client "dialler" and the server "listener".</para>
 /// </summary>
 internal static class ServerHandshake
 {
-    /// <summary>Gives the dialler's Hello once it is accepted.</summary>
-    /// <exception cref="ProtocolViolationException">It is not.</exception>
+    /// <summary>Runs the handshake, and returns the client's Hello once the client is accepted.</summary>
+    /// <exception cref="ProtocolViolationException">The client is rejected.</exception>
     public static async Task<Hello> GreetAsync(
         TransportContext context,
         UnauthenticatedConnection connection,
@@ -34,7 +35,7 @@ internal static class ServerHandshake
             context.Check(dialler);
             if (context.Settings.Secret is not { } secret)
             {
-                // Before this node says who it is: the connection may decide its address.
+                // Accept before sending the Hello, because the connection may decide this node's address and name.
                 await AcceptAsync(dialler).ConfigureAwait(false);
                 await replies.WriteAsync(new Batch(ControlCodec.Write(CreateHello(dialler.Channel)))).ConfigureAwait(false);
                 return dialler;
@@ -65,7 +66,7 @@ internal static class ServerHandshake
 
         Hello CreateHello(PeerChannel channel) => context.CreateHello(channel, RandomNumberGenerator.GetBytes(Hello.NonceBytes));
 
-        // Not before the proof: only a member may move this node's clock, or show it its address.
+        // Must not run before the proof: only an authenticated member may move this node's clock or decide its address.
         async Task AcceptAsync(Hello dialler)
         {
             await context.WelcomeAsync(dialler).ConfigureAwait(false);

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The certificates of this node as they are now. Renewed files are taken up at the next handshake, at most one look a second; where they cannot
-/// be read, as in the middle of being written, the last good ones stay and the log says why.
+/// The current certificates of this node. A handshake checks the files for renewed certificates, at most once a second. If the files cannot
+/// be read, for example while they are being written, the last good certificates stay in use and the problem is logged.
 /// </summary>
 internal sealed class TlsCredentials(TlsOptions options, TimeProvider time, ILogger logger)
 {
@@ -16,13 +16,13 @@ internal sealed class TlsCredentials(TlsOptions options, TimeProvider time, ILog
     private string? _problem;
     private long _lookedAt;
 
-    /// <summary>Peers that dial must show a certificate.</summary>
+    /// <summary>True if clients must present a certificate (mutual TLS).</summary>
     public bool RequiresClientCertificate => options.RequireClientCertificate;
 
-    /// <summary>What every peer's certificate must be for; null for whatever was dialled.</summary>
+    /// <summary>The name that every peer's certificate must match; null to match a server's certificate against the dialled host.</summary>
     public string? PeerName => options.PeerName;
 
-    /// <exception cref="TlsMaterialException">There never was a good one.</exception>
+    /// <exception cref="TlsMaterialException">The certificates cannot be loaded, and none were loaded before.</exception>
     public TlsMaterial Current()
     {
         var seen = Volatile.Read(ref _seen);
@@ -40,7 +40,7 @@ internal sealed class TlsCredentials(TlsOptions options, TimeProvider time, ILog
         }
         catch (Exception exception) when (seen is not null)
         {
-            // Of a provider, whatever it throws. Once for each problem, not at each handshake.
+            // The application's provider may throw any exception. Log each problem once, not at each handshake.
             if (Interlocked.Exchange(ref _problem, exception.Message) != exception.Message)
             {
                 Log.CertificateNotRenewed(logger, exception.Message);
@@ -57,7 +57,9 @@ internal sealed class TlsCredentials(TlsOptions options, TimeProvider time, ILog
             && Interlocked.CompareExchange(ref _lookedAt, time.GetTimestamp(), lookedAt) == lookedAt;
     }
 
-    /// <summary>Handshakes may look at once; what one has found new is told once.</summary>
+    /// <summary>
+    /// Reloads the certificates if they have changed. Concurrent handshakes may all do so, but only one of them logs the renewal.
+    /// </summary>
     private Seen Look(Seen? seen, bool readsFiles)
     {
         var files = readsFiles || seen is null ? TlsFiles.Read(options) : seen.Files;

@@ -1,9 +1,9 @@
 namespace DistCache.Transport;
 
-/// <summary>The files of <see cref="TlsOptions"/> as they were read: compared to see whether one was renewed.</summary>
-/// <param name="Certificate">Null where the certificate comes from a provider.</param>
-/// <param name="Key">Null where the key is in the certificate's file.</param>
-/// <param name="Authorities">Null where there is no such file.</param>
+/// <summary>The contents of the files of <see cref="TlsOptions"/>, which are compared to detect a renewal.</summary>
+/// <param name="Certificate">Null if the certificate comes from a provider.</param>
+/// <param name="Key">Null if the key is in the certificate's file.</param>
+/// <param name="Authorities">Null if no file of authorities is configured.</param>
 internal sealed record TlsFiles(byte[]? Certificate, byte[]? Key, byte[]? Authorities)
 {
     /// <exception cref="TlsMaterialException">A file cannot be read.</exception>

@@ -10,15 +10,15 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 namespace DistCache.Transport;
 
 /// <summary>
-/// TLS on both ends of a connection, with HTTP/2 by ALPN. Which certificates are accepted is decided here, the same way for both; sessions are not resumed,
-/// so that each handshake meets the certificates of its day.
+/// TLS for both ends of a connection, with HTTP/2 negotiated by ALPN. Client and server validate certificates by the same rules. Session
+/// resumption is off, so that each handshake uses and validates the current certificates.
 /// </summary>
 internal static class TlsHandshake
 {
-    /// <summary>What HTTP/2 may go over.</summary>
+    /// <summary>The TLS versions that HTTP/2 allows.</summary>
     private const SslProtocols Allowed = SslProtocols.Tls12 | SslProtocols.Tls13;
 
-    /// <summary>Between the connections of a listener and its HTTP/2.</summary>
+    /// <summary>Adds TLS to a Kestrel listener.</summary>
     public static void Serve(ListenOptions listener, TlsCredentials tls) =>
         listener.UseHttps(
             new TlsHandshakeCallbackOptions
@@ -29,8 +29,8 @@ internal static class TlsHandshake
             }
         );
 
-    /// <summary>For the dialler: gives the stream to speak HTTP/2 over.</summary>
-    /// <exception cref="PeerFaultException">It came to nothing; the fault says why.</exception>
+    /// <summary>Runs the client's TLS handshake, and returns the stream for HTTP/2.</summary>
+    /// <exception cref="PeerFaultException">The handshake failed; the fault has the reason.</exception>
     public static async ValueTask<DialledTlsStream> DialAsync(
         TlsCredentials tls,
         BufferedSocketStream connection,
@@ -108,7 +108,7 @@ internal static class TlsHandshake
         return options;
     }
 
-    /// <summary>Null for a certificate that lets in; else what is wrong with it, in a sentence.</summary>
+    /// <summary>Returns why the peer's certificate is rejected, as a sentence; null if it is accepted.</summary>
     private static string? FindFlaw(
         TlsCredentials tls,
         X509Certificate? certificate,
@@ -130,19 +130,22 @@ internal static class TlsHandshake
                 .Concat(chain.ChainStatus)
                 .Select(status => status.Status)
                 .Distinct();
-            return $"its certificate \"{name}\" is not accepted: {string.Join(", ", flaws ?? [])}. Is it signed by one of Cluster.Tls.AuthorityPath, and of today?";
+            return $"its certificate \"{name}\" is not accepted: {string.Join(", ", flaws ?? [])}. "
+                + $"Is it signed by one of Cluster.Tls.AuthorityPath, and of today?";
         }
 
         var expected = tls.PeerName ?? dialledHost;
         return expected is null || shown.MatchesHostname(expected, allowWildcards: true, allowCommonName: false) ? null
             : tls.PeerName is not null ? $"its certificate \"{name}\" is not for \"{expected}\" (Cluster.Tls.PeerName)."
-            : $"its certificate \"{name}\" is not for the address that was dialled, \"{expected}\". Put that into the certificate, or a name that all have into Cluster.Tls.PeerName.";
+            : $"its certificate \"{name}\" is not for the address that was dialled, \"{expected}\". "
+                + $"Put that into the certificate, or a name that all have into Cluster.Tls.PeerName.";
     }
 
     /// <summary>
-    /// True if the only flaw is that .NET trusts no authority that another one signed, and one of ours signed this certificate. The certificate itself is not enough:
-    /// an authority is trusted for what it signed. Whole certificates are compared, because <c>Equals</c> looks only at the issuer's name and the serial number, which
-    /// anyone can copy.
+    /// True if a configured authority signed the certificate, and the chain's only error is that .NET does not accept an intermediate
+    /// authority as a trust anchor. The peer's own certificate does not count, because an authority is trusted only for what it signed.
+    /// Whole certificates are compared, because <c>Equals</c> looks only at the issuer's name and the serial number, which anyone can
+    /// forge.
     /// </summary>
     private static bool EndsAtIssuingAuthority(X509Chain? chain) =>
         chain is not null
@@ -160,7 +163,7 @@ internal static class TlsHandshake
     private static PeerFaultException Refused(PeerAddress address, string reason) =>
         new(new PeerFault(FaultKind.Refused, $"{address} cannot be spoken to: {reason}"));
 
-    /// <summary>Nothing is downloaded in a handshake, neither intermediates nor lists of revoked certificates.</summary>
+    /// <summary>The policy downloads nothing during a handshake, neither intermediate certificates nor revocation lists.</summary>
     private static X509ChainPolicy CreatePolicy(TlsMaterial material)
     {
         var policy = new X509ChainPolicy { RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true };
@@ -174,7 +177,7 @@ internal static class TlsHandshake
     }
 }
 
-/// <summary>Carries a fault out of a dial.</summary>
+/// <summary>Carries a <c>PeerFault</c> through the HTTP client to the code that started the dial.</summary>
 internal sealed class PeerFaultException(PeerFault fault) : Exception(fault.Reason)
 {
     public PeerFault Fault { get; } = fault;

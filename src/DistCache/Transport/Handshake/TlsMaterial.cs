@@ -6,13 +6,13 @@ using System.Text;
 namespace DistCache.Transport;
 
 /// <summary>What a handshake needs: this node's certificate with its chain, and the authorities that it trusts.</summary>
-/// <param name="Certificate">With the private key and the intermediates.</param>
-/// <param name="Authorities">Empty: those of the system.</param>
+/// <param name="Certificate">This node's certificate, with its private key and intermediate certificates.</param>
+/// <param name="Authorities">The trusted authorities. If empty, the system's authorities are trusted.</param>
 internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509Certificate2Collection Authorities)
 {
     private const string PemMark = "-----BEGIN ";
 
-    /// <summary>The names of the authorities that no other one signed; empty for none.</summary>
+    /// <summary>The subjects of the trusted root (self-issued) authorities; empty if there are none.</summary>
     public string Roots { get; } =
         string.Join(
             "; ",
@@ -21,7 +21,7 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
                 .Select(static root => root.Subject)
         );
 
-    /// <summary>What is wrong with the certificates of the options; null for nothing.</summary>
+    /// <summary>Describes what is wrong with the configured certificates; null if they are valid.</summary>
     public static string? FindProblem(TlsOptions options)
     {
         try
@@ -29,7 +29,8 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
             var certificate = Load(options, TlsFiles.Read(options), options.Provider?.Invoke()).Certificate.TargetCertificate;
             return DateTime.Now is var now && now >= certificate.NotBefore && now <= certificate.NotAfter
                 ? null
-                : $"Cluster.Tls: the certificate \"{certificate.Subject}\" is valid from {certificate.NotBefore:u} to {certificate.NotAfter:u} only; no peer would take it. Renew it.";
+                : $"Cluster.Tls: the certificate \"{certificate.Subject}\" is valid from {certificate.NotBefore:u} to "
+                    + $"{certificate.NotAfter:u} only; no peer would take it. Renew it.";
         }
         catch (TlsMaterialException exception)
         {
@@ -37,14 +38,17 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         }
         catch (Exception exception) when (options.Provider is not null)
         {
-            return $"Cluster.Tls.UseCertificate: the provider failed with {exception.GetType().Name} ({exception.Message}). It must give a certificate with its private key.";
+            return $"Cluster.Tls.UseCertificate: the provider failed with {exception.GetType().Name} ({exception.Message}). "
+                + $"It must give a certificate with its private key.";
         }
     }
 
-    /// <exception cref="TlsMaterialException">Something is wrong with them; the message names the property, the value and the remedy.</exception>
-    /// <param name="options">Say which.</param>
-    /// <param name="files">What was read.</param>
-    /// <param name="given">What a provider gave, if there is one.</param>
+    /// <exception cref="TlsMaterialException">
+    /// The certificates cannot be used; the message names the property, the value and the remedy.
+    /// </exception>
+    /// <param name="options">The TLS options.</param>
+    /// <param name="files">The contents of the configured files.</param>
+    /// <param name="given">The certificate from the application's provider, if there is a provider.</param>
     public static TlsMaterial Load(TlsOptions options, TlsFiles files, X509Certificate2? given) =>
         new(LoadCertificate(options, files, given), LoadAuthorities(options, files));
 
@@ -74,11 +78,12 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         }
         catch (Exception exception) when (exception is CryptographicException or ArgumentException)
         {
-            // An ArgumentException for a key of another certificate.
+            // An ArgumentException means that the key belongs to another certificate.
             throw new TlsMaterialException(
                 Property,
                 options.CertificatePath,
-                $"the certificate or its key cannot be read ({exception.Message}). Give PEM or PKCS #12, its own key, and its Cluster.Tls.Password if it has one."
+                $"the certificate or its key cannot be read ({exception.Message}). "
+                    + $"Give PEM or PKCS #12, its own key, and its Cluster.Tls.Password if it has one."
             );
         }
     }
@@ -107,14 +112,14 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         var (index, leaf) = FindOwnerOf(key, options.Password, chain);
         using (leaf)
         {
-            // As PKCS #12 and back: the TLS of Windows cannot use a key that lives in memory only.
+            // Export to PKCS #12 and load again, because TLS on Windows cannot use an ephemeral (in-memory) key.
             chain[index].Dispose();
             chain[index] = X509CertificateLoader.LoadPkcs12(leaf.Export(X509ContentType.Pfx), null);
             return chain;
         }
     }
 
-    /// <summary>The certificate of the key, wherever it stands in the file: some tools write the authority first.</summary>
+    /// <summary>Finds the certificate that belongs to the key, at any position in the file: some tools write the authority first.</summary>
     private static (int Index, X509Certificate2 WithKey) FindOwnerOf(string key, string? password, X509Certificate2Collection chain)
     {
         Exception? problem = null;
@@ -139,7 +144,10 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         throw problem ?? new CryptographicException("There is no certificate in it.");
     }
 
-    /// <summary>Without the byte-order mark that Windows' editors write: what reads PEM takes that for text before the first line.</summary>
+    /// <summary>
+    /// Decodes a file without the byte-order mark that Windows editors write. The PEM parser would treat the mark as text before the first
+    /// line.
+    /// </summary>
     private static string Text(byte[] file) => Encoding.UTF8.GetString(file).TrimStart('\uFEFF');
 
     private static SslStreamCertificateContext Check(

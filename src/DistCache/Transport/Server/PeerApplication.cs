@@ -7,7 +7,10 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace DistCache.Transport;
 
-/// <summary>Hands what Kestrel receives to gRPC. The framework's own way there would count peers among the application's requests.</summary>
+/// <summary>
+/// Passes Kestrel's requests to gRPC. ASP.NET Core's own hosting layer is bypassed, because it would report peer traffic among the
+/// application's requests.
+/// </summary>
 internal sealed class PeerApplication(TransportContext context, WebApplication application) : IHttpApplication<HttpContext>
 {
     private const string ContentType = "application/grpc";

@@ -15,15 +15,15 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The port that peers dial: a Kestrel of our own, of which only the server is started. It shares nothing with the application's: no
-/// configuration, no environment variable, no logging, no middleware.
+/// The server of the peer port: a separate Kestrel instance, whose host is never started. It shares nothing with the application's server:
+/// no configuration, no environment variables, no logging and no middleware.
 /// </summary>
 internal sealed class PeerServer : IAsyncDisposable
 {
-    /// <summary>From the end of the streams to the end of their connections; what is left then is aborted.</summary>
+    /// <summary>How long a stopping server waits for its connections to close. Connections that remain are aborted.</summary>
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>What a TLS connection begins with; HTTP/2 in plain text begins with a 'P'.</summary>
+    /// <summary>The first byte of a TLS connection. HTTP/2 in plain text begins with a 'P'.</summary>
     private const byte TlsHandshakeRecord = 0x16;
 
     private const string NoRequest = "It closed without a request over HTTP/2.";
@@ -51,7 +51,7 @@ internal sealed class PeerServer : IAsyncDisposable
             {
                 sockets.UnsafePreferInlineScheduling = true;
 
-                // Else each read is two calls of the system, one of which only waits; it spares one block for a connection that is silent.
+                // Otherwise each read takes two system calls, one of which only waits. The cost is one buffer for each idle connection.
                 sockets.WaitForDataBeforeAllocatingBuffer = false;
             })
             .ConfigureKestrel(kestrel => Configure(kestrel, endPoint));
@@ -74,10 +74,10 @@ internal sealed class PeerServer : IAsyncDisposable
         _server = _application.Services.GetRequiredService<IServer>();
     }
 
-    /// <summary>Where it listens, with the port that the system chose if it was to choose one.</summary>
+    /// <summary>The listening address. If port 0 was requested, it has the port that the system chose.</summary>
     public PeerAddress Address => new(_host, _listener?.IPEndPoint?.Port ?? 0);
 
-    /// <summary>Connections that are open now, authenticated or not.</summary>
+    /// <summary>The number of open connections, authenticated or not.</summary>
     public int Connections => Volatile.Read(ref _connections);
 
     /// <exception cref="IOException">The port cannot be opened; the message names the address and the option.</exception>
@@ -86,7 +86,7 @@ internal sealed class PeerServer : IAsyncDisposable
         PeerServer? server = null;
         try
         {
-            // Here the first time: a fault of a later handshake leaves these in use.
+            // Load the certificates now. If a later reload fails, handshakes keep using these.
             context.Settings.Tls?.Current();
             var endPoint = await ResolveAsync(listen, cancellationToken).ConfigureAwait(false);
             server = await CreateAsync(context, endPoint, listen.Host).ConfigureAwait(false);
@@ -112,13 +112,19 @@ internal sealed class PeerServer : IAsyncDisposable
         await _application.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Connections that have to go count no more, so that a flood makes room for members; but they hold files and memory, so there is a limit to that too.</summary>
-    /// <param name="open">The connections, with the one that comes.</param>
-    /// <param name="leaving">Those of them that have to go.</param>
+    /// <summary>
+    /// True if a new connection must be refused. Evicted connections do not count towards the normal limit, so that members can connect
+    /// during a flood. They still hold sockets and memory, so a second, higher limit includes them.
+    /// </summary>
+    /// <param name="open">The number of open connections, including the new connection.</param>
+    /// <param name="leaving">The number of open connections that were evicted and are still closing.</param>
     internal static bool IsFull(int open, int leaving) =>
         open - leaving > TransportLimits.Connections || open > TransportLimits.OpenConnections;
 
-    /// <summary>Apart from the caller's context: tools that look for the application's host builder would find this one.</summary>
+    /// <summary>
+    /// Builds the server outside the caller's execution context. Otherwise tools that intercept the application's host builder would find
+    /// this server's builder.
+    /// </summary>
     private static Task<PeerServer> CreateAsync(TransportContext context, IPEndPoint endPoint, string host)
     {
         using (ExecutionContext.SuppressFlow())
@@ -159,7 +165,7 @@ internal sealed class PeerServer : IAsyncDisposable
         limits.MinResponseDataRate = null;
         limits.MaxRequestBodySize = null;
 
-        // These hold until a stream is open, and where none is.
+        // These timeouts apply only while a connection has no open stream.
         limits.KeepAliveTimeout = TransportLimits.HandshakeTimeout;
         limits.RequestHeadersTimeout = TransportLimits.HandshakeTimeout;
         limits.Http2.MaxStreamsPerConnection = TransportLimits.StreamsPerConnection;
@@ -179,7 +185,9 @@ internal sealed class PeerServer : IAsyncDisposable
         });
     }
 
-    /// <summary>Counts connections, and those that end without ever having asked for anything: they do not speak HTTP/2.</summary>
+    /// <summary>
+    /// Enforces the connection limit, and reports connections that end without any request, because their clients do not speak HTTP/2.
+    /// </summary>
     private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         if (IsFull(Interlocked.Increment(ref _connections), _unauthenticated.Leaving))
@@ -221,7 +229,7 @@ internal sealed class PeerServer : IAsyncDisposable
         }
     }
 
-    /// <summary>The first byte tells TLS from plain text, so that the log can say which of the two is missing here or there.</summary>
+    /// <summary>Tells TLS from plain text by the first byte, so that the log can say which side lacks the TLS settings.</summary>
     private async Task<bool> SpeaksExpectedProtocolAsync(UnauthenticatedConnection connection)
     {
         var first = await connection.Input.ReadAsync().ConfigureAwait(false);

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace DistCache.Transport;
 
-/// <summary>What the port serves: the streams of peers, and gRPC's standard health check.</summary>
+/// <summary>The gRPC services of the peer port: the streams of peers, and the standard gRPC health check.</summary>
 internal sealed class PeerService(TransportContext context) : IServiceMethodProvider<PeerService>
 {
     public const string Name = "distcache.v1.Peer";
@@ -43,7 +43,7 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
         methods.AddUnaryMethod(Check, [], static (service, request, _) => Task.FromResult(service.CheckHealth(request)));
     }
 
-    /// <summary>For the log.</summary>
+    /// <summary>The client's address, for the log.</summary>
     public static string AddressOf(HttpContext http) => $"{http.Connection.RemoteIpAddress}:{http.Connection.RemotePort}";
 
     private async Task ExchangeAsync(IAsyncStreamReader<Batch> requests, IServerStreamWriter<Batch> replies, ServerCallContext call)
@@ -82,7 +82,7 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
         }
     }
 
-    /// <summary>Only the first field counts; what a later version adds behind it is passed over.</summary>
+    /// <summary>Reads only the request's first field, and ignores fields that a later version of the health protocol may add.</summary>
     private Batch CheckHealth(Batch request)
     {
         var bytes = request.Bytes.Span;

@@ -3,9 +3,10 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The server's look at a connection, which wakes its reader through the thread pool. Once a second for an unauthenticated client, whose time it counts; for a peer it has only to
-/// notice that <see cref="KeepAlive.ListenerDelay"/> is over, so every few seconds will do: a node has three connections from each peer. By the clock, so
-/// that all are looked at together.
+/// Thins out Kestrel's heartbeat, which wakes a connection's reader through the thread pool once a second. An unauthenticated connection
+/// gets every heartbeat, because heartbeats drive its timeouts. For an authenticated peer Kestrel only has to notice that
+/// <see cref="KeepAlive.ListenerDelay"/> is over, so one heartbeat every few seconds is enough. This matters because a node has three
+/// connections from each peer. The intervals are aligned to the clock, so that all connections wake up together.
 /// </summary>
 internal sealed class ServerKeepAlive(
     UnauthenticatedConnection connection,

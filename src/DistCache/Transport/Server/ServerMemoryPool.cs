@@ -4,8 +4,8 @@ using Microsoft.AspNetCore.Connections;
 namespace DistCache.Transport;
 
 /// <summary>
-/// Blocks for Kestrel that hold a whole batch. Its own have 4 KiB, and each is a call of the system of its own, to receive it or to send it as a record of TLS:
-/// a peer would be woken for a few messages at a time, answer as few, and nothing would travel together any more.
+/// Gives Kestrel memory blocks that hold a whole batch. Kestrel's own blocks have 4 KiB, and each block takes a system call to receive it
+/// or to send it as a TLS record. A peer would then wake up for a few messages at a time and answer as few, which would defeat batching.
 /// </summary>
 internal sealed class ServerMemoryPool : MemoryPool<byte>, IMemoryPoolFactory<byte>
 {

@@ -7,12 +7,14 @@ using Microsoft.AspNetCore.Http;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The listener's end of a stream, once its dialler is accepted: reads requests and gives them to the handler on the reader itself. One that is answered
-/// at once costs no change of thread; the others are answered when they are done, in any order.
+/// The server's end of a stream, after the handshake. Reads requests and calls the handler on the reader's thread. A request that completes
+/// synchronously costs no thread switch. Other requests are answered when they complete, in any order.
 /// </summary>
 internal sealed class ServerStream
 {
-    /// <summary>For the replies to what was asked before the dialler ended its side, or this node began to close; all in all.</summary>
+    /// <summary>
+    /// The total time for outstanding replies, after the client has ended its side of the stream or this node has begun to close.
+    /// </summary>
     private static readonly TimeSpan LastRepliesTimeout = TimeSpan.FromSeconds(1);
 
     private static readonly WriteOptions Flushed = new();
@@ -52,7 +54,10 @@ internal sealed class ServerStream
         _lifetime = new CancellationTokenSource(Timeout.InfiniteTimeSpan, context.Time);
     }
 
-    /// <summary>Nothing more is read, so that the peer's window closes, until replies are sent and handlers done.</summary>
+    /// <summary>
+    /// While this is true, no more requests are read, so that flow control slows the peer down until replies are sent and handlers
+    /// complete.
+    /// </summary>
     private bool IsFull =>
         Volatile.Read(ref _inFlight) >= TransportLimits.RequestsInFlight
         || Volatile.Read(ref _pinnedBytes) > TransportLimits.BytesInFlight
@@ -88,7 +93,9 @@ internal sealed class ServerStream
         }
     }
 
-    /// <summary>Only the first call counts: its time is not given again at each step of the end.</summary>
+    /// <summary>
+    /// Starts the timeout for the last replies. Only the first call counts, so that later steps of the shutdown do not extend the timeout.
+    /// </summary>
     private void EndSoon()
     {
         if (!Interlocked.Exchange(ref _isEnding, true))
@@ -97,7 +104,9 @@ internal sealed class ServerStream
         }
     }
 
-    /// <summary>The time is over: reader and writer may wait for room that will never come.</summary>
+    /// <summary>
+    /// Aborts the stream when its lifetime ends, because the reader and the writer may be waiting for buffer space that will never be free.
+    /// </summary>
     private void OnEnd()
     {
         _http.Abort();
@@ -120,7 +129,7 @@ internal sealed class ServerStream
         }
         catch (Exception)
         {
-            // Without a writer the stream is over: the reader hears it through the token.
+            // The stream cannot continue without its writer. Cancelling the token stops the reader.
             await _lifetime.CancelAsync().ConfigureAwait(false);
         }
     }
@@ -148,14 +157,14 @@ internal sealed class ServerStream
         }
         catch (OperationCanceledException) when (_context.Closing.IsCancellationRequested && !_lifetime.IsCancellationRequested)
         {
-            // This node closes.
+            // This node is closing.
         }
     }
 
-    /// <summary>Handles the messages of a batch; true if it stopped before the last one since there is no room.</summary>
+    /// <summary>Handles the messages of a batch. Returns true if it stopped before the last message because a limit was reached.</summary>
     private bool HandleWhatCame()
     {
-        // On the control channel membership may tell an application of its members.
+        // Do not defer sends on the control channel: its handlers may raise membership events, which run application code that can block.
         if (_dialler.Channel != PeerChannel.Control)
         {
             CompletionQueue.BeginHandling();
@@ -205,7 +214,7 @@ internal sealed class ServerStream
             var handling = _context.Handler.HandleAsync(_dialler.Identity, request, _lifetime.Token);
             if (!handling.IsCompleted)
             {
-                // The first request of a batch that is not done at once keeps all of its memory.
+                // A request that completes asynchronously retains its whole batch. Only the first such request of a batch counts the bytes.
                 (pinnedBytes, _pinned) = (memory == _pinned ? 0 : memory.Bytes.Length, memory);
                 memory.Retain();
                 Interlocked.Add(ref _pinnedBytes, pinnedBytes.Value);
@@ -216,7 +225,7 @@ internal sealed class ServerStream
         }
         catch (Exception exception)
         {
-            // Also for a reply that has no form on the wire: its caller hears of it, the stream continues.
+            // This also catches a reply that cannot be encoded. The caller gets a fault, and the stream continues.
             Reply(head.Id, new PeerFault(FaultKind.Failed, $"The peer failed with {exception.GetType().Name}."));
             if (!_lifetime.IsCancellationRequested)
             {
@@ -225,7 +234,8 @@ internal sealed class ServerStream
         }
         finally
         {
-            // Only now: the reply may be made of the request's bytes, if it is not so long that its value is read later.
+            // Release the batch only after the reply is encoded, because the reply may refer to the request's bytes. A chunked reply must
+            // not do so, because its value is read later.
             if (pinnedBytes is { } bytes)
             {
                 memory.Dispose();

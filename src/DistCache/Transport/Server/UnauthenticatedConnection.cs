@@ -8,12 +8,13 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace DistCache.Transport;
 
 /// <summary>
-/// A connection to our port, among its features. Until its dialler has proved who it is, it may send
-/// <see cref="TransportLimits.HandshakeMessageBytes"/> in all, TLS and HTTP/2 included, and stay for <see cref="TransportLimits.HandshakeTimeout"/>.
+/// The state of an incoming connection, stored as a connection feature. Until the client has authenticated itself, it may send
+/// <see cref="TransportLimits.HandshakeMessageBytes"/> in total, including TLS and HTTP/2 overhead, and stay connected for
+/// <see cref="TransportLimits.HandshakeTimeout"/>.
 /// </summary>
 internal sealed class UnauthenticatedConnection : IDisposable
 {
-    /// <summary>From the end of its time, when it is told, to the end of the connection, and from that to the end of patience.</summary>
+    /// <summary>The time between the steps that close a connection after its handshake has timed out; see <c>OnTimer</c>.</summary>
     private static readonly TimeSpan CloseGracePeriod = TimeSpan.FromSeconds(1);
 
     private const string Closed = "The connection was closed before its handshake was complete.";
@@ -46,39 +47,43 @@ internal sealed class UnauthenticatedConnection : IDisposable
         limit.Add(this);
     }
 
-    /// <summary>What it sends.</summary>
+    /// <summary>The bytes that the client sends.</summary>
     public PipeReader Input { get; }
 
-    /// <summary>The address under which the limit counts it.</summary>
+    /// <summary>The client's address, as the limit per address counts it.</summary>
     public IPAddress Address { get; }
 
-    /// <summary>Its place in the list of <see cref="UnauthenticatedConnectionLimit"/>.</summary>
+    /// <summary>This connection's node in the linked list of <see cref="UnauthenticatedConnectionLimit"/>.</summary>
     public LinkedListNode<UnauthenticatedConnection> Place { get; }
 
     /// <summary>Cancelled when the time for the handshake is up, unless the connection was accepted.</summary>
     public CancellationToken Patience => _patience.Token;
 
-    /// <summary>A request came over it.</summary>
+    /// <summary>True once an HTTP request has arrived on the connection.</summary>
     public bool HasRequested { get; set; }
 
-    /// <summary>It ended without a byte, as the TCP probe of a load balancer does.</summary>
+    /// <summary>True if the connection ended without sending a byte, as the TCP probe of a load balancer does.</summary>
     public bool IsProbe { get; set; }
 
-    /// <summary>Why it was turned away before it could ask for anything.</summary>
+    /// <summary>Why the connection was rejected or aborted, for the log.</summary>
     public string? Flaw { get; set; }
 
     public bool IsAccepted => _isAccepted;
 
-    /// <summary>It is being closed to make room. Set under the lock of <see cref="UnauthenticatedConnectionLimit"/>, so that it is counted there once.</summary>
+    /// <summary>
+    /// True if the connection is being closed to make room. Set under the lock of <see cref="UnauthenticatedConnectionLimit"/>, so that the
+    /// eviction is counted once.
+    /// </summary>
     public bool IsEvicted { get; set; }
 
-    /// <summary>A connection carries one channel.</summary>
+    /// <summary>True only for the first call, because a connection carries one channel.</summary>
     public bool TryOpenStream() => Interlocked.Exchange(ref _streams, 1) == 0;
 
     /// <summary>
-    /// Lifts the limits for a dialler that has authenticated itself. Called before the dialler is told, since it then sends requests at once.
+    /// Lifts the limits for a client that has authenticated itself. Must be called before the handshake's last message is sent, because the
+    /// client then sends requests at once.
     /// </summary>
-    /// <exception cref="ProtocolViolationException">It is being closed to make room, or is closed already.</exception>
+    /// <exception cref="ProtocolViolationException">The connection was evicted, or is closed already.</exception>
     public void Accept()
     {
         if (!_limit.TryAccept(this))
@@ -104,7 +109,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
         _limit.Forget(this);
     }
 
-    /// <summary>For IPv6 the network, since a client with one address there has 2⁶⁴.</summary>
+    /// <summary>For IPv6, returns the /64 network, because a client with one address in that network can use all 2⁶⁴ addresses.</summary>
     private static IPAddress AddressOf(ConnectionContext connection)
     {
         if (connection.RemoteEndPoint is not IPEndPoint { Address: var address })
@@ -123,8 +128,9 @@ internal sealed class UnauthenticatedConnection : IDisposable
     }
 
     /// <summary>
-    /// First the handshake ends the stream, so that the dialler hears why; a second later the connection goes with GOAWAY, and another later
-    /// without.
+    /// Closes a connection whose handshake has timed out, in three steps that are one second apart: the handshake fails, so that the client
+    /// gets the reason; the connection is closed with GOAWAY; the connection is aborted. A connection that has sent no request is aborted
+    /// at once.
     /// </summary>
     private void OnTimer()
     {
@@ -142,7 +148,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
                 _connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
                 break;
             default:
-                // In this order: the code that waits for the end logs the reason.
+                // Abort first, because it sets the reason that is logged when the connection ends.
                 Abort($"No channel within {TransportLimits.HandshakeTimeout.TotalSeconds} s.");
                 _patience.Cancel();
                 break;
@@ -151,7 +157,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
 
     private sealed record CountedTransport(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 
-    /// <summary>Counts what comes in while the connection is not known; then it only hands on.</summary>
+    /// <summary>Counts incoming bytes until the connection is authenticated. After that it only forwards the calls.</summary>
     private sealed class CountedInput(UnauthenticatedConnection connection, PipeReader input) : PipeReader
     {
         private ReadOnlySequence<byte> _unread;

@@ -3,9 +3,10 @@ using System.Net;
 namespace DistCache.Transport;
 
 /// <summary>
-/// The connections to the port that have not authenticated themselves, oldest first. If there are too many, an old one is closed and not the new one. If an address has
-/// more than <see cref="TransportLimits.UnauthenticatedOfAddress"/>, the oldest of the address with the most is closed, so that a flood from a few addresses harms only
-/// those. Otherwise it is the oldest of all: a member authenticates itself within milliseconds, and other clients stay for as long as they may.
+/// The incoming connections that have not authenticated themselves, oldest first. If there are too many, an old connection is evicted, not
+/// the new one. If an address has more than <see cref="TransportLimits.UnauthenticatedOfAddress"/> connections, the oldest connection of
+/// the address with the most is evicted, so that a flood from a few addresses harms only those addresses. Otherwise the oldest connection
+/// of all is evicted: a member authenticates itself within milliseconds, while other clients stay until their timeout.
 /// </summary>
 internal sealed class UnauthenticatedConnectionLimit
 {
@@ -14,7 +15,7 @@ internal sealed class UnauthenticatedConnectionLimit
     private readonly Dictionary<IPAddress, int> _counts = [];
     private int _leaving;
 
-    /// <summary>Connections that have to go, and are not closed yet.</summary>
+    /// <summary>The number of evicted connections that are still closing.</summary>
     public int Leaving => Volatile.Read(ref _leaving);
 
     public void Add(UnauthenticatedConnection connection)
@@ -36,7 +37,7 @@ internal sealed class UnauthenticatedConnectionLimit
         evicted?.Evict();
     }
 
-    /// <summary>The connection is closed.</summary>
+    /// <summary>Removes a connection that has closed.</summary>
     public void Forget(UnauthenticatedConnection connection)
     {
         lock (_lock)
@@ -52,7 +53,9 @@ internal sealed class UnauthenticatedConnectionLimit
         }
     }
 
-    /// <summary>It is known now. False if it has to go for another one, or is closed already.</summary>
+    /// <summary>
+    /// Removes a connection that has authenticated itself. Returns false if the connection was evicted, or is closed already.
+    /// </summary>
     public bool TryAccept(UnauthenticatedConnection connection)
     {
         lock (_lock)
