@@ -8,6 +8,8 @@ namespace DistCache.Tests;
 
 /// <summary>The overloads whose factory takes a <see cref="HybridCacheEntryContext"/>, which the library inherits and cannot override.</summary>
 [CancelAfter(Patience.Milliseconds)]
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Parallelizable(ParallelScope.All)]
 internal sealed class EntryContextTests
 {
     private readonly List<IHost> _hosts = [];

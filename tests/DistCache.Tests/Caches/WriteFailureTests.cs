@@ -103,6 +103,7 @@ public sealed class WriteFailureTests
 
     /// <summary>The port is that of the test itself, so the node cannot start.</summary>
     [Test]
+    [NonParallelizable]
     public async Task Node_ThatCannotStart_FailsOrIgnoresWritesAsTheOptionSays([Values] OnWriteFailure onFailure, CancellationToken token)
     {
         using var taken = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);

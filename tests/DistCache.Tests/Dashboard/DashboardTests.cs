@@ -186,6 +186,7 @@ internal sealed class DashboardTests : IAsyncDisposable
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Live_BeyondItsLimit_IsRefusedAndEndsWithItsViewers(CancellationToken token)
     {
         using var client = await StartAsync("Development", static dashboard => { }, token);

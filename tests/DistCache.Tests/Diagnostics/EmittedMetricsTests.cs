@@ -18,6 +18,7 @@ namespace DistCache.Tests.Diagnostics;
 
 /// <summary>Each instrument reports more than zero when what it counts happens. <see cref="MetricsTests"/> compares the instruments with the page.</summary>
 [CancelAfter(Patience.Milliseconds)]
+[NonParallelizable]
 internal sealed class EmittedMetricsTests
 {
     [Test]

@@ -6,6 +6,7 @@ using DistCache.Tests.Architecture;
 
 namespace DistCache.Tests.Diagnostics;
 
+[NonParallelizable]
 public sealed class MetricsTests
 {
     /// <summary>Much is counted on the threads that read channels, and where something has failed: nobody stands there to catch it.</summary>

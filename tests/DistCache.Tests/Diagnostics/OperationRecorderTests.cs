@@ -2,6 +2,7 @@ using DistCache.Diagnostics;
 
 namespace DistCache.Tests.Diagnostics;
 
+[NonParallelizable]
 internal sealed class OperationRecorderTests
 {
     [Test]

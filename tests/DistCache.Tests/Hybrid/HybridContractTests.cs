@@ -180,6 +180,7 @@ internal sealed class HybridContractTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Hit_OnAnImmutableObject_IsTheFactorysOwnAndAllocatesNothing()
     {
         var (cache, made, id) = (Create(), new Frozen(), "7");

@@ -277,6 +277,7 @@ public sealed class GossipLoopTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Handle_RecordsThatAreNotBelieved_CountsEachByItsReason()
     {
         using var metrics = new CountedMetrics();

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
@@ -13,10 +12,10 @@ namespace DistCache.Tests.Membership;
 
 /// <summary>The recipes for etcd and Consul in <c>docs/configuration.md</c>, with real servers.</summary>
 [CancelAfter(Patience.Milliseconds)]
-[Parallelizable]
 internal sealed class SeedRecipeTests
 {
     [Test]
+    [Category("Processes")]
     public async Task Nodes_ThatKnowOnlyEtcd_FindEachOther(CancellationToken token)
     {
         var ports = FreePorts(4);
@@ -62,6 +61,7 @@ internal sealed class SeedRecipeTests
     }
 
     [Test]
+    [Category("Processes")]
     public async Task Node_ThatIsRegisteredInConsul_IsFoundByHttpAndByDns(CancellationToken token)
     {
         var ports = FreePorts(4);
@@ -168,9 +168,9 @@ internal sealed class SeedRecipeTests
             process.BeginOutputReadLine();
             return process;
         }
-        catch (Win32Exception)
+        catch (System.ComponentModel.Win32Exception)
         {
-            Assert.Ignore($"There is no {program} on the PATH.");
+            Assert.Ignore($"Missing program: {program}");
             throw;
         }
     }

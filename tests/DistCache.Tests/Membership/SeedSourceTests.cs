@@ -143,6 +143,8 @@ public sealed class SeedSourceTests
     }
 
     [Test]
+    [Category("Slow")]
+    [Platform("Linux,MacOsX", Reason = "Windows needs a privilege for symbolic links.")]
     public async Task File_BehindALinkThatIsPointedElsewhere_HasChangedUntilItIsReadAgain()
     {
         // As a ConfigMap is updated: the same names and lengths, behind another link.

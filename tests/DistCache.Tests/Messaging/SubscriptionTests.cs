@@ -77,6 +77,7 @@ public sealed class SubscriptionTests
     }
 
     [Test]
+    [Category("Slow")]
     public void Loss_ForAMillionWatchedKeys_IsOneWorkItemAndReachesAll()
     {
         const int Count = 1_000_000;

@@ -15,6 +15,7 @@ namespace DistCache.Tests.OutputCache;
 /// <summary>ASP.NET Core's output cache over whole nodes.</summary>
 [CancelAfter(Patience.Milliseconds)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Parallelizable(ParallelScope.All)]
 internal sealed class OutputCacheTests : IAsyncDisposable
 {
     private static readonly TimeSpan Valid = Site.Valid;

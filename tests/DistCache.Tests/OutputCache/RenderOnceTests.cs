@@ -14,6 +14,7 @@ namespace DistCache.Tests.OutputCache;
 /// <summary>Requests for one missing page on three instances. A request may wait for an hour, so one that waits in vain fails its test.</summary>
 [CancelAfter(Patience.Milliseconds)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Parallelizable(ParallelScope.All)]
 internal sealed class RenderOnceTests : IAsyncDisposable
 {
     /// <summary>The key that the middleware gives the page.</summary>

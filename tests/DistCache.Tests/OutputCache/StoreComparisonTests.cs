@@ -80,6 +80,7 @@ internal sealed class StoreComparisonTests : IDisposable
     }
 
     [Test]
+    [Category("Slow")]
     public async Task RandomCalls_OnBothStores_GiveTheSameValues([Range(1, 4)] int run)
     {
         var seed = RandomRun.Seed();

@@ -7,7 +7,7 @@ namespace DistCache.Tests.Partitioning;
 /// Prints the numbers of docs/decisions/0003-bounded-loads.md:
 /// <c>dotnet test tests/DistCache.Tests -c Release --filter "FullyQualifiedName~RingReport" --logger "console;verbosity=detailed"</c>.
 /// </summary>
-[Explicit("prints numbers, checks nothing")]
+[Category("Manual")]
 internal sealed class RingReport
 {
     [TestCase("none", 1)]

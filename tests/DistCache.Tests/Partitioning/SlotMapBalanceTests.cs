@@ -3,7 +3,6 @@ using DistCache.Partitioning;
 namespace DistCache.Tests.Partitioning;
 
 /// <summary>The numbers of docs/decisions/0003-bounded-loads.md, for names as clusters have them.</summary>
-[Parallelizable]
 internal sealed class SlotMapBalanceTests
 {
     [Test]
@@ -18,6 +17,7 @@ internal sealed class SlotMapBalanceTests
     }
 
     [Test]
+    [Category("Slow")]
     public void Build_OneNodeMore_MovesLittleMoreThanItsShare([Values(3, 5, 10, 30, 100)] int count, [Values] NodeSets.Kind kind)
     {
         var joins = Enumerable.Range(0, NodeSets.SetCount).Select(set => Join(NodeSets.Build(kind, set, count + 1))).ToList();

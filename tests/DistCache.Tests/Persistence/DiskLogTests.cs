@@ -194,6 +194,7 @@ internal sealed class DiskLogTests
     /// <summary>As on a read-only disk. Its files lack what is removed from now on.</summary>
     [Test]
     [Platform("Linux,MacOsX")]
+    [Category("Slow")]
     public async Task Folder_ThatCannotBeWritten_IsEmptiedAsSoonAsItCan()
     {
         var folder = Directory.CreateTempSubdirectory("distcache-");

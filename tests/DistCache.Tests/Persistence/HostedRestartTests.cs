@@ -12,7 +12,6 @@ using static DistCache.Tests.Hosting.NodeRegistration;
 namespace DistCache.Tests.Persistence;
 
 /// <summary>Whole nodes with their hosts and folders.</summary>
-[Parallelizable]
 [CancelAfter(2 * Patience.Milliseconds)]
 internal sealed class HostedRestartTests
 {

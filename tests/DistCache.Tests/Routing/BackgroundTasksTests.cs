@@ -44,6 +44,7 @@ public sealed class BackgroundTasksTests
 
     /// <summary>The failure is counted, and whoever listens fails in turn.</summary>
     [Test]
+    [NonParallelizable]
     public async Task Round_ThatFailsBesideAFaultyListener_IsFollowedByTheNext()
     {
         using var listener = new FaultyListener();
@@ -56,6 +57,7 @@ public sealed class BackgroundTasksTests
     /// here would not end, so that this test does.)
     /// </summary>
     [Test]
+    [NonParallelizable]
     public void Rounds_WhoseClockIsCollected_End()
     {
         StartAndForget();

@@ -84,6 +84,7 @@ public sealed class PauseDetectorTests : IDisposable
 
     /// <summary>On a timer's thread an exception would end the process; the next one comes as if nothing had been.</summary>
     [Test]
+    [NonParallelizable]
     public void Timers_ThatMeetAnException_GoOnAndSaySoOnce([Values] bool ofBeats)
     {
         using var counted = new CountedMetrics();

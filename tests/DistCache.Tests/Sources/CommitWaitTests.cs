@@ -41,6 +41,7 @@ internal sealed class CommitWaitTests : TableTest
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Commits_OfHundredsOfRequestsAtOnce_AllReachTheCluster(
         [Values(SourceWrite.Through, SourceWrite.Behind)] SourceWrite write
     )

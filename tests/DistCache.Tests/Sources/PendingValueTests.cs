@@ -11,7 +11,6 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Tests.Sources;
 
 /// <summary>Values that wait for the database on a node that is full, stops, or has another strategy than their writer.</summary>
-[Parallelizable]
 [CancelAfter(Patience.Milliseconds)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class PendingValueTests
@@ -172,6 +171,7 @@ internal sealed class PendingValueTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Database_ThatIsAway_ShowsInTheMetricAndTheDashboardsEvents(CancellationToken token)
     {
         var pending = 0L;

@@ -5,7 +5,6 @@ using DistCache.Storage;
 namespace DistCache.Tests.Storage;
 
 /// <summary>What happens at, one below and one above every limit of the tier.</summary>
-[Parallelizable]
 internal sealed class EntryStoreLimitTests
 {
     private readonly ManualTime _time = new();
@@ -31,6 +30,7 @@ internal sealed class EntryStoreLimitTests
         );
 
     [TestCaseSource(nameof(BudgetsWithinBounds))]
+    [Category("Slow")]
     public void Budget_WithinBounds_HoldsEntriesOfEverySizeInTurn(long budget, Eviction eviction)
     {
         using var tier = new EntryStore(budget, eviction, _time);
@@ -147,6 +147,7 @@ internal sealed class EntryStoreLimitTests
     }
 
     [Test]
+    [Category("Slow")]
     public void Value_OfTheLargestSize_LivesInTheSameBudget()
     {
         const int largest = 64 << 20;
@@ -191,6 +192,7 @@ internal sealed class EntryStoreLimitTests
     /// the longer they go on coming the more they have.
     /// </summary>
     [Test]
+    [Category("Slow")]
     public void Workload_WhoseSizesChangeCompletely_DoesNotStarve([Values(Eviction.Lru, Eviction.Lfu)] Eviction eviction)
     {
         const long budget = 8 << 20;
@@ -258,13 +260,11 @@ internal sealed class EntryStoreLimitTests
     }
 
     [Test]
+    [NonParallelizable]
+    [Category("Slow")]
+    [Platform("Linux", Reason = "The resident set is read from /proc.")]
     public void ResidentMemory_GoesBackWhenTheTierIsCleared_AndWhenItIsDisposed([Values] bool clear)
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            Assert.Ignore("The resident set is read from /proc.");
-        }
-
         using var tier = new EntryStore(300L << 20, Eviction.Lru, _time);
         for (var i = 0; i < 70_000; i++)
         {
@@ -285,11 +285,11 @@ internal sealed class EntryStoreLimitTests
             );
         }
 
-        // Tests beside this one take and give memory too.
         Assert.That(full - ResidentBytes(), Is.GreaterThan(150L << 20));
     }
 
     [Test]
+    [NonParallelizable]
     public void Tiers_ThatNobodyDisposes_AreCollectedWithTheirMemory()
     {
         var tiers = Enumerable.Range(0, 100).Select(_ => Abandon(_time)).ToArray();

@@ -8,7 +8,6 @@ namespace DistCache.Tests.Storage;
 /// Random operations on a tier and on a plain dictionary. The tier may forget what does not fit, and counts it; what it gives must be
 /// what the dictionary has, its counts must add up, and all its parts must agree.
 /// </summary>
-[Parallelizable]
 internal sealed class EntryStoreModelTests
 {
     private const int OperationsBetweenChecks = 4_000;
@@ -17,15 +16,16 @@ internal sealed class EntryStoreModelTests
     {
         foreach (var eviction in new[] { Eviction.Lru, Eviction.Lfu })
         {
-            yield return new TestCaseData(eviction, 512L << 10, 1, 400_000, 3_000, 0);
-            yield return new TestCaseData(eviction, 1L << 20, 2, 400_000, 8_000, 0);
-            yield return new TestCaseData(eviction, 4L << 20, 4, 400_000, 20_000, 0);
-            yield return new TestCaseData(eviction, 70L << 20, 2, 30_000, 15_000, 0);
+            yield return new TestCaseData(eviction, 512L << 10, 1, 20_000, 3_000, 0);
+            yield return new TestCaseData(eviction, 512L << 10, 1, 400_000, 3_000, 0).SetCategory("Slow");
+            yield return new TestCaseData(eviction, 1L << 20, 2, 400_000, 8_000, 0).SetCategory("Slow");
+            yield return new TestCaseData(eviction, 4L << 20, 4, 400_000, 20_000, 0).SetCategory("Slow");
+            yield return new TestCaseData(eviction, 70L << 20, 2, 30_000, 15_000, 0).SetCategory("Slow");
         }
 
         // As on Apple's processors, and on some ARM servers.
-        yield return new TestCaseData(Eviction.Lru, 512L << 10, 1, 100_000, 3_000, 16 << 10);
-        yield return new TestCaseData(Eviction.Lfu, 2L << 20, 1, 100_000, 8_000, 64 << 10);
+        yield return new TestCaseData(Eviction.Lru, 512L << 10, 1, 100_000, 3_000, 16 << 10).SetCategory("Slow");
+        yield return new TestCaseData(Eviction.Lfu, 2L << 20, 1, 100_000, 8_000, 64 << 10).SetCategory("Slow");
     }
 
     [TestCaseSource(nameof(Cases))]

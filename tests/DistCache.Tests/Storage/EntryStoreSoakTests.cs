@@ -6,7 +6,6 @@ using DistCache.Storage;
 namespace DistCache.Tests.Storage;
 
 /// <summary>Many threads on one tier: afterwards every list, index place, page and counter agrees with the others.</summary>
-[Parallelizable]
 internal sealed class EntryStoreSoakTests
 {
     private const int Threads = 4;
@@ -14,6 +13,7 @@ internal sealed class EntryStoreSoakTests
     [TestCase(Eviction.Lru, 2L << 20, 1)]
     [TestCase(Eviction.Lru, 24L << 20, 8)]
     [TestCase(Eviction.Lfu, 24L << 20, 4)]
+    [Category("Slow")]
     public void ManyThreads_LeaveEverythingInOrder(Eviction eviction, long budget, int shards)
     {
         var seed = RandomRun.Seed();

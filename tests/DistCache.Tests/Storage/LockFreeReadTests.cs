@@ -100,6 +100,8 @@ internal sealed class LockFreeReadTests
 
     /// <summary>Of a second copy of the assembly, whose numbers no thread of other tests has.</summary>
     [Test]
+    [NonParallelizable]
+    [Category("Slow")]
     public void Number_OfAThreadThatEnded_IsGivenToAnother()
     {
         var copy = new AssemblyLoadContext("a copy").LoadFromAssemblyPath(typeof(ThreadStripe).Assembly.Location);

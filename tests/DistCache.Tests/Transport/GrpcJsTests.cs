@@ -11,6 +11,7 @@ namespace DistCache.Tests.Transport;
 /// Witnesses that are not ours: scripts in tests/grpc-js, written with <c>@grpc/grpc-js</c>, <c>@msgpack/msgpack</c> and docs/wire-protocol.md in hand.
 /// Their packages come with <c>npm ci</c> there.
 /// </summary>
+[Category("Processes")]
 internal sealed class GrpcJsTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
@@ -79,7 +80,7 @@ internal sealed class GrpcJsTests
             var folder = Folder();
             if (!Directory.Exists(Path.Combine(folder, "node_modules", "@msgpack")))
             {
-                Assert.Ignore("The packages of tests/grpc-js are not installed: run `npm ci --ignore-scripts` there.");
+                Assert.Ignore("Missing program: grpc-js. Install the packages of tests/grpc-js: run `npm ci --ignore-scripts` there.");
             }
 
             try
@@ -94,7 +95,7 @@ internal sealed class GrpcJsTests
             }
             catch (System.ComponentModel.Win32Exception)
             {
-                Assert.Ignore("Node.js is not on the path.");
+                Assert.Ignore("Missing program: node");
                 throw;
             }
         }

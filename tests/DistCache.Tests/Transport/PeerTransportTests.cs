@@ -719,6 +719,7 @@ internal sealed class PeerTransportTests
     /// 1. The dialler ends its side. 2. What it asked is answered 600 ms later. 3. It reads no answers, and has no second of its own for that.
     /// </summary>
     [Test]
+    [NonParallelizable]
     public async Task LastReplies_OfAChannelThatEnds_HaveASecondAllInAll()
     {
         using var metrics = new CountedMetrics();

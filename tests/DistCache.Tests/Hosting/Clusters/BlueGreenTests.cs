@@ -16,6 +16,7 @@ namespace DistCache.Tests.Hosting;
 /// </code>
 /// </summary>
 [CancelAfter(5 * Patience.Milliseconds)]
+[Category("Slow")]
 internal sealed class BlueGreenTests
 {
     private const int Nodes = 3;

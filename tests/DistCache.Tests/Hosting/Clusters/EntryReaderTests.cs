@@ -58,6 +58,7 @@ internal sealed class EntryReaderTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task IsCurrent_AllocatesNothing(CancellationToken token)
     {
         await Cache.SetAsync("key", new byte[] { 1 }, cancellationToken: token);

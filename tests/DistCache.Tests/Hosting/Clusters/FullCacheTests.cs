@@ -10,6 +10,7 @@ namespace DistCache.Tests.Hosting;
 [TestFixture(Eviction.Lru)]
 [TestFixture(Eviction.Lfu)]
 [CancelAfter(Patience.Milliseconds)]
+[Category("Slow")]
 internal sealed class FullCacheTests(Eviction eviction)
 {
     private const int SizeLimit = 16 << 20;

@@ -110,6 +110,7 @@ internal sealed class HybridClusterTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task RandomCalls_OnANodeOfACluster_GiveTheResultsAndFactoryRunsOfMicrosofts(CancellationToken token)
     {
         const int Seeds = 24;

@@ -69,6 +69,7 @@ internal sealed class MessageClusterTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Publish_OfTheLargestMessage_Arrives(CancellationToken token)
     {
         var channel = new string('ä', 2_048);

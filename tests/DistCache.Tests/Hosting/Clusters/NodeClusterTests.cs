@@ -56,6 +56,7 @@ public sealed class NodeClusterTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Get_ThatAnotherNodeAnswers_HasItsPartInTheSameTrace(CancellationToken token)
     {
         var ports = FreePorts(2);

@@ -12,6 +12,7 @@ namespace DistCache.Tests.Hosting;
 
 /// <summary>What operators see: instruments, activities, health.</summary>
 [CancelAfter(Patience.Milliseconds)]
+[NonParallelizable]
 public sealed class ObservabilityTests
 {
     private static readonly DistributedCacheEntryOptions Forever = new();

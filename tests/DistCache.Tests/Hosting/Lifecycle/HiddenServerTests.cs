@@ -8,6 +8,7 @@ namespace DistCache.Tests.Hosting;
 /// application: that would get a <c>TestServer</c> instead of a port, and the test's services a second time.
 /// </summary>
 [CancelAfter(Patience.Milliseconds)]
+[NonParallelizable]
 public sealed class HiddenServerTests
 {
     private static readonly AsyncLocal<bool> IsListening = new();

@@ -6,12 +6,14 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.Tests.Hosting;
 
 /// <summary>A cache that is only resolved, in a provider that nobody starts or disposes, costs nothing that stays.</summary>
+[NonParallelizable]
 public sealed class PassiveProviderTests
 {
     private const int Providers = 400;
 
     [TestCase(false)]
     [TestCase(true)]
+    [Category("Slow")]
     public void ManyProviders_NeverStartedNorDisposed_LeaveNothingBehind(bool isUsed)
     {
         Churn(10, isUsed);

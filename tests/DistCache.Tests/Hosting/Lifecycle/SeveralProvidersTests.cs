@@ -61,6 +61,8 @@ public sealed class SeveralProvidersTests
 
     /// <summary>As in a Startup that asks the cache for something, with a provider of its own that nobody disposes. The port is the same one for both.</summary>
     [Test]
+    [Category("Slow")]
+    [Platform("Linux", Reason = "Elsewhere 127.0.0.1 is the only address of the loopback interface.")]
     public async Task Host_ThatStartsAfterAnotherProviderWasUsed_TakesTheNode([Values] bool isPersistent, CancellationToken token)
     {
         var folder = Directory.CreateTempSubdirectory("distcache-").FullName;
@@ -96,6 +98,8 @@ public sealed class SeveralProvidersTests
     }
 
     [Test]
+    [Category("Slow")]
+    [Platform("Linux", Reason = "Elsewhere 127.0.0.1 is the only address of the loopback interface.")]
     public async Task Host_ThatStartsAfterAnotherProviderHasEnded_HasTheNodeWithoutAWarning([Values] bool waits, CancellationToken token)
     {
         var log = new LineLogger();

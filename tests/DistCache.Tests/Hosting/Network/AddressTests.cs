@@ -10,6 +10,7 @@ namespace DistCache.Tests.Hosting;
 /// <summary>Nodes that tell the others a wrong address: one line says so, and every caller sees what every other has written.</summary>
 [CancelAfter(Patience.Milliseconds)]
 [Platform("Linux", Reason = "Elsewhere 127.0.0.1 is the only address of the loopback interface.")]
+[Category("Slow")]
 public sealed class AddressTests
 {
     private readonly List<(IHost Host, LineLogger Log)> _nodes = [];

@@ -72,7 +72,7 @@ public sealed class AdvertisedAddressTests
     /// <summary>No server is asked for a label of more than 63 characters.</summary>
     [TestCase("aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa.invalid:7600")]
     [TestCase(null)]
-    public async Task Seeds_ThatCannotBeFound_DoNotLeadToLoopback(string? seed)
+    public async Task Seeds_ThatCannotBeFound_LeadToLoopbackOnlyWithoutAnotherInterface(string? seed)
     {
         var hasInterface = System
             .Net.NetworkInformation.NetworkInterface.GetAllNetworkInterfaces()
@@ -83,9 +83,8 @@ public sealed class AdvertisedAddressTests
                     .GetIPProperties()
                     .UnicastAddresses.Any(unicast => unicast.Address.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork)
             );
-        Assume.That(hasInterface, "This machine has no interface but loopback.");
         var advertised = await FindAsync(null, Wildcard, seed is null ? [] : [seed]);
-        Assert.That(advertised.Host, Is.Not.EqualTo("127.0.0.1"));
+        Assert.That(advertised.Host, hasInterface ? Is.Not.EqualTo("127.0.0.1") : Is.EqualTo("127.0.0.1"));
     }
 
     private static async Task<PeerAddress> FindAsync(PeerAddress? advertise, PeerAddress bound, params string[] seeds) =>

@@ -11,6 +11,8 @@ namespace DistCache.Tests.Hosting;
 
 /// <summary>Nodes whose port is taken, and nodes that may choose from several. Another node holds "user".</summary>
 [CancelAfter(Patience.Milliseconds)]
+[Category("Slow")]
+[Platform("Linux", Reason = "Elsewhere 127.0.0.1 is the only address of the loopback interface.")]
 public sealed class PortTests
 {
     /// <summary>Connections of other tests have other local addresses, so they take none of its ports.</summary>

@@ -164,6 +164,7 @@ public sealed class SlotRebalancerTests
 
     /// <summary>One wrong machine would drag everybody's clock along; the rest is fetched all the same.</summary>
     [Test]
+    [NonParallelizable]
     public void VersionFromTheFarFuture_IsNotFetched()
     {
         using var cluster = new InMemoryCluster("a");

@@ -78,6 +78,7 @@ public sealed class ReplicaWriteHandlerTests
     }
 
     [Test]
+    [NonParallelizable]
     public void Replicate_OfAVersionFromTheFarFuture_IsRefusedAndChangesNothing()
     {
         using var cluster = new InMemoryCluster("a", "b");
@@ -99,6 +100,7 @@ public sealed class ReplicaWriteHandlerTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Write_OfAVersionFromTheFarFuture_IsLedByNobodyAndChangesNothing()
     {
         using var cluster = new InMemoryCluster("a", "b");
@@ -129,6 +131,7 @@ public sealed class ReplicaWriteHandlerTests
     }
 
     [Test]
+    [NonParallelizable]
     public void Replicate_ToANodeThatDoesNotOwnTheSlot_IsNotMine()
     {
         using var cluster = new InMemoryCluster("a", "b", "c");

@@ -145,13 +145,13 @@ public sealed class WriteCoordinatorTests
     }
 
     /// <summary>That its copy is late says nothing about an owner, as the value is large; that a small question is not answered meanwhile does.</summary>
-    [Test]
-    public async Task Set_OfALargeValue_WhereAnOwnerIsSilentAndNobodyCanStandIn_NeedsOnlyTheCopiesThatAreReachable(
-        [Values(2, 3)] int nodes,
-        [Range(0, 2)] int silent
-    )
+    [TestCase(2, 0)]
+    [TestCase(2, 1)]
+    [TestCase(3, 0)]
+    [TestCase(3, 1)]
+    [TestCase(3, 2)]
+    public async Task Set_OfALargeValue_WhereAnOwnerIsSilentAndNobodyCanStandIn_NeedsOnlyTheCopiesThatAreReachable(int nodes, int silent)
     {
-        Assume.That(silent, Is.LessThan(nodes));
         using var cluster = new InMemoryCluster(
             new ReplicationOptions { ReplicaCount = nodes - 1, WriteAck = WriteAck.All },
             [.. "abc".Take(nodes).Select(static name => $"{name}")]

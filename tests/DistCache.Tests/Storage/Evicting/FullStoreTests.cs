@@ -5,7 +5,6 @@ using DistCache.Storage;
 namespace DistCache.Tests.Storage;
 
 /// <summary>What a store refuses because it may not evict, and what it reads back from disk when room is short.</summary>
-[Parallelizable]
 internal sealed class FullStoreTests
 {
     private const int Budget = 4 << 20;

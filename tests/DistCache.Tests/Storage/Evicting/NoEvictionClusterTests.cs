@@ -4,8 +4,8 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache.Tests.Storage;
 
 /// <summary><see cref="Eviction.None"/> as an application sees it.</summary>
-[Parallelizable]
 [CancelAfter(Patience.Milliseconds)]
+[Category("Slow")]
 internal sealed class NoEvictionClusterTests
 {
     [Test]

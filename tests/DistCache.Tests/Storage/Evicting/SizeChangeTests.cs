@@ -3,7 +3,7 @@ using DistCache.Storage;
 namespace DistCache.Tests.Storage;
 
 /// <summary>With Lfu, memory moves to the size of values that is in use, but not so readily that a scan empties the store.</summary>
-[Parallelizable]
+[Category("Slow")]
 internal sealed class SizeChangeTests
 {
     private const int SizeLimit = 16 << 20;

@@ -6,7 +6,7 @@ using DistCache.Storage;
 namespace DistCache.Tests.Storage;
 
 /// <summary>Hit ratios over recorded accesses, against those of an exact LRU and the promise made for W-TinyLFU.</summary>
-[Parallelizable]
+[Category("Manual")]
 internal sealed class TraceTests
 {
     private static readonly (string Trace, int Capacity, double Lru)[] Table =
@@ -75,7 +75,8 @@ internal sealed class TraceTests
             }
         }
 
-        Assert.Ignore("There are no traces in a folder shared/traces above this one.");
-        return [];
+        throw new FileNotFoundException(
+            $"The trace {trace}.txt.gz is not part of the repository. Put it into a folder shared/traces beside the repository."
+        );
     }
 }

@@ -17,13 +17,10 @@ internal sealed class BudgetTests
     [TestCase(128L << 20)]
     [TestCase(300L << 20)]
     [TestCase(512L << 20)]
+    [Category("Slow")]
+    [Platform("Linux", Reason = "Only Linux tells what is resident of a range.")]
     public void ResidentMemory_IsWhatIsCounted_WithinATenth(long budget)
     {
-        if (!OperatingSystem.IsLinux())
-        {
-            Assert.Ignore("Only Linux tells what is resident of a range.");
-        }
-
         using var tier = new EntryStore(budget, Eviction.Lru, _time);
         // Those a little over half a page leave the most of their addresses unused, so their regions run out first.
         foreach (var size in new[] { 300, 33_000, 7_000, 200_000, 40 })
@@ -40,6 +37,7 @@ internal sealed class BudgetTests
     }
 
     [Test]
+    [Category("Slow")]
     public void ValuesOfTheLargestSize_FromManyThreads_ShareTheBudget()
     {
         const int largest = 64 << 20;
@@ -116,6 +114,7 @@ internal sealed class BudgetTests
     }
 
     [Test]
+    [Category("Slow")]
     public void Shard_ThatComesLateToAFullBudget_GetsItsFairPart([Values(Eviction.Lru, Eviction.Lfu)] Eviction eviction)
     {
         const long budget = 16 << 20;
@@ -133,6 +132,7 @@ internal sealed class BudgetTests
     }
 
     [Test]
+    [Category("Slow")]
     public void Workload_WhoseSizesChangeCompletely_DoesNotStarve_FromManyThreads([Values(Eviction.Lru, Eviction.Lfu)] Eviction eviction)
     {
         const long budget = 16 << 20;

@@ -55,13 +55,10 @@ internal sealed class MemoryPartsTests
     }
 
     [Test]
+    [Category("Slow")]
+    [Platform("Linux", Reason = "Only Linux reads without the lock: see VirtualMemory.CanReadReleased.")]
     public void Glance_AtAnyHandle_SeesNothingThatIsNotOpen()
     {
-        if (!VirtualMemory.CanReadReleased)
-        {
-            Assert.Ignore("Nobody looks without the lock where memory that was given back cannot be read.");
-        }
-
         var geometry = new PageGeometry(8 << 20);
         var memory = new PageMemory(geometry);
         Assert.That(memory.TryGlance(memory.HandleOf(geometry.FirstPage, 0), out _, out _), Is.False, "no region is open yet");

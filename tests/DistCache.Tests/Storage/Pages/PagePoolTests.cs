@@ -7,20 +7,23 @@ internal sealed class PagePoolTests
 {
     private const int LargeBytes = 36 << 10;
 
+    /// <summary>Leaves out budgets whose pages are no larger than the system's: those pages are always committed whole.</summary>
+    private static IEnumerable<TestCaseData> Budgets() =>
+        from mebibytes in (int[])[64, 65, 128, 255, 1_024]
+        let geometry = new PageGeometry((long)mebibytes << 20)
+        where geometry.PageBytes >= 2 * geometry.GranuleBytes
+        from isLarge in (bool[])[false, true]
+        select new TestCaseData(mebibytes, isLarge);
+
     /// <summary>
     /// Large entries that leave much of each page uncommitted need most of the addresses, and small ones need them back. The budgets: around
     /// a region, some regions, the last without huge blocks, and with those.
     /// </summary>
-    [Test]
-    public void Budget_UsedForOneKindOfPages_IsThereForTheOther([Values(64, 65, 128, 255, 1_024)] int mebibytes, [Values] bool isLarge)
+    [TestCaseSource(nameof(Budgets))]
+    public void Budget_UsedForOneKindOfPages_IsThereForTheOther(int mebibytes, bool isLarge)
     {
         var limit = (long)mebibytes << 20;
         var geometry = new PageGeometry(limit);
-        if (geometry.PageBytes / geometry.GranuleBytes < 2)
-        {
-            Assert.Ignore("Pages are committed whole where the system's are as large.");
-        }
-
         using var pool = new PagePool(new PageMemory(geometry), limit, 0);
         for (var round = 0; round < 4; round++, isLarge = !isLarge)
         {

@@ -4,6 +4,7 @@ using DistCache.Transport;
 namespace DistCache.Tests.Transport;
 
 /// <summary>By the clock of the framework, whose pings go by no other.</summary>
+[Category("Slow")]
 internal sealed class KeepAliveTests
 {
     private static readonly KeepAlive Soon = new(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));

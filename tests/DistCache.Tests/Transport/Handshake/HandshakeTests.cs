@@ -247,6 +247,7 @@ internal sealed class HandshakeTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Server_BesideAnApplicationsConfiguration_IgnoresIt()
     {
         string[] names = ["ASPNETCORE_URLS", "URLS", "DOTNET_URLS", "Kestrel__Endpoints__Http__Url", "ASPNETCORE_HTTP_PORTS", "HTTP_PORTS"];

@@ -62,6 +62,7 @@ internal sealed class TlsTests
     }
 
     [Test]
+    [NonParallelizable]
     public async Task Stranger_WithACertificateOfAnotherAuthority_IsRefusedAndBothSidesSayWhy()
     {
         using var metrics = new CountedMetrics();

@@ -10,6 +10,7 @@ namespace DistCache.Tests.Transport;
 /// <summary>
 /// Whatever a stranger sends: one clear answer where there is a stream to answer on, a count, no leaked connection, and the node goes on.
 /// </summary>
+[NonParallelizable]
 internal sealed class BadInputTests
 {
     private CountedMetrics _metrics = null!;
@@ -289,6 +290,7 @@ internal sealed class BadInputTests
     /// </summary>
     [Test]
     [Platform(Include = "Linux")]
+    [Category("Slow")]
     public async Task Member_DialsDuringAFlood_IsLetInAtItsFirstDial()
     {
         await using var node = await TestNode.StartAsync("flooded", time: new ManualTime());
@@ -547,6 +549,7 @@ internal sealed class BadInputTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Connection_ThatNeverBecomesHttp2_IsClosed()
     {
         using var silent = new Socket(SocketType.Stream, ProtocolType.Tcp);

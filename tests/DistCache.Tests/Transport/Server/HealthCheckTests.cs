@@ -79,6 +79,7 @@ internal sealed class HealthCheckTests
     [TestCase(new byte[] { 0x0A })]
     [TestCase(new byte[] { 0x0A, 0x05, 0x41 })]
     [TestCase(new byte[] { 0x12, 0x00 })]
+    [NonParallelizable]
     public async Task Request_ThatIsNotOne_IsRefused(byte[] request)
     {
         using var metrics = new CountedMetrics();

@@ -10,6 +10,8 @@ namespace DistCache.Tests.Transport;
 /// Hostile channels to a node that also serves a good neighbour. The node goes on, each refusal is counted, memory comes back, and the neighbour gets
 /// every answer. DISTCACHE_FUZZ_INPUTS=1000000 for the long run, DISTCACHE_SEED=n to repeat one.
 /// </summary>
+[NonParallelizable]
+[Category("Slow")]
 internal sealed class StreamFuzzTests
 {
     private const int Attackers = 4;
