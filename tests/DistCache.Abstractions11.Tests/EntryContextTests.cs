@@ -4,6 +4,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using static Microsoft.Extensions.Caching.Hybrid.HybridCacheEntryFlags;
 
+[assembly: ReportStarvation]
+
 namespace DistCache.Tests;
 
 /// <summary>The overloads whose factory takes a <see cref="HybridCacheEntryContext"/>, which the library inherits and cannot override.</summary>
@@ -27,10 +29,11 @@ internal sealed class EntryContextTests
         _hosts.Clear();
     }
 
-    [Test]
-    public async Task RandomCalls_WithContexts_GiveTheResultsAndFactoryRunsOfMicrosofts(CancellationToken token)
+    [TestCase(0, 32)]
+    [TestCase(32, 128, Category = "Slow")]
+    public async Task RandomCalls_WithContexts_GiveTheResultsAndFactoryRunsOfMicrosofts(int firstSeed, int endSeed, CancellationToken token)
     {
-        for (var seed = 0; seed < 128; seed++)
+        for (var seed = firstSeed; seed < endSeed; seed++)
         {
             await DifferentialTests.CompareAsync(
                 seed,
@@ -105,9 +108,16 @@ internal sealed class EntryContextTests
                     .AsTask()
             )
             .ToArray();
+
+        // Both nodes have missed the key before a factory may end, so only the claim keeps the second one from running its own.
+        await Wait.UntilAsync(() => caches.All(static cache => IsMaking(cache, "k")));
         mayEnd.SetResult();
         Assert.That(await Task.WhenAll(callers), Has.All.EqualTo(1));
+        Assert.That(runs, Is.EqualTo(1));
     }
+
+    /// <summary>By reflection, because this project does not see the library's internal types.</summary>
+    private static bool IsMaking(HybridCache cache, string key) => (bool)cache.GetType().GetMethod(nameof(IsMaking))!.Invoke(cache, [key])!;
 
     private async Task<HybridCache[]> StartTwoAsync(CancellationToken token)
     {
@@ -133,10 +143,7 @@ internal sealed class EntryContextTests
             await _hosts[i].StartAsync(token);
         }
 
-        while (!_hosts.TrueForAll(static host => MembersOf(host).Count(static member => member.ShareOfSlots > 0) == 2))
-        {
-            await Task.Delay(10, token);
-        }
+        await Wait.UntilAsync(() => _hosts.TrueForAll(static host => MembersOf(host).Count(static member => member.ShareOfSlots > 0) == 2));
 
         return [.. _hosts.Select(static host => host.Services.GetRequiredService<HybridCache>())];
     }

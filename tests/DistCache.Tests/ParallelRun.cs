@@ -1,5 +1,6 @@
 [assembly: Parallelizable(ParallelScope.Fixtures)]
 [assembly: LevelOfParallelism(DistCache.Tests.ParallelRun.Workers)]
+[assembly: ReportStarvation]
 
 namespace DistCache.Tests;
 

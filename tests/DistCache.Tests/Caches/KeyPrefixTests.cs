@@ -2,7 +2,6 @@ using System.Buffers;
 using DistCache.Caches;
 using DistCache.Engine;
 using DistCache.Tests.Replication;
-using DistCache.Tests.Transport;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -22,7 +21,7 @@ public sealed class KeyPrefixTests
         [Values] bool blocks
     )
     {
-        using var metrics = isMeasured ? new CountedMetrics() : null;
+        using var metrics = isMeasured ? Instruments.Collect("distcache.operations") : null;
         using var cluster = new InMemoryCluster("a");
         var (node, options) = (cluster.Nodes[0], new DistCacheOptions());
         using var whole = new DistributedCache(

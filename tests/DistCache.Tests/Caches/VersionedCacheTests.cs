@@ -239,6 +239,7 @@ internal sealed class VersionedCacheTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Many_OfAHundredThousandKeys_AreSetReadAndRemoved()
     {
         var keys = Enumerable.Range(0, 100_000).Select(static i => $"k{i}").ToArray();

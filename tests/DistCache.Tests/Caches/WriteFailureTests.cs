@@ -6,7 +6,6 @@ using DistCache.Protocol;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
-using DistCache.Tests.Transport;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -108,7 +107,7 @@ public sealed class WriteFailureTests
     {
         using var taken = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);
         taken.Start();
-        using var metrics = new CountedMetrics();
+        using var metrics = Instruments.Collect("distcache.operations");
         var log = new LineLogger();
         await using var services = new ServiceCollection()
             .AddNode(seed: null, log, options =>
@@ -131,7 +130,7 @@ public sealed class WriteFailureTests
             log.Lines.Count(static line => line.Contains("OnWriteFailure", StringComparison.Ordinal)),
             Is.EqualTo(isIgnored ? 1 : 0)
         );
-        Assert.That(metrics["distcache.operations/set"], Is.GreaterThanOrEqualTo(1));
+        Assert.That(metrics.Sum("set"), Is.GreaterThanOrEqualTo(1));
     }
 
     /// <summary>Writes at "a" a key that another node may lead, while the last node takes nothing. Returns why that failed.</summary>

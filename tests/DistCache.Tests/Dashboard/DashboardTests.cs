@@ -127,7 +127,7 @@ internal sealed class DashboardTests : IAsyncDisposable
         for (var i = 0; i < 5; i++)
         {
             // Another viewer gets each picture.
-            await NodeRegistration.WaitAsync(() => time.ActiveTimers == 1, token);
+            await Wait.UntilAsync(() => time.ActiveTimers == 1);
             var next = feed.NextAsync(token);
             time.Advance(TimeSpan.FromSeconds(2));
             await next;
@@ -136,7 +136,7 @@ internal sealed class DashboardTests : IAsyncDisposable
         Assert.That((await unread.Reader.ReadAsync(token)).Buffer.Length, Is.EqualTo("data: ".Length));
         await leaving.CancelAsync();
         await stalled;
-        await NodeRegistration.WaitAsync(() => time.ActiveTimers == 1, token);
+        await Wait.UntilAsync(() => time.ActiveTimers == 1);
         var unwanted = feed.NextAsync(CancellationToken.None);
         await Task.Run(() => time.Advance(TimeSpan.FromMinutes(1)), token);
         Assert.That((time.ActiveTimers, unwanted.IsCompleted), Is.EqualTo((0, false)));
@@ -195,16 +195,14 @@ internal sealed class DashboardTests : IAsyncDisposable
         );
         Assert.That((await client.GetAsync("/distcache/live", token)).StatusCode, Is.EqualTo(HttpStatusCode.ServiceUnavailable));
         Array.ForEach(streams, static stream => stream.Dispose());
-        while (true)
-        {
-            using var answer = await client.GetAsync("/distcache/live", HttpCompletionOption.ResponseHeadersRead, token);
-            if (answer.IsSuccessStatusCode)
+        await Wait.UntilAsync(
+            async () =>
             {
-                return;
-            }
-
-            await Task.Delay(50, token);
-        }
+                using var answer = await client.GetAsync("/distcache/live", HttpCompletionOption.ResponseHeadersRead, token);
+                return answer.IsSuccessStatusCode;
+            },
+            "room for a further viewer"
+        );
     }
 
     private async Task<HttpClient> StartAsync(

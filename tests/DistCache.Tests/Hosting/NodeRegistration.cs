@@ -68,14 +68,6 @@ internal static class NodeRegistration
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
-    public static async Task WaitAsync(Func<bool> condition, CancellationToken token)
-    {
-        while (!condition())
-        {
-            await Task.Delay(20, token);
-        }
-    }
-
     private sealed class Provider(LineLogger log) : ILoggerProvider
     {
         public ILogger CreateLogger(string categoryName) =>

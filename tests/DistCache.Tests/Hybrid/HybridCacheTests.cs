@@ -66,29 +66,34 @@ internal sealed class HybridCacheTests
     {
         var cache = Create();
         var mayEnd = new TaskCompletionSource();
-        var callers = Enumerable
-            .Range(0, 50)
-            .Select(_ =>
-                cache
-                    .GetOrCreateAsync(
-                        "k",
-                        async _ =>
-                        {
-                            Interlocked.Increment(ref _runs);
-                            await mayEnd.Task;
-                            return new List<int> { 1 };
-                        },
-                        cancellationToken: token
-                    )
-                    .AsTask()
-            )
-            .ToArray();
+        var first = AskAsync();
+        await Wait.UntilAsync(() => Volatile.Read(ref _runs) > 0);
+
+        // Without a token a call goes as far as it can on this thread: an unprotected one would be inside its factory when it returns.
+        Task<List<int>>[] callers = [first, .. Enumerable.Range(1, 49).Select(_ => AskAsync())];
+        Assert.That(_runs, Is.EqualTo(1), "while the first factory runs");
+        Assert.That(callers.Count(static caller => caller.IsCompleted), Is.Zero);
         mayEnd.SetResult();
 
-        var lists = await Task.WhenAll(callers);
+        // The clock stands still, so callers that poll for the object instead of sharing the run never end.
+        var lists = await Task.WhenAll(callers).WaitAsync(token);
         Assert.That(_runs, Is.EqualTo(1));
         Assert.That(lists, Has.All.EqualTo(new List<int> { 1 }));
         Assert.That(lists.Distinct(ReferenceEqualityComparer.Instance).Count(), Is.EqualTo(50), "Each caller may change its list.");
+
+        Task<List<int>> AskAsync() =>
+            cache
+                .GetOrCreateAsync(
+                    "k",
+                    async _ =>
+                    {
+                        Interlocked.Increment(ref _runs);
+                        await mayEnd.Task;
+                        return new List<int> { 1 };
+                    },
+                    cancellationToken: CancellationToken.None
+                )
+                .AsTask();
     }
 
     [Test]
@@ -336,10 +341,7 @@ internal sealed class HybridCacheTests
         );
         Assert.That(await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token), Is.EqualTo("old"));
         mayEnd.SetResult();
-        while (await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token) != "new")
-        {
-            await Task.Delay(5, token);
-        }
+        await Wait.UntilAsync(async () => await cache.GetOrCreateAsync("k", _ => Count("newer"), cancellationToken: token) == "new");
 
         Assert.That(_runs, Is.EqualTo(1), "One refresh is enough.");
     }

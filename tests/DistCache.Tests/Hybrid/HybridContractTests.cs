@@ -294,10 +294,7 @@ internal sealed class HybridContractTests
         newer.SetResult("price 3");
         await second;
         older.TrySetResult("price 2");
-        while (((ClusterHybridCache)cache).IsMaking("k"))
-        {
-            await Task.Delay(5, token);
-        }
+        await Wait.UntilAsync(() => !((ClusterHybridCache)cache).IsMaking("k"));
 
         Assert.That(await GetAsync(cache, "none", DisableLocalCache | DisableUnderlyingData), Is.EqualTo("price 3"));
 
@@ -313,10 +310,7 @@ internal sealed class HybridContractTests
 
         async Task WaitForAsync(string stored)
         {
-            while (await GetAsync(cache, "none", DisableLocalCache | DisableUnderlyingData) != stored)
-            {
-                await Task.Delay(5, token);
-            }
+            await Wait.UntilAsync(async () => await GetAsync(cache, "none", DisableLocalCache | DisableUnderlyingData) == stored);
         }
     }
 

@@ -1,6 +1,5 @@
 using DistCache.Membership;
 using DistCache.Protocol;
-using DistCache.Tests.Transport;
 
 namespace DistCache.Tests.Membership;
 
@@ -280,7 +279,7 @@ public sealed class GossipLoopTests
     [NonParallelizable]
     public async Task Handle_RecordsThatAreNotBelieved_CountsEachByItsReason()
     {
-        using var metrics = new CountedMetrics();
+        using var metrics = Instruments.Collect("distcache.membership.refused");
         var nodes = Start("a:1", "b:1");
         _network.Time.Advance(TimeSpan.FromSeconds(5));
         var from = nodes[1].Loop.Self;
@@ -303,10 +302,7 @@ public sealed class GossipLoopTests
         Assert.That(nodes[0].Loop.View.Members, Has.Length.EqualTo(2));
 
         (long TooMany, long TooFarAhead) Counts() =>
-            (
-                metrics[$"distcache.membership.refused/{RecordRejection.TooManyRecords}"],
-                metrics[$"distcache.membership.refused/{RecordRejection.IncarnationTooFarAhead}"]
-            );
+            (metrics.Sum($"{RecordRejection.TooManyRecords}"), metrics.Sum($"{RecordRejection.IncarnationTooFarAhead}"));
     }
 
     [Test]

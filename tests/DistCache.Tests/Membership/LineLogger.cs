@@ -1,39 +1,15 @@
-using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 
 namespace DistCache.Tests.Membership;
 
-/// <summary>Keeps what is logged, by whichever thread, with the exceptions.</summary>
-internal sealed class LineLogger : ILogger
+/// <summary>A <see cref="FakeLogger"/> whose records can be read as lines of text.</summary>
+internal sealed class LineLogger : FakeLogger
 {
-    private readonly List<string> _lines = [];
-
-    public string[] Lines
-    {
-        get
-        {
-            lock (_lines)
-            {
-                return [.. _lines];
-            }
-        }
-    }
-
-    public IDisposable? BeginScope<TState>(TState state)
-        where TState : notnull => null;
-
-    public bool IsEnabled(LogLevel logLevel) => true;
-
-    public void Log<TState>(
-        LogLevel logLevel,
-        EventId eventId,
-        TState state,
-        Exception? exception,
-        Func<TState, Exception?, string> formatter
-    )
-    {
-        lock (_lines)
-        {
-            _lines.Add(exception is null ? formatter(state, null) : $"{formatter(state, exception)} {exception}");
-        }
-    }
+    /// <summary>Each message, followed by its exception if it has one.</summary>
+    public string[] Lines =>
+        [
+            .. Collector
+                .GetSnapshot()
+                .Select(static record => record.Exception is null ? record.Message : $"{record.Message} {record.Exception}"),
+        ];
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
@@ -18,23 +17,25 @@ internal sealed class SeedRecipeTests
     [Category("Processes")]
     public async Task Nodes_ThatKnowOnlyEtcd_FindEachOther(CancellationToken token)
     {
-        var ports = FreePorts(4);
+        var ports = FreePorts.Take(4);
         var folder = Path.Combine(Path.GetTempPath(), $"distcache-etcd-{Guid.NewGuid():N}");
         var (clients, peers) = ($"http://127.0.0.1:{ports[0]}", $"http://127.0.0.1:{ports[1]}");
-        using var server = StartServer(
-            "etcd",
-            "--data-dir",
-            folder,
-            "--listen-client-urls",
-            clients,
-            "--advertise-client-urls",
-            clients,
-            "--listen-peer-urls",
-            peers,
-            "--initial-advertise-peer-urls",
-            peers,
-            "--initial-cluster",
-            $"default={peers}"
+        await using var server = ChildProcess.Start(
+            Programs.Require("etcd"),
+            [
+                "--data-dir",
+                folder,
+                "--listen-client-urls",
+                clients,
+                "--advertise-client-urls",
+                clients,
+                "--listen-peer-urls",
+                peers,
+                "--initial-advertise-peer-urls",
+                peers,
+                "--initial-cluster",
+                $"default={peers}",
+            ]
         );
         try
         {
@@ -54,8 +55,7 @@ internal sealed class SeedRecipeTests
         }
         finally
         {
-            server.Kill();
-            await server.WaitForExitAsync(CancellationToken.None);
+            await server.KillAsync();
             Directory.Delete(folder, recursive: true);
         }
     }
@@ -64,52 +64,46 @@ internal sealed class SeedRecipeTests
     [Category("Processes")]
     public async Task Node_ThatIsRegisteredInConsul_IsFoundByHttpAndByDns(CancellationToken token)
     {
-        var ports = FreePorts(4);
-        using var server = StartServer(
-            "consul",
-            "agent",
-            "-dev",
-            "-node=test",
-            "-bind=127.0.0.1",
-            "-client=127.0.0.1",
-            "-hcl=disable_update_check=true",
-            $"-hcl=ports {{ http={ports[0]} dns={ports[1]} server={ports[2]} serf_lan={ports[3]} serf_wan=-1 grpc=-1 }}"
+        var ports = FreePorts.Take(4);
+        await using var server = ChildProcess.Start(
+            Programs.Require("consul"),
+            [
+                "agent",
+                "-dev",
+                "-node=test",
+                "-bind=127.0.0.1",
+                "-client=127.0.0.1",
+                "-hcl=disable_update_check=true",
+                $"-hcl=ports {{ http={ports[0]} dns={ports[1]} server={ports[2]} serf_lan={ports[3]} serf_wan=-1 grpc=-1 }}",
+            ]
         );
-        try
+        using var client = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}") };
+        await WaitForAsync(server, client, "/v1/catalog/nodes", token);
+        using var first = NodeRegistration.BuildHost(seed: null);
+        await first.StartAsync(token);
+        var address = PeerAddress.Parse(first.Services.Address());
+        var instance = new
         {
-            using var client = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}") };
-            await WaitForAsync(server, client, "/v1/catalog/nodes", token);
-            using var first = NodeRegistration.BuildHost(seed: null);
-            await first.StartAsync(token);
-            var address = PeerAddress.Parse(first.Services.Address());
-            var instance = new
-            {
-                Node = "first",
-                Address = address.Host,
-                Service = new { Service = "shop-cache", address.Port },
-            };
-            (await client.PutAsJsonAsync("/v1/catalog/register", instance, token)).EnsureSuccessStatusCode();
+            Node = "first",
+            Address = address.Host,
+            Service = new { Service = "shop-cache", address.Port },
+        };
+        (await client.PutAsJsonAsync("/v1/catalog/register", instance, token)).EnsureSuccessStatusCode();
 
-            using var second = NodeRegistration.BuildHost(seed: null, configure: options =>
-                options.Cluster.FindSeeds(new ConsulSeeds(client).FindAsync)
-            );
-            await second.StartAsync(token);
-            Assert.That(second.Services.View().Members, Has.Length.EqualTo(2));
-            await second.StopAsync(token);
-            await first.StopAsync(token);
+        using var second = NodeRegistration.BuildHost(seed: null, configure: options =>
+            options.Cluster.FindSeeds(new ConsulSeeds(client).FindAsync)
+        );
+        await second.StartAsync(token);
+        Assert.That(second.Services.View().Members, Has.Length.EqualTo(2));
+        await second.StopAsync(token);
+        await first.StopAsync(token);
 
-            var byName = PolledSeedSource.OfName(
-                PeerAddressRange.Parse($"shop-cache.service.consul:{address.Port}"),
-                (name, end) => ResolveAsync(ports[1], name, end),
-                new LineLogger()
-            );
-            Assert.That((await byName.ResolveAsync(token)).Addresses, Is.EqualTo(new[] { address }));
-        }
-        finally
-        {
-            server.Kill();
-            await server.WaitForExitAsync(CancellationToken.None);
-        }
+        var byName = PolledSeedSource.OfName(
+            PeerAddressRange.Parse($"shop-cache.service.consul:{address.Port}"),
+            (name, end) => ResolveAsync(ports[1], name, end),
+            new LineLogger()
+        );
+        Assert.That((await byName.ResolveAsync(token)).Addresses, Is.EqualTo(new[] { address }));
     }
 
     [Test]
@@ -156,50 +150,21 @@ internal sealed class SeedRecipeTests
         return [.. reply.Skip(question.Length).Chunk(16).Take(reply[7]).Select(static answer => new IPAddress(answer[^4..]))];
     }
 
-    /// <summary>Ends the test as ignored where it is not installed.</summary>
-    private static Process StartServer(string program, params string[] words)
-    {
-        try
-        {
-            var process = Process.Start(
-                new ProcessStartInfo(program, words) { RedirectStandardError = true, RedirectStandardOutput = true }
-            )!;
-            process.BeginErrorReadLine();
-            process.BeginOutputReadLine();
-            return process;
-        }
-        catch (System.ComponentModel.Win32Exception)
-        {
-            Assert.Ignore($"Missing program: {program}");
-            throw;
-        }
-    }
-
-    private static async Task WaitForAsync(Process server, HttpClient client, string path, CancellationToken token)
-    {
-        while (true)
-        {
-            Assert.That(server.HasExited, Is.False, "the server has not started");
-            try
+    private static Task WaitForAsync(ChildProcess server, HttpClient client, string path, CancellationToken token) =>
+        Wait.UntilAsync(
+            async () =>
             {
-                using var answer = await client.GetAsync(path, token);
-                if (answer.IsSuccessStatusCode)
+                Assert.That(server.HasExited, Is.False, () => $"The server has ended.\n{server.Log}");
+                try
                 {
-                    return;
+                    using var answer = await client.GetAsync(path, token);
+                    return answer.IsSuccessStatusCode;
                 }
-            }
-            catch (HttpRequestException) { }
-
-            await Task.Delay(50, token);
-        }
-    }
-
-    private static int[] FreePorts(int count)
-    {
-        var listeners = Enumerable.Range(0, count).Select(static _ => new TcpListener(IPAddress.Loopback, 0)).ToList();
-        listeners.ForEach(static listener => listener.Start());
-        var ports = listeners.Select(static listener => ((IPEndPoint)listener.LocalEndpoint).Port).ToArray();
-        listeners.ForEach(static listener => listener.Dispose());
-        return ports;
-    }
+                catch (HttpRequestException)
+                {
+                    return false;
+                }
+            },
+            $"an answer to {path}"
+        );
 }

@@ -77,7 +77,7 @@ internal sealed class OutputCacheTests : IAsyncDisposable
             .AsTask()
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-        await NodeRegistration.WaitAsync(() => one.GetAsync("key", token).AsTask().GetAwaiter().GetResult() is null, token);
+        await Wait.UntilAsync(() => one.GetAsync("key", token).AsTask().GetAwaiter().GetResult() is null);
     }
 
     [Test]

@@ -153,7 +153,7 @@ internal sealed class PageStartTests : IAsyncDisposable
                 background = Task.Run(
                     async () =>
                     {
-                        await Hosting.NodeRegistration.WaitAsync(() => requests.HttpContext is null, token);
+                        await Wait.UntilAsync(() => requests.HttpContext is null);
                         await _pause.WaitAsync();
                         await StoreFragmentAsync(store);
                     },

@@ -3,7 +3,6 @@ using DistCache.Hosting;
 using DistCache.Hybrid;
 using DistCache.OutputCache;
 using DistCache.Protocol;
-using DistCache.Tests.Hosting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.OutputCaching;
@@ -47,7 +46,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await StartAsync(token);
 
         var requests = Task.WhenAll(Enumerable.Range(0, 30).Select(i => GetAsync(i % 3, token)));
-        await NodeRegistration.WaitAsync(() => Waiting == 2 || Volatile.Read(ref _renders) > 1, token);
+        await Wait.UntilAsync(() => Waiting == 2 || Volatile.Read(ref _renders) > 1);
         PauseOf(1).End();
 
         Assert.That(await requests, Is.All.EqualTo("render 1"));
@@ -78,7 +77,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await StartAsync(token);
         await GetAsync(0, token);
         await GetAsync(1, token);
-        await NodeRegistration.WaitAsync(() => !IsClaimed(), token);
+        await Wait.UntilAsync(() => !IsClaimed());
 
         Assert.That(Render.OutcomeIn(ClaimEntry()), Is.EqualTo(RenderOutcome.Uncacheable));
         await AssertNoRequestWaitsForAsync(3, token);
@@ -92,7 +91,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         ClaimAgain();
 
         var request = GetAsync(1, token);
-        await NodeRegistration.WaitAsync(() => request.IsCompleted || !ClaimAgain(), token);
+        await Wait.UntilAsync(() => request.IsCompleted || !ClaimAgain());
 
         Assert.That(await request, Is.EqualTo("render 1"));
         Assert.That(ClaimEntry()?.Claimant, Is.EqualTo(Hybrid.Self), "the request has left the claim to its holder");
@@ -114,7 +113,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
 
         PauseOf(1).End();
         await PauseOf(2).ReachedAsync(token);
-        await NodeRegistration.WaitAsync(() => Volatile.Read(ref _renders) > 2 || IsClaimed(), token);
+        await Wait.UntilAsync(() => Volatile.Read(ref _renders) > 2 || IsClaimed());
         PauseOf(2).End();
         PauseOf(3).End();
 
@@ -131,7 +130,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
             : Task.CompletedTask;
         await StartAsync(token);
         await GetAsync(0, token);
-        await NodeRegistration.WaitAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Failed, token);
+        await Wait.UntilAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Failed);
         await GetAsync(1, token);
 
         await AssertNoRequestWaitsForAsync(3, token);
@@ -185,7 +184,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await StartAsync(token);
         await GetAsync(0, token);
         await GetAsync(1, token);
-        await NodeRegistration.WaitAsync(() => ClaimEntry() is null, token);
+        await Wait.UntilAsync(() => ClaimEntry() is null);
         await Site.EvictAsync(_instances[0]);
 
         var (_, others) = await HoldAsync(3, token);
@@ -205,7 +204,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
 
         await GetAsync(0, token);
 
-        await NodeRegistration.WaitAsync(() => !IsClaimed(), token);
+        await Wait.UntilAsync(() => !IsClaimed());
         Assert.That(ClaimEntry()?.Remaining, Is.LessThan(TimeSpan.FromMinutes(1).TotalMilliseconds));
     }
 
@@ -217,7 +216,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
 
         _ = GetAsync(1, token);
 
-        await NodeRegistration.WaitAsync(() => ClaimEntry()?.Remaining > Render.NoteLifetime.TotalMilliseconds / 2, token);
+        await Wait.UntilAsync(() => ClaimEntry()?.Remaining > Render.NoteLifetime.TotalMilliseconds / 2);
     }
 
     [Test]
@@ -226,7 +225,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         _site.MaximumWait = TimeSpan.FromMilliseconds(500);
         await StartAsync(token);
         _ = GetAsync(0, token);
-        await NodeRegistration.WaitAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable, token);
+        await Wait.UntilAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable);
 
         await AssertNoteEndsWithTheRenderAsync(token);
     }
@@ -252,7 +251,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
 
         await GetAsync(1, token);
 
-        await NodeRegistration.WaitAsync(() => ClaimEntry()?.Remaining > half, token);
+        await Wait.UntilAsync(() => ClaimEntry()?.Remaining > half);
         Assert.That(Render.OutcomeIn(ClaimEntry()), Is.EqualTo(RenderOutcome.Uncacheable));
     }
 
@@ -264,7 +263,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
 
         _ = GetAsync(0, token);
 
-        await NodeRegistration.WaitAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable, token);
+        await Wait.UntilAsync(() => Render.OutcomeIn(ClaimEntry()) == RenderOutcome.Uncacheable);
         Assert.That(await GetAsync(1, token), Is.EqualTo("render 2"));
     }
 
@@ -351,7 +350,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
     {
         await PauseOf(render).ReachedAsync(token);
         var others = Task.WhenAll(GetAsync(1, token), GetAsync(2, token));
-        await NodeRegistration.WaitAsync(() => Waiting == 2 || Volatile.Read(ref _renders) > render, token);
+        await Wait.UntilAsync(() => Waiting == 2 || Volatile.Read(ref _renders) > render);
         Assert.That(Waiting, Is.EqualTo(2), "the other instances wait");
         return others;
     }
@@ -369,7 +368,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await PauseOf(1).ReachedAsync(token);
         await MarkAsync(Render.NoteLifetime);
         PauseOf(1).End();
-        await NodeRegistration.WaitAsync(() => ClaimEntry() is null, token);
+        await Wait.UntilAsync(() => ClaimEntry() is null);
     }
 
     private async Task MarkAsync(TimeSpan lifetime)

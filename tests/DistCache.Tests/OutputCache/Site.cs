@@ -52,7 +52,7 @@ internal sealed class Site : IAsyncDisposable
         map(instance);
         _instances.Add(instance);
         await instance.StartAsync(token);
-        await NodeRegistration.WaitAsync(() => _instances.TrueForAll(KnowsAll), token);
+        await Wait.UntilAsync(() => _instances.TrueForAll(KnowsAll));
         return instance;
     }
 

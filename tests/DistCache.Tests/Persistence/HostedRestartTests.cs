@@ -50,7 +50,7 @@ internal sealed class HostedRestartTests
                 }
             })
         );
-        await WaitAsync(first.Services.Listens, token);
+        await Wait.UntilAsync(first.Services.Listens);
         await WaitForHealthAsync(first, HealthStatus.Unhealthy, "waits until the other members have started", token);
         Assert.That(sessions.IsCompleted, Is.False);
         using var second = await StartAsync(Build("b", first), token);
@@ -68,7 +68,7 @@ internal sealed class HostedRestartTests
         disk.Syncing = hanging.Task;
         using var cancellation = CancellationTokenSource.CreateLinkedTokenSource(token);
         var saved = SaveAsync(b, cancellation.Token);
-        await WaitAsync(() => b.Services.GetRequiredService<Node>().Engine.WarmStart!.KeepsEntries, token);
+        await Wait.UntilAsync(() => b.Services.GetRequiredService<Node>().Engine.WarmStart!.KeepsEntries);
         await cancellation.CancelAsync();
         await Assert.ThatAsync(() => saved, Throws.InstanceOf<OperationCanceledException>());
         hanging.SetResult();
@@ -81,7 +81,7 @@ internal sealed class HostedRestartTests
     {
         using var a = await StartAsync(Build("a"), token);
         using var b = await StartAsync(Build("b", a, configure: static options => options.Persistence.Folder = null), token);
-        await WaitAsync(() => a.Services.View().Members.Length == 2, token);
+        await Wait.UntilAsync(() => a.Services.View().Members.Length == 2);
         await Assert.ThatAsync(
             () => SaveAsync(a, token),
             Throws.TypeOf<DistCacheUnavailableException>().With.Message.EndsWith("b: Persistence.Folder is not set.")
@@ -108,7 +108,7 @@ internal sealed class HostedRestartTests
         using var a = Build("a", disk: disk);
         var started = a.StartAsync(token);
         await WaitForHealthAsync(a, HealthStatus.Unhealthy, @"has checked [1-9]\d* bytes", token);
-        await WaitAsync(a.Services.Listens, token);
+        await Wait.UntilAsync(a.Services.Listens);
         using var b = Build("b", a);
         var read = b.Services.Cache().GetStringAsync(Keys[0], token);
         await WaitForHealthAsync(b, HealthStatus.Unhealthy, "waits until the other members have read", token);
@@ -245,9 +245,8 @@ internal sealed class HostedRestartTests
 
     private static async Task FillAsync(IHost[] hosts, CancellationToken token)
     {
-        await WaitAsync(
-            () => hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Routing.Current.SlotMap.Nodes.Length == hosts.Length),
-            token
+        await Wait.UntilAsync(() =>
+            hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Routing.Current.SlotMap.Nodes.Length == hosts.Length)
         );
         await Task.WhenAll(Keys.Select(key => hosts[0].Services.Cache().SetStringAsync(key, key, token)));
     }
@@ -260,13 +259,19 @@ internal sealed class HostedRestartTests
         ManualTime? time = null
     )
     {
-        while (
-            await host.Services.HealthAsync(token) is var health
-            && !(health.Status == status && Does.Match(pattern).ApplyTo(health.Description).IsSuccess)
-        )
-        {
-            time?.Advance(TimeSpan.FromSeconds(1));
-            await Task.Delay(5, token);
-        }
+        await Wait.UntilAsync(
+            async () =>
+            {
+                var health = await host.Services.HealthAsync(token);
+                if (health.Status == status && Does.Match(pattern).ApplyTo(health.Description).IsSuccess)
+                {
+                    return true;
+                }
+
+                time?.Advance(TimeSpan.FromSeconds(1));
+                return false;
+            },
+            $"the health {status} with the description {pattern}"
+        );
     }
 }

@@ -1,7 +1,6 @@
 using DistCache.Routing;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
-using DistCache.Tests.Transport;
 
 namespace DistCache.Tests.Routing;
 
@@ -87,7 +86,7 @@ public sealed class PauseDetectorTests : IDisposable
     [NonParallelizable]
     public void Timers_ThatMeetAnException_GoOnAndSaySoOnce([Values] bool ofBeats)
     {
-        using var counted = new CountedMetrics();
+        using var counted = Instruments.Collect("distcache.replication.failures");
         var stuck = new StuckTimers(_cluster.Time);
         Start(stuck, stuck);
         _cluster.Nodes[0].Engine.Routing.ImportBegins += static _ => throw new InvalidOperationException("a defect");
@@ -103,7 +102,7 @@ public sealed class PauseDetectorTests : IDisposable
             Assert.That(_doubts, Is.EqualTo(standstill));
         }
 
-        Assert.That(counted["distcache.replication.failures/Pulse"], Is.EqualTo(3));
+        Assert.That(counted.Sum("Pulse"), Is.EqualTo(3));
         Assert.That(_logger.Lines.Count(static line => line.StartsWith("PauseDetector", StringComparison.Ordinal)), Is.EqualTo(1));
     }
 

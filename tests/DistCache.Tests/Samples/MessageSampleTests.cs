@@ -29,10 +29,7 @@ internal sealed class MessageSampleTests
 
         var hat = new Product("Hat", 19.90m);
         await cache.SetAsync("product:1", JsonSerializer.SerializeToUtf8Bytes(hat), token);
-        while (await catalog.GetAsync("1") != hat)
-        {
-            await Task.Delay(20, token);
-        }
+        await Wait.UntilAsync(async () => await catalog.GetAsync("1") == hat);
 
         var (first, second) = (await catalog.GetAsync("1"), await catalog.GetAsync("1"));
         Assert.That(second, Is.SameAs(first), "it is parsed once");

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using DistCache.Sources;
-using DistCache.Tests.Hosting;
 
 namespace DistCache.Tests.Sources;
 
@@ -67,14 +66,14 @@ internal sealed class BackgroundLimitTests
             _time
         );
         Array.ForEach(["a", "b", "c", "d"], key => missed.Load(key, 0));
-        await NodeRegistration.WaitAsync(() => loads.Count == 4, token);
+        await Wait.UntilAsync(() => loads.Count == 4);
         for (var i = 0; i < 2 * (MissedKeys.Maximum + 100); i++)
         {
             missed.Load($"{i / 2}", 0);
         }
 
         answers.SetResult();
-        await NodeRegistration.WaitAsync(() => loads.Count >= 4 + MissedKeys.Maximum && _time.ActiveTimers == 0, token);
+        await Wait.UntilAsync(() => loads.Count >= 4 + MissedKeys.Maximum && _time.ActiveTimers == 0);
         Assert.That(loads.Skip(4).Select(int.Parse).Order(), Is.EqualTo(Enumerable.Range(0, MissedKeys.Maximum)));
     }
 

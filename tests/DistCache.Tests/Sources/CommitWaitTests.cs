@@ -1,7 +1,6 @@
 using System.Transactions;
 using DistCache.Sources;
 using DistCache.Tests.Cancellation;
-using DistCache.Tests.Hosting;
 using DistCache.Tests.Replication;
 
 namespace DistCache.Tests.Sources;
@@ -34,7 +33,7 @@ internal sealed class CommitWaitTests : TableTest
             Token
         );
 
-        await NodeRegistration.WaitAsync(() => commit.IsCompleted || ((ISource)rows).Writer.Count == Values, Token);
+        await Wait.UntilAsync(() => commit.IsCompleted || ((ISource)rows).Writer.Count == Values);
         Assert.That(commit.IsCompleted, Is.False, () => $"Back-pressure holds the commit. {commit.Exception}");
         time.Advance(InMemoryApplication.Lease);
         await commit.WaitAsync(Token);

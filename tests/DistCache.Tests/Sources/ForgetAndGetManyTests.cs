@@ -1,4 +1,3 @@
-using DistCache.Tests.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Sources;
@@ -47,7 +46,7 @@ internal sealed class ForgetAndGetManyTests : TableTest
         };
         await cache.SetAsync(1, "written", Token);
         Assert.That(new[] { await cache.GetAsync(1, Token), await other.GetAsync(1, Token) }, Is.All.EqualTo("later"));
-        await NodeRegistration.WaitAsync(() => !HasRecords(), Token);
+        await Wait.UntilAsync(() => !HasRecords());
     }
 
     [Test]
@@ -80,7 +79,7 @@ internal sealed class ForgetAndGetManyTests : TableTest
         var answers = new TaskCompletionSource();
         Table.AfterRead = id => id < 100 ? answers.Task : Task.CompletedTask;
         var many = cache.GetManyAsync(Enumerable.Range(0, 100), Token);
-        await NodeRegistration.WaitAsync(() => Table.Loads >= 16, Token);
+        await Wait.UntilAsync(() => Table.Loads >= 16);
         await cache.GetAsync(100, Token);
         Assert.That(Table.Loads, Is.EqualTo(16 + 1));
         answers.SetResult();

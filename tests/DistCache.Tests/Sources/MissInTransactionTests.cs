@@ -1,4 +1,3 @@
-using DistCache.Tests.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Sources;
@@ -50,7 +49,7 @@ internal sealed class MissInTransactionTests : TableTest
             scope.Complete();
         }
 
-        await NodeRegistration.WaitAsync(() => Table.Loads == 100, Token);
+        await Wait.UntilAsync(() => Table.Loads == 100);
     }
 
     [Test]
@@ -84,7 +83,7 @@ internal sealed class MissInTransactionTests : TableTest
 
     private async Task JoinSecondLoadAsync(SourcedCache<int, string> cache)
     {
-        await NodeRegistration.WaitAsync(() => Table.Loads == 2, Token);
+        await Wait.UntilAsync(() => Table.Loads == 2);
         await cache.GetAsync(1, Token);
     }
 }

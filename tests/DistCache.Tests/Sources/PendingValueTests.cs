@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using DistCache.Caches;
 using DistCache.Hosting;
 using DistCache.Sources;
@@ -97,7 +96,7 @@ internal sealed class PendingValueTests
         await await flushing.Task;
         Assert.That(_database[1], Is.Not.Null);
         Assert.That(_database.Saves, Is.LessThan(Writes));
-        await NodeRegistration.WaitAsync(() => ((ISource)cache).Writer.Count == 0, token);
+        await Wait.UntilAsync(() => ((ISource)cache).Writer.Count == 0);
     }
 
     [Test]
@@ -151,7 +150,7 @@ internal sealed class PendingValueTests
 #pragma warning restore ASPDEPR004, ASPDEPR008
         await LeavePendingAsync(host.Services, 1, token);
         await host.StartAsync(token);
-        await NodeRegistration.WaitAsync(() => _database[1] is not null, token);
+        await Wait.UntilAsync(() => _database[1] is not null);
 
         var life = host.Services.GetRequiredService<NodeLife>();
         _database.BeforeSave = (_, _) =>
@@ -174,19 +173,7 @@ internal sealed class PendingValueTests
     [NonParallelizable]
     public async Task Database_ThatIsAway_ShowsInTheMetricAndTheDashboardsEvents(CancellationToken token)
     {
-        var pending = 0L;
-        using var listener = new MeterListener();
-        listener.InstrumentPublished = static (instrument, listening) =>
-        {
-            if (instrument.Name == "distcache.sources.pending")
-            {
-                listening.EnableMeasurementEvents(instrument);
-            }
-        };
-        listener.SetMeasurementEventCallback<long>(
-            (_, change, tags, _) => Interlocked.Add(ref pending, tags is [{ Key: "source", Value: "counted" }] ? change : 0)
-        );
-        listener.Start();
+        using var pending = Instruments.Collect("distcache.sources.pending");
         using var host = NodeRegistration.BuildHost(null, add: services =>
             services.AddSourcedCache<int, Product>(
                 "counted",
@@ -202,11 +189,11 @@ internal sealed class PendingValueTests
             await cache.SetAsync(i % 3, New, token);
         }
 
-        Assert.That(Interlocked.Read(ref pending), Is.EqualTo(3));
+        Assert.That(pending.Sum("counted"), Is.EqualTo(3));
         await WaitForEventAsync(host, "Writing to the database of counted fails", token);
         _isAway = false;
         await cache.FlushAsync(token);
-        Assert.That(Interlocked.Read(ref pending), Is.Zero);
+        Assert.That(pending.Sum("counted"), Is.Zero);
     }
 
     private IHost Build(SourceWrite write, Action<DistCacheOptions>? configure = null) =>
@@ -228,12 +215,10 @@ internal sealed class PendingValueTests
             );
 
     private static Task WaitForEventAsync(IHost host, string text, CancellationToken token) =>
-        NodeRegistration.WaitAsync(
-            () =>
-                host
-                    .Services.GetRequiredService<Node>()
-                    .Events.ReadAfter(0)
-                    .Last.Any(logged => $"{logged}".Contains(text, StringComparison.Ordinal)),
-            token
+        Wait.UntilAsync(() =>
+            host
+                .Services.GetRequiredService<Node>()
+                .Events.ReadAfter(0)
+                .Last.Any(logged => $"{logged}".Contains(text, StringComparison.Ordinal))
         );
 }

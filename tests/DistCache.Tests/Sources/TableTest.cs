@@ -35,10 +35,7 @@ internal abstract class TableTest
 
     protected static async Task WaitForAsync(SourcedCache<int, string> cache, string expected)
     {
-        while (await cache.GetAsync(1, Token) != expected)
-        {
-            await Task.Delay(20, Token);
-        }
+        await Wait.UntilAsync(async () => await cache.GetAsync(1, Token) == expected);
     }
 
     protected bool HasRecords() =>
@@ -57,7 +54,7 @@ internal abstract class TableTest
         });
         Hosts.Add(host);
         await host.StartAsync(Token);
-        await NodeRegistration.WaitAsync(() => Hosts.TrueForAll(one => one.Services.View().Members.Count() == Hosts.Count), Token);
+        await Wait.UntilAsync(() => Hosts.TrueForAll(one => one.Services.View().Members.Count() == Hosts.Count));
         return host.Services.GetRequiredService<SourcedCache<int, string>>();
     }
 }

@@ -1,7 +1,6 @@
 using System.Transactions;
 using DistCache.Hosting;
 using DistCache.Sources;
-using DistCache.Tests.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Sources;
@@ -38,7 +37,7 @@ internal sealed class TransactionTests : TableTest
         Assert.That(new[] { await cache.GetAsync(1, Token), await other.GetAsync(1, Token) }, Is.All.EqualTo(expected));
         await cache.FlushAsync(Token);
         Assert.That(Table[1], Is.EqualTo(expected));
-        await NodeRegistration.WaitAsync(() => !HasRecords(), Token);
+        await Wait.UntilAsync(() => !HasRecords());
     }
 
     [Test]
@@ -197,7 +196,7 @@ internal sealed class TransactionTests : TableTest
         await Assert.ThatAsync(() => CommitAsync(cache, "new"), Throws.InstanceOf<TransactionInDoubtException>());
         await Hosts[1].StopAsync(Token);
         var survivor = Hosts[0].Services.GetRequiredService<NodeLife>().Use().AbandonedWrites;
-        await NodeRegistration.WaitAsync(() => survivor.IsLast && survivor.Find(isLeaving: false).Count == 0, Token);
+        await Wait.UntilAsync(() => survivor.IsLast && survivor.Find(isLeaving: false).Count == 0);
         await other.FlushAsync(Token);
         Assert.That(await other.GetAsync(1, Token), Is.EqualTo("old"));
         Table.CommitLate();
@@ -333,11 +332,14 @@ internal sealed class TransactionTests : TableTest
 
         // The first background attempt has forgotten the key, and has found the lock taken.
         var loads = Table.Loads;
-        while (Table.Loads < loads + 2)
-        {
-            await cache.GetAsync(1, Token);
-            await Task.Delay(1, Token);
-        }
+        await Wait.UntilAsync(
+            async () =>
+            {
+                await cache.GetAsync(1, Token);
+                return Table.Loads >= loads + 2;
+            },
+            "two further loads"
+        );
 
         goesOn.SetResult();
         await other;
@@ -405,7 +407,7 @@ internal sealed class TransactionTests : TableTest
             }
         }
 
-        await NodeRegistration.WaitAsync(() => !HasRecords(), Token);
+        await Wait.UntilAsync(() => !HasRecords());
         Assert.That(new[] { Table[1], await cache.GetAsync(1, Token) }, Is.All.EqualTo(commits ? "new" : "pending"));
     }
 

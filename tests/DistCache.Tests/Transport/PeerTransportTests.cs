@@ -363,15 +363,9 @@ internal sealed class PeerTransportTests
         await _here.SendAsync(_there, TestNode.Read("key"));
 
         await using var again = await TestNode.StartAsync("again", port: _there.Address.Port);
-        PeerReply reply;
-        var attempts = 0;
-        do
-        {
-            reply = await _here.SendAsync(_there, TestNode.Read("key"));
-            await Task.Yield();
-        } while (reply is PeerFault && ++attempts < 1_000_000);
+        await Wait.UntilAsync(async () => await _here.SendAsync(_there, TestNode.Read("key")) is not PeerFault, "the end of the back-off");
 
-        Assert.That(Text(reply), Is.EqualTo("key"));
+        Assert.That(Text(await _here.SendAsync(_there, TestNode.Read("key"))), Is.EqualTo("key"));
     }
 
     /// <summary>After a cut each channel has its own rest between dials: the first that stands ends that of the others.</summary>
@@ -722,7 +716,7 @@ internal sealed class PeerTransportTests
     [NonParallelizable]
     public async Task LastReplies_OfAChannelThatEnds_HaveASecondAllInAll()
     {
-        using var metrics = new CountedMetrics();
+        using var metrics = Instruments.Collect("distcache.wire.lanes.served");
         var time = new ManualTime();
         await using var node = await TestNode.StartAsync("punctual", time: time);
         var answer = new TaskCompletionSource<PeerReply>(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -732,17 +726,17 @@ internal sealed class PeerTransportTests
         await channel.WriteAsync([.. Enumerable.Range(0, 50).SelectMany(i => RawStream.Frame((uint)i, TestNode.Read("key")))]);
 
         channel.EndRequest();
-        Assert.That(() => time.NextDue, Is.EqualTo(TimeSpan.FromSeconds(1)).After(5_000, 5));
+        Assert.That(() => time.NextDue, Is.EqualTo(TimeSpan.FromSeconds(1)).After(Patience.Milliseconds, 5));
         time.Advance(TimeSpan.FromMilliseconds(600));
         answer.SetResult(TestNode.Hit(new byte[60_000]));
-        Assert.That(() => metrics["distcache.wire.lanes.served"], Is.Zero.After(5_000, 5), "nothing is left to handle");
+        Assert.That(() => metrics.Sum(), Is.Zero.After(Patience.Milliseconds, 5), "nothing is left to handle");
         time.Advance(TimeSpan.FromMilliseconds(399));
         var standing = time.ActiveTimers;
         Assert.That(time.NextDue, Is.EqualTo(TimeSpan.FromMilliseconds(1)));
 
         time.Advance(TimeSpan.FromMilliseconds(1));
 
-        Assert.That(() => time.ActiveTimers, Is.LessThan(standing).After(5_000, 5));
+        Assert.That(() => time.ActiveTimers, Is.LessThan(standing).After(Patience.Milliseconds, 5));
     }
 
     [Test]
@@ -759,7 +753,7 @@ internal sealed class PeerTransportTests
         await isHere.Task.WaitAsync(TestNode.Patience);
 
         var disposed = _there.DisposeAsync();
-        while (await TakesConnectionsAsync(_there.Address)) { }
+        await Wait.UntilAsync(async () => !await TakesConnectionsAsync(_there.Address));
 
         // The channels were told before the port was closed.
         reply.SetResult(TestNode.Hit(SampleMessages.Bytes("value")));

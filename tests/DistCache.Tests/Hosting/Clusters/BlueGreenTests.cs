@@ -68,12 +68,12 @@ internal sealed class BlueGreenTests
     public async Task Stop_OfAllOldNodesUnderLoad_LosesNothing([Values] Stop stop, CancellationToken token)
     {
         var blue = await StartNodesAsync(seed: null, hasHosts: stop != Stop.WithoutHosts, token);
-        await WaitAsync(() => blue.All(static host => Owners(host) == Nodes), token);
+        await Wait.UntilAsync(() => blue.All(static host => Owners(host) == Nodes));
         await FillAsync(blue, token);
 
         var green = await StartNodesAsync(blue[0], hasHosts: true, token);
-        await WaitAsync(() => _hosts.All(static host => host.Services.View().Members.Length == 2 * Nodes), token);
-        await WaitAsync(() => stop != Stop.AtOnceDuringTheImport || green.All(static host => Owners(host) == 2 * Nodes), token);
+        await Wait.UntilAsync(() => _hosts.All(static host => host.Services.View().Members.Length == 2 * Nodes));
+        await Wait.UntilAsync(() => stop != Stop.AtOnceDuringTheImport || green.All(static host => Owners(host) == 2 * Nodes));
 
         var (clock, processorTime) = (Stopwatch.StartNew(), Environment.CpuUsage.TotalTime);
         var stopped = StopAsync(blue, stop, token);
@@ -85,6 +85,7 @@ internal sealed class BlueGreenTests
                 + $"and {(Environment.CpuUsage.TotalTime - processorTime).TotalSeconds:F1} s of processor time"
         );
 
+        Assert.That(written, Is.Not.Empty, "nothing was written during the stop");
         Assert.That(await CountLostAsync(green[1].Services.Cache(), written, token), Is.Zero, "entries are lost");
         Assert.That((await misses).Sum(), Is.Zero, "reads have missed");
         Assert.That(_log.Lines, Has.None.Contains("could not hand over"));
@@ -135,17 +136,13 @@ internal sealed class BlueGreenTests
         await Task.WhenAll(stops);
     }
 
-    /// <summary>Returns how many reads found no entry. A read that times out says nothing about its entry.</summary>
+    /// <summary>Returns how many reads found no entry.</summary>
     private async Task<int> ReadUntilAsync(Task stopped, IDistributedCache cache, CancellationToken token)
     {
         var misses = 0;
         for (; !stopped.IsCompleted; await Task.Delay(1, token))
         {
-            try
-            {
-                misses += await cache.GetAsync(KeyOf(Random.Shared.Next(_entries)), token) is null ? 1 : 0;
-            }
-            catch (DistCacheUnavailableException) { }
+            misses += await cache.GetAsync(KeyOf(Random.Shared.Next(_entries)), token) is null ? 1 : 0;
         }
 
         return misses;
@@ -157,12 +154,8 @@ internal sealed class BlueGreenTests
         Dictionary<int, int> written = [];
         for (var number = _entries; !stopped.IsCompleted; await Task.Delay(1, token))
         {
-            try
-            {
-                await cache.SetAsync(KeyOf(++number % WrittenKeys), ValueOf(number), token);
-                written[number % WrittenKeys] = number;
-            }
-            catch (DistCacheUnavailableException) { }
+            await cache.SetAsync(KeyOf(++number % WrittenKeys), ValueOf(number), token);
+            written[number % WrittenKeys] = number;
         }
 
         return written;

@@ -27,9 +27,8 @@ internal sealed class ChangeClusterTests
     public async Task Changes_OfTwoNodes_AreMadeOneAfterAnother(CancellationToken token)
     {
         var caches = new[] { await StartAsync(token), await StartAsync(token) };
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
 
         var sums = await Task.WhenAll(
@@ -58,9 +57,8 @@ internal sealed class ChangeClusterTests
     public async Task Locks_WhoseCallersCancel_AreFreeAgain(CancellationToken token)
     {
         var caches = new[] { await StartAsync(token), await StartAsync(token) };
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         var cancelled = 0;
         for (var i = 0; i < 50; i++)
@@ -78,6 +76,7 @@ internal sealed class ChangeClusterTests
             }
         }
 
+        Assert.That(cancelled, Is.Positive, "no call was cancelled");
         for (var i = 0; i < 50; i++)
         {
             Assert.That(

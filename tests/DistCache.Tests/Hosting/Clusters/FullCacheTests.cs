@@ -104,7 +104,7 @@ internal sealed class FullCacheTests(Eviction eviction)
             await _hosts[i].StartAsync(token);
         }
 
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(host => HasSettled(host.Services.GetRequiredService<Node>())), token);
+        await Wait.UntilAsync(() => _hosts.TrueForAll(host => HasSettled(host.Services.GetRequiredService<Node>())));
 
         bool HasSettled(Node node) => node.Engine.Routing.Current is { Import.IsComplete: true } routing && routing.Owners.Length == nodes;
     }

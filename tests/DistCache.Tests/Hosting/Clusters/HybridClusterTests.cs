@@ -1,3 +1,4 @@
+using DistCache.Hybrid;
 using DistCache.Tests.Hybrid.Differential;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -29,14 +30,19 @@ internal sealed class HybridClusterTests
     public async Task TwoNodes_ShareFactoriesObjectsAndRemovals(CancellationToken token)
     {
         HybridCache[] caches = [await StartAsync(token), await StartAsync(token)];
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         for (var i = 0; i < 10; i++)
         {
             var (key, runs) = ($"k{i}", 0);
-            var made = await Task.WhenAll(Enumerable.Range(0, 20).Select(caller => GetAsync(caller % 2, "first").AsTask()));
+            var mayEnd = new TaskCompletionSource();
+            var callers = Task.WhenAll(Enumerable.Range(0, 20).Select(caller => GetAsync(caller % 2, "first").AsTask()));
+
+            // Both nodes have missed the key before a factory may end, so only the claim keeps the second one from running its own.
+            await Wait.UntilAsync(() => caches.All(cache => ((ClusterHybridCache)cache).IsMaking(key)));
+            mayEnd.SetResult();
+            var made = await callers;
             Assert.That((runs, made.Distinct()), Is.EqualTo((1, new[] { "first" })));
 
             await caches[i % 2].RemoveAsync(key, token);
@@ -57,7 +63,7 @@ internal sealed class HybridClusterTests
                         async cancel =>
                         {
                             Interlocked.Increment(ref runs);
-                            await Task.Delay(20, cancel);
+                            await mayEnd.Task.WaitAsync(cancel);
                             return value;
                         },
                         tags: ["t"],
@@ -71,9 +77,8 @@ internal sealed class HybridClusterTests
     public async Task KeptObjects_AreNeverOlderThanTheLastWrite(CancellationToken token)
     {
         HybridCache[] caches = [await StartAsync(token), await StartAsync(token)];
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         for (var i = 0; i < 150; i++)
         {
@@ -272,9 +277,8 @@ internal sealed class HybridClusterTests
     private async Task<HybridCache[]> StartTwoAsync(CancellationToken token, Action<IServiceCollection>? add = null)
     {
         HybridCache[] caches = [await StartAsync(token, add), await StartAsync(token, add)];
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         return caches;
     }

@@ -7,10 +7,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Tests.Hosting;
 
-/// <summary>
-/// Messages and changed keys between whole nodes. On a busy machine any of them may count as missed, which is allowed: so these tests repeat until they have heard what
-/// they wait for.
-/// </summary>
+/// <summary>Messages and changed keys between whole nodes. Each is sent once and must arrive.</summary>
 [CancelAfter(Patience.Milliseconds)]
 internal sealed class MessageClusterTests
 {
@@ -29,7 +26,7 @@ internal sealed class MessageClusterTests
             await host.StartAsync(limit.Token);
         }
 
-        await NodeRegistration.WaitAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Length == 2), limit.Token);
+        await Wait.UntilAsync(() => _hosts.TrueForAll(static host => host.Services.View().Members.Length == 2));
     }
 
     [TearDown]
@@ -55,15 +52,9 @@ internal sealed class MessageClusterTests
             .Subscribe("c", message => heard[$"1:{Encoding.UTF8.GetString(message.Span)}"] = true, static () => { });
         using var elsewhere = ClusterOf(1).Subscribe("C", _ => heard["another channel"] = true, static () => { });
 
-        await RepeatAsync(
-            async () =>
-            {
-                await ClusterOf(0).PublishAsync("c", "a"u8.ToArray(), token);
-                await ClusterOf(1).PublishAsync("c", "b"u8.ToArray(), token);
-            },
-            () => heard.Count == 4,
-            token
-        );
+        await ClusterOf(0).PublishAsync("c", "a"u8.ToArray(), token);
+        await ClusterOf(1).PublishAsync("c", "b"u8.ToArray(), token);
+        await Wait.UntilAsync(() => heard.Count >= 4);
 
         Assert.That(heard.Keys, Is.EquivalentTo(new[] { "0:a", "0:b", "1:a", "1:b" }));
     }
@@ -83,13 +74,10 @@ internal sealed class MessageClusterTests
                 static () => { }
             );
 
-        await RepeatAsync(
-            () => ClusterOf(0).PublishAsync(channel, message.AsMemory(0, LargestMessage), token).AsTask(),
-            () => !arrived.IsEmpty,
-            token
-        );
+        await ClusterOf(0).PublishAsync(channel, message.AsMemory(0, LargestMessage), token);
+        await Wait.UntilAsync(() => !arrived.IsEmpty);
 
-        Assert.That(arrived, Has.All.True);
+        Assert.That(arrived, Is.EqualTo(new[] { true }));
         Assert.That(
             async () => await ClusterOf(0).PublishAsync(channel, message, token),
             Throws.ArgumentException.With.Message.Contains("67108865")
@@ -108,27 +96,31 @@ internal sealed class MessageClusterTests
         using var watch = ClusterOf(1).Watch("w:", key => changed[key] = true, () => Interlocked.Increment(ref missed));
         var (plain, items) = (_hosts[0].Services.Cache(), _hosts[0].Services.GetRequiredService<IDistCache>());
 
-        await RepeatAsync(
+        // The other node reports keys once it has heard of the watch. Earlier writes are reported as missed.
+        await Wait.UntilAsync(
             async () =>
             {
-                await plain.SetAsync("other", [1], token);
-                await plain.SetAsync("w:set", [1], token);
-                await plain.SetAsync("w:large", new byte[200_000], token);
-                await plain.RemoveAsync("w:removed", token);
-                await items.IncrementAsync("w:n", cancellationToken: token);
-                await (
-                    await items.TryLockAsync("w:lock", TimeSpan.FromSeconds(1), cancellationToken: token)
-                    ?? throw new InvalidOperationException("It is free.")
-                ).DisposeAsync();
+                await plain.SetAsync("w:probe", [1], token);
+                return changed.ContainsKey("w:probe");
             },
-            () => changed.Count == 4,
-            token
+            "the first reported key"
         );
-        Assert.That(changed.Keys, Is.EquivalentTo(new[] { "w:set", "w:large", "w:removed", "w:n" }));
+
+        await plain.SetAsync("other", [1], token);
+        await plain.SetAsync("w:set", [1], token);
+        await plain.SetAsync("w:large", new byte[200_000], token);
+        await plain.RemoveAsync("w:removed", token);
+        await items.IncrementAsync("w:n", cancellationToken: token);
+        await (
+            await items.TryLockAsync("w:lock", TimeSpan.FromSeconds(1), cancellationToken: token)
+            ?? throw new InvalidOperationException("It is free.")
+        ).DisposeAsync();
+        await Wait.UntilAsync(() => changed.Count >= 5);
+        Assert.That(changed.Keys, Is.EquivalentTo(new[] { "w:probe", "w:set", "w:large", "w:removed", "w:n" }));
 
         var before = Volatile.Read(ref missed);
         await items.ClearAsync("w:s", token);
-        await NodeRegistration.WaitAsync(() => Volatile.Read(ref missed) > before, token);
+        await Wait.UntilAsync(() => Volatile.Read(ref missed) > before);
     }
 
     [Test]
@@ -140,7 +132,9 @@ internal sealed class MessageClusterTests
         first.Dispose();
         first.Dispose();
 
-        await RepeatAsync(() => ClusterOf(1).PublishAsync("c", default, token).AsTask(), () => Volatile.Read(ref heard) > 0, token);
+        await ClusterOf(1).PublishAsync("c", default, token);
+        await Wait.UntilAsync(() => Volatile.Read(ref heard) > 0);
+        Assert.That(heard, Is.EqualTo(1));
     }
 
     [Test]
@@ -150,24 +144,11 @@ internal sealed class MessageClusterTests
         using var subscription = ClusterOf(1).Subscribe("c", static _ => { }, () => Interlocked.Increment(ref missed));
         await _hosts[1].StopAsync(token);
 
-        await NodeRegistration.WaitAsync(() => Volatile.Read(ref missed) > 0, token);
+        await Wait.UntilAsync(() => Volatile.Read(ref missed) > 0);
         Assert.That(
             async () => await ClusterOf(1).PublishAsync("c", default, token),
             Throws.TypeOf<DistCacheUnavailableException>().With.Message.Contains("stopped")
         );
-    }
-
-    /// <summary>Acts again each time that the result does not come within a second.</summary>
-    private static async Task RepeatAsync(Func<Task> act, Func<bool> isDone, CancellationToken token)
-    {
-        while (!isDone())
-        {
-            await act();
-            for (var i = 0; i < 50 && !isDone(); i++)
-            {
-                await Task.Delay(20, token);
-            }
-        }
     }
 
     private DistCacheCluster ClusterOf(int host) => _hosts[host].Services.GetRequiredService<DistCacheCluster>();

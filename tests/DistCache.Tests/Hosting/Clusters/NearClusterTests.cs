@@ -105,7 +105,7 @@ internal sealed class NearClusterTests
         var nodes = _hosts.ConvertAll(static host => host.Services.GetRequiredService<Node>());
         var key = KeysOfTheWriter()[0];
         await writer.SetAsync(key, [1], NodeRegistration.Forever, token);
-        await NodeRegistration.WaitAsync(() => reader.Get(key) is not null && nodes[1].NearStatistics!.Value.Hits > 0, token);
+        await Wait.UntilAsync(() => reader.Get(key) is not null && nodes[1].NearStatistics!.Value.Hits > 0);
         nodes.ForEach(static node => node.Store.Clear());
         Assert.That(() => reader.Get(key), Is.Null.After(Patience.Milliseconds / 2, 20));
     }
@@ -145,9 +145,8 @@ internal sealed class NearClusterTests
             await host.StartAsync(token);
         }
 
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         return (_hosts[0].Services.Cache(), _hosts[1].Services.Cache());
     }

@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using System.Text;
 using DistCache.Hosting;
 using DistCache.Tests.Membership;
@@ -41,10 +39,10 @@ public sealed class NodeClusterTests
     [TestCase("a secret of more than 16 characters")]
     public async Task TwoNodes_ThatKnowEachOther_ShareTheirEntries(string? secret, CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, secret, token);
         var second = await StartAsync(ports[1], ports, secret, token);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
 
         for (var i = 0; i < 20; i++)
         {
@@ -59,10 +57,10 @@ public sealed class NodeClusterTests
     [NonParallelizable]
     public async Task Get_ThatAnotherNodeAnswers_HasItsPartInTheSameTrace(CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, null, token);
         var second = await StartAsync(ports[1], ports, null, token);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
         var key = Enumerable
             .Range(0, int.MaxValue)
             .Select(static i => $"key{i}")
@@ -78,9 +76,8 @@ public sealed class NodeClusterTests
         };
         ActivitySource.AddActivityListener(listener);
         await CacheOf(second).GetAsync(key, token);
-        await WaitAsync(
-            () => ended.Any(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache answer"),
-            token
+        await Wait.UntilAsync(() =>
+            ended.Any(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache answer")
         );
 
         var get = ended.Single(activity => activity.TraceId == caller.TraceId && activity.OperationName == "distcache get");
@@ -93,7 +90,7 @@ public sealed class NodeClusterTests
     [Test]
     public async Task TwoNodes_OfDifferentSecrets_StayApart(CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, "a secret of more than 16 characters", token);
         var second = await StartAsync(ports[1], ports, "another one of more than 16 characters", token);
         await CacheOf(first).SetAsync("key", [1], Forever, token);
@@ -107,10 +104,10 @@ public sealed class NodeClusterTests
     [Test]
     public async Task ANode_ThatStops_HandsOverAndIsGone(CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, null, token);
         var second = await StartAsync(ports[1], ports, null, token);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
         for (var i = 0; i < 50; i++)
         {
             await CacheOf(second).SetAsync($"key{i}", [(byte)i], Forever, token);
@@ -118,7 +115,7 @@ public sealed class NodeClusterTests
 
         await second.StopAsync(token);
 
-        await WaitAsync(() => OwnersOf(first) == 1, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 1);
         for (var i = 0; i < 50; i++)
         {
             Assert.That(await CacheOf(first).GetAsync($"key{i}", token), Is.EqualTo(new[] { (byte)i }));
@@ -151,10 +148,10 @@ public sealed class NodeClusterTests
     [Test]
     public async Task ANode_ThatStopsWhereTheHostHasNoLimit_HandsOver(CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, null, replicas: 0, token, Timeout.InfiniteTimeSpan);
         var second = await StartAsync(ports[1], ports, null, replicas: 0, token, Timeout.InfiniteTimeSpan);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
         for (var i = 0; i < 50; i++)
         {
             await CacheOf(first).SetAsync($"key{i}", [(byte)i], Forever, token);
@@ -162,7 +159,7 @@ public sealed class NodeClusterTests
 
         await second.StopAsync(token);
 
-        await WaitAsync(() => OwnersOf(first) == 1, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 1);
         var lost = Enumerable.Range(0, 50).Where(i => CacheOf(first).Get($"key{i}") is not [var value] || value != i);
         Assert.That(lost, Is.Empty);
     }
@@ -171,7 +168,7 @@ public sealed class NodeClusterTests
     [Test]
     public async Task ALoneNode_ThatHasStopped_IsALocalCache(CancellationToken token)
     {
-        var ports = FreePorts(1);
+        var ports = FreePorts.Take(1);
         var host = await StartAsync(ports[0], ports, null, token);
         var cache = CacheOf(host);
         await cache.SetAsync("key", [1], Forever, token);
@@ -190,10 +187,10 @@ public sealed class NodeClusterTests
     [Test]
     public async Task ANode_ThatStopsWhileItIsAsked_AnswersFirst(CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, null, replicas: 0, token);
         var second = await StartAsync(ports[1], ports, null, replicas: 0, token);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
         var large = new byte[16 << 20];
         var keys = Enumerable
             .Range(0, 1_000)
@@ -263,10 +260,10 @@ public sealed class NodeClusterTests
     public async Task Log_OfNodesThatWorkStopAndRefuse_TellsNoKeyAndNoValue(CancellationToken token)
     {
         const string Marker = "nobody-may-read-this";
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, null, token);
         var second = await StartAsync(ports[1], ports, null, token);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
         var large = new byte[200_000];
         Encoding.UTF8.GetBytes(Marker).CopyTo(large, 0);
         for (var i = 0; i < 60; i++)
@@ -282,6 +279,7 @@ public sealed class NodeClusterTests
             await stopping;
         }
 
+        Assert.That(await CacheOf(first).GetAsync($"{Marker}59", token), Is.EqualTo(Encoding.UTF8.GetBytes(Marker)), "the node has worked");
         Assert.That(_log.Lines, Is.Not.Empty);
         Assert.That(_log.Lines, Has.None.Contains(Marker));
 
@@ -303,10 +301,10 @@ public sealed class NodeClusterTests
     public async Task ANode_WhoseLogThrows_JoinsAndServesOnAfterItsPeersDeath([Values] bool throwsFromTheStart, CancellationToken token)
     {
         var log = new FaultyLogger { IsFaulty = throwsFromTheStart };
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         var first = await StartAsync(ports[0], ports, null, replicas: 1, token, log: log);
         var second = await StartAsync(ports[1], ports, null, token);
-        await WaitAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 2 && OwnersOf(second) == 2);
         for (var i = 0; i < 50; i++)
         {
             await CacheOf(first).SetAsync($"key{i}", [(byte)i], Forever, token);
@@ -315,7 +313,7 @@ public sealed class NodeClusterTests
 
         log.IsFaulty = true;
         await second.Services.GetRequiredService<Node>().DisposeAsync();
-        await WaitAsync(() => OwnersOf(first) == 1, token);
+        await Wait.UntilAsync(() => OwnersOf(first) == 1);
 
         for (var i = 0; i < 50; i++)
         {
@@ -329,7 +327,7 @@ public sealed class NodeClusterTests
     [Test]
     public async Task Nodes_WhoseApplicationsBlockAfterTheStart_HearTheirPeers(CancellationToken token)
     {
-        var ports = FreePorts(3);
+        var ports = FreePorts.Take(3);
         using var isOver = new ManualResetEventSlim();
         var started = ports.Select(_ => new TaskCompletionSource<IHost>(TaskCreationOptions.RunContinuationsAsynchronously)).ToArray();
         var applications = ports
@@ -352,9 +350,8 @@ public sealed class NodeClusterTests
             var hosts = await Task.WhenAll(started.Select(host => host.Task));
 
             // Only what the others answer ends a takeover.
-            await WaitAsync(
-                () => hosts.All(host => OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Read().ImportingSlots == 0),
-                token
+            await Wait.UntilAsync(() =>
+                hosts.All(host => OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Read().ImportingSlots == 0)
             );
         }
         finally
@@ -412,24 +409,6 @@ public sealed class NodeClusterTests
 
     private static int OwnersOf(IHost host) =>
         ViewOf(host).Members.Count(member => member is { State: MemberState.Alive, ShareOfSlots: > 0 });
-
-    private static async Task WaitAsync(Func<bool> condition, CancellationToken token)
-    {
-        while (!condition())
-        {
-            token.ThrowIfCancellationRequested();
-            await Task.Delay(20, token);
-        }
-    }
-
-    private static int[] FreePorts(int count)
-    {
-        var listeners = Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0)).ToList();
-        listeners.ForEach(listener => listener.Start());
-        var ports = listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port).ToArray();
-        listeners.ForEach(listener => listener.Stop());
-        return ports;
-    }
 
     /// <summary>What the library writes; a host does not stand a log that throws.</summary>
     private sealed class CacheLogProvider(ILogger logger) : ILoggerProvider

@@ -21,7 +21,7 @@ public sealed class OwnWritesTests
         await _host.StartAsync();
         _other = BuildHost(_host.Services.Address(), configure: static options => options.Replication.ReplicaCount = 0);
         await _other.StartAsync();
-        await WaitAsync(() => _host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2, CancellationToken.None);
+        await Wait.UntilAsync(() => _host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2);
     }
 
     [OneTimeTearDown]

@@ -30,9 +30,8 @@ internal sealed class SourceClusterTests
     public async Task Set_OfOneKeyOnTwoNodesAtOnce_LeavesCacheAndDatabaseEqual(SourceWrite write, CancellationToken token)
     {
         var caches = new[] { await StartAsync(write, token), await StartAsync(write, token) };
-        await NodeRegistration.WaitAsync(
-            () => _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2),
-            token
+        await Wait.UntilAsync(() =>
+            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         await Task.WhenAll(Enumerable.Range(1, 40).Select(i => caches[i % 2].SetAsync(1, new Product("lamp", i), token).AsTask()));
 

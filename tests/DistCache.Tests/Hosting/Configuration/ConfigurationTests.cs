@@ -3,6 +3,7 @@ using DistCache.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Options;
 
 namespace DistCache.Tests.Hosting;
@@ -56,7 +57,7 @@ public sealed class ConfigurationTests
     [Test]
     public void Keys_OfANewerRelease_AreOneWarning()
     {
-        var log = new Lines();
+        var log = new FakeLogCollector();
         var options = Read(
             """{ "Archive": { "Enabled": true, "SizeLimit": 5 }, "Memory": { "Compression": "Zstd", "SizeLimit": 33554432 } }""",
             log
@@ -64,21 +65,21 @@ public sealed class ConfigurationTests
         Assert.Multiple(() =>
         {
             Assert.That(options.Memory.SizeLimit, Is.EqualTo(33_554_432));
-            Assert.That(log.Warnings, Has.Exactly(1).Items);
-            Assert.That(log.Warnings, Has.All.Contains("DistCache:Archive").And.Contains("DistCache:Memory:Compression"));
+            Assert.That(WarningsOf(log), Has.Exactly(1).Items);
+            Assert.That(WarningsOf(log), Has.All.Contains("DistCache:Archive").And.Contains("DistCache:Memory:Compression"));
         });
     }
 
     [Test]
     public void Time_AsAPlainNumber_IsDaysAsBefore_AndOneWarning()
     {
-        var log = new Lines();
+        var log = new FakeLogCollector();
         var options = Read("""{ "Memory": { "DefaultExpiration": 30 }, "Replication": { "Timeout": "00:00:02" } }""", log);
         Assert.Multiple(() =>
         {
             Assert.That(options.Memory.DefaultExpiration, Is.EqualTo(TimeSpan.FromDays(30)));
             Assert.That(
-                log.Warnings,
+                WarningsOf(log),
                 Has.Exactly(1).Items.And.All.Contains("DistCache:Memory:DefaultExpiration is 30, which .NET reads as 30 days")
             );
         });
@@ -104,7 +105,7 @@ public sealed class ConfigurationTests
     {
         var options = Read(
             """{ "Cluster": { "Listen": "0.0.0.0:7600", "Seeds": ["a:7600"] } }""",
-            new Lines(),
+            new FakeLogCollector(),
             $$"""{ "Cluster": { "Listen": {{value}} } }"""
         );
         Assert.That(options.Cluster.Listen, Is.Null);
@@ -136,13 +137,13 @@ public sealed class ConfigurationTests
     public void WholeConfiguration_WithOurSectionsAtItsTop_WorksBesideTheKeysOfOthers()
     {
         var whole = Json("""{ "Cluster": { "Name": "shop" }, "Name": "x", "Timeout": "9", "Logging": { "LogLevel": {} } }""");
-        Assert.That(Options(whole, new Lines()).Cluster.Name, Is.EqualTo("shop"));
+        Assert.That(Options(whole, new FakeLogCollector()).Cluster.Name, Is.EqualTo("shop"));
     }
 
     [Test]
     public void WholeConfiguration_InPlaceOfItsSection_FailsAndSaysSo() =>
         Assert.That(
-            () => Options(Json("""{ "DistCache": { "Cluster": { "Name": "shop" } } }"""), new Lines()),
+            () => Options(Json("""{ "DistCache": { "Cluster": { "Name": "shop" } } }"""), new FakeLogCollector()),
             Throws.TypeOf<OptionsValidationException>().With.Message.Contains("GetSection")
         );
 
@@ -171,14 +172,14 @@ public sealed class ConfigurationTests
     }
 
     private static DistCacheOptions Read(string json, params (string Key, string Value)[] variables) =>
-        Options(Section(json, variables: variables), new Lines());
+        Options(Section(json, variables: variables), new FakeLogCollector());
 
-    private static DistCacheOptions Read(string json, Lines log, string? later = null) => Options(Section(json, later), log);
+    private static DistCacheOptions Read(string json, FakeLogCollector log, string? later = null) => Options(Section(json, later), log);
 
-    private static DistCacheOptions Options(IConfiguration configuration, Lines log)
+    private static DistCacheOptions Options(IConfiguration configuration, FakeLogCollector log)
     {
         using var provider = new ServiceCollection()
-            .AddLogging(logging => logging.AddProvider(log))
+            .AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
             .AddDistCache(configuration)
             .Services.BuildServiceProvider();
         return provider.GetRequiredService<IOptions<DistCacheOptions>>().Value;
@@ -202,31 +203,6 @@ public sealed class ConfigurationTests
 
     private static MemoryStream Bytes(string text) => new(Encoding.UTF8.GetBytes(text));
 
-    private sealed class Lines : ILoggerProvider, ILogger
-    {
-        public List<string> Warnings { get; } = [];
-
-        public ILogger CreateLogger(string categoryName) => this;
-
-        public void Dispose() { }
-
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => null;
-
-        public bool IsEnabled(LogLevel logLevel) => true;
-
-        public void Log<TState>(
-            LogLevel logLevel,
-            EventId eventId,
-            TState state,
-            Exception? exception,
-            Func<TState, Exception?, string> formatter
-        )
-        {
-            if (logLevel == LogLevel.Warning)
-            {
-                Warnings.Add(formatter(state, exception));
-            }
-        }
-    }
+    private static IEnumerable<string> WarningsOf(FakeLogCollector log) =>
+        log.GetSnapshot().Where(static record => record.Level == LogLevel.Warning).Select(static record => record.Message);
 }

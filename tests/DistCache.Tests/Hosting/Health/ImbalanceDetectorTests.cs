@@ -83,7 +83,7 @@ internal sealed class ImbalanceDetectorTests : IDisposable
         await busy.StartAsync(token);
         using var idle = NodeRegistration.BuildHost(busy.Services.Address());
         await idle.StartAsync(token);
-        await NodeRegistration.WaitAsync(() => busy.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2, token);
+        await Wait.UntilAsync(() => busy.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2);
 
         var node = busy.Services.GetRequiredService<Node>();
         var detector = new ImbalanceDetector(node.Engine, node.Store, _time, _log);

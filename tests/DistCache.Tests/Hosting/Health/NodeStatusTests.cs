@@ -85,18 +85,8 @@ internal sealed class NodeStatusTests
         await asker.StopAsync(token);
         await asked.StopAsync(token);
 
-        async Task<NodeStatus> AskAsync(long? eventsAfter)
-        {
-            // A machine that is busy may answer too late.
-            while (true)
-            {
-                token.ThrowIfCancellationRequested();
-                if (await NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter) is { } status)
-                {
-                    return status;
-                }
-            }
-        }
+        async Task<NodeStatus> AskAsync(long? eventsAfter) =>
+            await NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter) ?? throw new AssertionException("The member did not answer.");
     }
 
     [TestCase("")]

@@ -1,10 +1,9 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
-using System.Net;
-using System.Net.Sockets;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Diagnostics.Metrics.Testing;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
@@ -24,7 +23,8 @@ public sealed class ObservabilityTests
             .AddDistCache(options => options.Memory.MaximumValueBytes = 10)
             .Services.BuildServiceProvider();
         var cache = (IBufferDistributedCache)services.GetRequiredService<IDistributedCache>();
-        using var measured = new Measured();
+        using var operations = Instruments.Collect("distcache.operations");
+        using var durations = new MetricCollector<double>(meterScope: null, "DistCache", "distcache.operation.duration");
 
         cache.Set("key", [1], Forever);
         await cache.SetAsync("key", [2], Forever, token);
@@ -41,13 +41,24 @@ public sealed class ObservabilityTests
 
         Assert.Multiple(() =>
         {
-            Assert.That(measured["distcache.operations", "operation=get", "result=hit"], Is.EqualTo(2));
-            Assert.That(measured["distcache.operations", "operation=get", "result=miss"], Is.EqualTo(2));
-            Assert.That(measured["distcache.operations", "operation=set", "result=ok"], Is.EqualTo(2));
-            Assert.That(measured["distcache.operations", "operation=set", "result=failed"], Is.EqualTo(2));
-            Assert.That(measured["distcache.operations", "operation=refresh", "result=ok"], Is.EqualTo(2));
-            Assert.That(measured["distcache.operations", "operation=remove", "result=ok"], Is.EqualTo(2));
-            Assert.That(measured["distcache.operation.duration", "operation=get"], Is.GreaterThan(0).And.LessThan(60), "seconds");
+            Assert.That(operations.Sum("get", "hit"), Is.EqualTo(2));
+            Assert.That(
+                operations.GetMeasurementSnapshot().Select(static counted => counted.MatchesTags("operation", "result")),
+                Is.All.True
+            );
+            Assert.That(operations.Sum("get", "miss"), Is.EqualTo(2));
+            Assert.That(operations.Sum("set", "ok"), Is.EqualTo(2));
+            Assert.That(operations.Sum("set", "failed"), Is.EqualTo(2));
+            Assert.That(operations.Sum("refresh", "ok"), Is.EqualTo(2));
+            Assert.That(operations.Sum("remove", "ok"), Is.EqualTo(2));
+            Assert.That(
+                durations
+                    .GetMeasurementSnapshot()
+                    .ContainsTags(KeyValuePair.Create<string, object?>("operation", "get"))
+                    .Sum(static duration => duration.Value),
+                Is.GreaterThan(0).And.LessThan(60),
+                "seconds"
+            );
         });
     }
 
@@ -55,25 +66,16 @@ public sealed class ObservabilityTests
     [Test]
     public void Duration_AdvisesBuckets_ThatTellAnOperationInMemoryFromATimeout()
     {
-        IReadOnlyList<double>? boundaries = null;
-        using var listener = new MeterListener
-        {
-            InstrumentPublished = (instrument, _) =>
-                boundaries =
-                    instrument.Name == "distcache.operation.duration"
-                        ? ((Histogram<double>)instrument).Advice?.HistogramBucketBoundaries
-                        : boundaries,
-        };
+        using var durations = new MetricCollector<double>(meterScope: null, "DistCache", "distcache.operation.duration");
         using var services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
         services.GetRequiredService<IDistributedCache>().Get("key");
-        listener.Start();
+        var boundaries = ((Histogram<double>)durations.Instrument!).Advice?.HistogramBucketBoundaries;
         Assert.That(boundaries, Is.Ordered.Ascending.And.Some.LessThanOrEqualTo(1e-5).And.Some.InRange(0.5, 5));
     }
 
     [Test]
     public void Gauges_OfANode_TellItsMemoryAndItsMembers()
     {
-        using var measured = new Measured();
         var name = $"node-{Guid.NewGuid():N}";
         var services = new ServiceCollection()
             .AddDistCache(options =>
@@ -88,21 +90,18 @@ public sealed class ObservabilityTests
             cache.Set($"key{i}", new byte[100], Forever);
         }
 
-        measured.Look();
         Assert.Multiple(() =>
         {
-            Assert.That(measured["distcache.memory.entries", $"node={name}"], Is.EqualTo(100));
-            Assert.That(measured["distcache.memory.used", $"node={name}"], Is.InRange(100 * 100, 8 << 20));
-            Assert.That(measured["distcache.memory.limit", $"node={name}"], Is.EqualTo(8 << 20));
-            Assert.That(measured["distcache.members", $"node={name}", "state=Alive"], Is.EqualTo(1));
-            Assert.That(measured["distcache.members", $"node={name}", "state=Dead"], Is.Zero);
-            Assert.That(measured["distcache.takeover.slots", $"node={name}"], Is.Zero);
+            Assert.That(Observe("distcache.memory.entries", ("node", name)).Single(), Is.EqualTo(100));
+            Assert.That(Observe("distcache.memory.used", ("node", name)).Single(), Is.InRange(100 * 100, 8 << 20));
+            Assert.That(Observe("distcache.memory.limit", ("node", name)).Single(), Is.EqualTo(8 << 20));
+            Assert.That(Observe("distcache.members", ("node", name), ("state", "Alive")).Single(), Is.EqualTo(1));
+            Assert.That(Observe("distcache.members", ("node", name), ("state", "Dead")).Single(), Is.Zero);
+            Assert.That(Observe("distcache.takeover.slots", ("node", name)).Single(), Is.Zero);
         });
 
         services.Dispose();
-        measured.Clear();
-        measured.Look();
-        Assert.That(measured.Has("distcache.memory.entries", $"node={name}"), Is.False, "a disposed node is not measured");
+        Assert.That(Observe("distcache.memory.entries", ("node", name)), Is.Empty, "a disposed node is not measured");
     }
 
     [Test]
@@ -181,7 +180,7 @@ public sealed class ObservabilityTests
     [Test]
     public async Task Health_OfANodeWithSeeds_FollowsItsLife(CancellationToken token)
     {
-        var ports = FreePorts(2);
+        var ports = FreePorts.Take(2);
         using var first = Build(ports[0], ports);
         using var second = Build(ports[1], ports);
         Assert.That((await CheckAsync(first, token)).Status, Is.EqualTo(HealthStatus.Unhealthy), "it has not started");
@@ -192,11 +191,9 @@ public sealed class ObservabilityTests
         Assert.That(alone.Description, Does.Contain("although seeds are configured").And.Contain($"127.0.0.1:{ports[1]} refuses"));
 
         await second.StartAsync(token);
-        await WaitAsync(
-            async () =>
-                (await CheckAsync(first, token)).Status == HealthStatus.Healthy
-                && (await CheckAsync(second, token)).Status == HealthStatus.Healthy,
-            token
+        await Wait.UntilAsync(async () =>
+            (await CheckAsync(first, token)).Status == HealthStatus.Healthy
+            && (await CheckAsync(second, token)).Status == HealthStatus.Healthy
         );
         Assert.That((await CheckAsync(first, token)).Data["members"], Is.EqualTo(2));
 
@@ -210,7 +207,7 @@ public sealed class ObservabilityTests
     [TestCase("localhost:{0}")]
     public async Task Health_OfALoneNodeWhoseSeedsLeadToItself_IsGood(string seed, CancellationToken token)
     {
-        var port = FreePorts(1)[0];
+        var port = FreePorts.Take();
         using var host = NodeRegistration.BuildHost(string.Format(null, seed, port), configure: options =>
             options.Cluster.Listen = $"127.0.0.1:{port}"
         );
@@ -239,63 +236,12 @@ public sealed class ObservabilityTests
     private static async Task<HealthReportEntry> CheckAsync(IHost host, CancellationToken token) =>
         (await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(token)).Entries["distcache"];
 
-    /// <summary>Bounded by the test's own time: only the nodes know when.</summary>
-    private static async Task WaitAsync(Func<Task<bool>> condition, CancellationToken token)
+    /// <summary>Observes a gauge once.</summary>
+    private static long[] Observe(string gauge, params (string Key, object? Value)[] tags)
     {
-        while (!await condition())
-        {
-            await Task.Delay(20, token);
-        }
-    }
-
-    private static int[] FreePorts(int count)
-    {
-        var listeners = Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0)).ToList();
-        listeners.ForEach(listener => listener.Start());
-        var ports = listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port).ToArray();
-        listeners.ForEach(listener => listener.Dispose());
-        return ports;
-    }
-
-    /// <summary>What the library's instruments tell, added up by name and tags.</summary>
-    private sealed class Measured : IDisposable
-    {
-        private readonly MeterListener _listener = new();
-        private readonly Dictionary<string, double> _sums = [];
-
-        public Measured()
-        {
-            _listener.InstrumentPublished = static (instrument, listener) =>
-            {
-                if (instrument.Meter.Name == "DistCache")
-                {
-                    listener.EnableMeasurementEvents(instrument);
-                }
-            };
-            _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) => Add(instrument, value, tags));
-            _listener.SetMeasurementEventCallback<double>((instrument, value, tags, _) => Add(instrument, value, tags));
-            _listener.Start();
-        }
-
-        public double this[string name, params string[] tags] => _sums[NameOf(name, tags)];
-
-        public bool Has(string name, params string[] tags) => _sums.ContainsKey(NameOf(name, tags));
-
-        public void Look() => _listener.RecordObservableInstruments();
-
-        public void Clear() => _sums.Clear();
-
-        public void Dispose() => _listener.Dispose();
-
-        private void Add(Instrument instrument, double value, ReadOnlySpan<KeyValuePair<string, object?>> tags)
-        {
-            var name = NameOf(instrument.Name, tags.ToArray().Select(tag => $"{tag.Key}={tag.Value}"));
-            lock (_sums)
-            {
-                _sums[name] = _sums.GetValueOrDefault(name) + value;
-            }
-        }
-
-        private static string NameOf(string name, IEnumerable<string> tags) => string.Join(' ', tags.Prepend(name));
+        using var collector = Instruments.Collect(gauge);
+        collector.RecordObservableInstruments();
+        var wanted = tags.Select(static tag => KeyValuePair.Create(tag.Key, tag.Value)).ToArray();
+        return [.. collector.GetMeasurementSnapshot().ContainsTags(wanted).Select(static measurement => measurement.Value)];
     }
 }

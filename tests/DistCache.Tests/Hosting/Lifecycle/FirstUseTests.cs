@@ -122,7 +122,7 @@ public sealed class FirstUseTests
         await host.StopAsync(token);
 
         Assert.That((await host.Services.HealthAsync(token)).Description, Does.Contain("has left"));
-        await WaitAsync(() => _other.Services.View().Members.Count(member => member.State == MemberState.Alive) == 1, token);
+        await Wait.UntilAsync(() => _other.Services.View().Members.Count(member => member.State == MemberState.Alive) == 1);
     }
 
     [Test]

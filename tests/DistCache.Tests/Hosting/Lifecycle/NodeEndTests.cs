@@ -20,7 +20,7 @@ public sealed class NodeEndTests
         await other.StartAsync(token);
         var services = new ServiceCollection().AddNode(other.Services.Address(), configure: HasNoReplicas).BuildServiceProvider();
         await services.Cache().GetAsync("key", token);
-        await WaitAsync(() => Owners(services) == 2 && Owners(other.Services) == 2, token);
+        await Wait.UntilAsync(() => Owners(services) == 2 && Owners(other.Services) == 2);
         for (var i = 0; i < 50; i++)
         {
             await services.Cache().SetAsync($"key{i}", [(byte)i], Forever, token);
@@ -28,7 +28,7 @@ public sealed class NodeEndTests
 
         await (blocks ? Task.Run(services.Dispose, token) : services.DisposeAsync().AsTask());
 
-        await WaitAsync(() => Owners(other.Services) == 1, token);
+        await Wait.UntilAsync(() => Owners(other.Services) == 1);
         var lost = Enumerable.Range(0, 50).Where(i => other.Services.Cache().Get($"key{i}") is not [var value] || value != i);
         Assert.That(lost, Is.Empty);
         await other.StopAsync(token);
@@ -51,7 +51,7 @@ public sealed class NodeEndTests
             .AddNode(other.Services.Address(), configure: options => options.Replication.ReadFrom = readFrom)
             .BuildServiceProvider();
         await services.Cache().GetAsync("key", token);
-        await WaitAsync(() => !isSettled || (Owners(services) == 2 && Owners(other.Services) == 2), token);
+        await Wait.UntilAsync(() => !isSettled || (Owners(services) == 2 && Owners(other.Services) == 2));
         var engine = services.GetRequiredService<DistCache.Hosting.Node>().Engine;
         for (var i = 0; i < 20; i++)
         {
@@ -150,7 +150,7 @@ public sealed class NodeEndTests
             (options.Memory.Eviction, options.Memory.SizeLimit) = (Eviction.None, 2 << 20)
         );
         await other.StartAsync(token);
-        await WaitAsync(() => Owners(host.Services) == 2, token);
+        await Wait.UntilAsync(() => Owners(host.Services) == 2);
 
         await host.StopAsync(isCancelled ? new CancellationToken(canceled: true) : token);
 

@@ -18,7 +18,7 @@ public sealed class AddressTests
     /// <summary>Bound and not listening: its port refuses, and nobody else gets it.</summary>
     private Socket _nobody = null!;
 
-    /// <summary>A warning about any other address says only that this machine is slow.</summary>
+    /// <summary>The only address that a node may warn of.</summary>
     private string _wrongAddress = null!;
 
     [SetUp]
@@ -116,9 +116,8 @@ public sealed class AddressTests
     /// <summary>Only those own slots, by the view of each; and what one writes all read.</summary>
     private async Task AssertServesAllAsync(int[] owners, CancellationToken token)
     {
-        await WaitAsync(
-            () => Enumerable.Range(0, _nodes.Count).All(index => Sees(_nodes[index].Host, owners.Length, isOwner: owners.Contains(index))),
-            token
+        await Wait.UntilAsync(() =>
+            Enumerable.Range(0, _nodes.Count).All(index => Sees(_nodes[index].Host, owners.Length, isOwner: owners.Contains(index)))
         );
         foreach (var (writer, _) in _nodes)
         {
@@ -143,14 +142,13 @@ public sealed class AddressTests
     /// <summary>By then each has seen more than a bad moment: the node with the wrong address is held back.</summary>
     private async Task AssertWarnedOnceAsync(CancellationToken token)
     {
-        await WaitAsync(() => _nodes.All(node => Warnings(node.Log) > 0), token);
-        Assert.That(_nodes.Select(node => Warnings(node.Log)), Is.All.EqualTo(1), () =>
+        await Wait.UntilAsync(() => _nodes.All(node => WarningsOf(node.Log).Any()));
+        Assert.That(_nodes.Select(node => WarningsOf(node.Log).Count()), Is.All.EqualTo(1), () =>
             string.Join('\n', _nodes.SelectMany(static node => node.Log.Lines))
         );
+        Assert.That(_nodes.SelectMany(static node => WarningsOf(node.Log)), Is.All.Contains(_wrongAddress));
     }
 
-    private int Warnings(LineLogger log) =>
-        log.Lines.Count(line =>
-            line.Contains("Cluster.Advertise", StringComparison.Ordinal) && line.Contains(_wrongAddress, StringComparison.Ordinal)
-        );
+    private static IEnumerable<string> WarningsOf(LineLogger log) =>
+        log.Lines.Where(static line => line.Contains("Cluster.Advertise", StringComparison.Ordinal));
 }

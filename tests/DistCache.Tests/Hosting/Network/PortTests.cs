@@ -168,9 +168,8 @@ public sealed class PortTests
 
         await Task.WhenAll(hosts.Select(host => host.StartAsync(token)));
 
-        await WaitAsync(
-            () => hosts.All(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 3),
-            token
+        await Wait.UntilAsync(() =>
+            hosts.All(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 3)
         );
         await hosts[0].Services.Cache().SetAsync("key", [1], Forever, token);
         Assert.That(await hosts[2].Services.Cache().GetAsync("key", token), Is.EqualTo(new byte[] { 1 }));
@@ -211,7 +210,7 @@ public sealed class PortTests
         _log.Lines.Where(static line => line.Contains("tries again every second", StringComparison.Ordinal));
 
     private Task WaitUntilJoinedAsync(CancellationToken token) =>
-        WaitAsync(() => _log.Lines.Any(static line => line.Contains("has joined the cluster", StringComparison.Ordinal)), token);
+        Wait.UntilAsync(() => _log.Lines.Any(static line => line.Contains("has joined the cluster", StringComparison.Ordinal)));
 
     /// <summary>Takes consecutive ports, the first of which the system chooses.</summary>
     private string TakePorts(int count)

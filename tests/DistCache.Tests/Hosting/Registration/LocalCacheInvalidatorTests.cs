@@ -39,7 +39,7 @@ internal sealed class LocalCacheInvalidatorTests : IDisposable
 
         await _services.GetRequiredService<IDistributedCache>().SetStringAsync("changed", "new", token);
 
-        await NodeRegistration.WaitAsync(() => _memory.Get("changed") is null, token);
+        await Wait.UntilAsync(() => _memory.Get("changed") is null);
         Assert.That(_memory.Get("other"), Is.Not.Null);
     }
 

@@ -9,8 +9,11 @@ internal sealed class DifferentialTests
 {
     private const int SeedsOfACase = 32;
 
-    [Test]
-    public async Task RandomCalls_GiveTheResultsAndFactoryRunsOfMicrosofts([Range(0, 7)] int group, CancellationToken token)
+    private static IEnumerable<TestCaseData> Groups() =>
+        Enumerable.Range(0, 8).Select(static group => group < 2 ? new TestCaseData(group) : new TestCaseData(group).SetCategory("Slow"));
+
+    [TestCaseSource(nameof(Groups))]
+    public async Task RandomCalls_GiveTheResultsAndFactoryRunsOfMicrosofts(int group, CancellationToken token)
     {
         for (var seed = group * SeedsOfACase; seed < (group + 1) * SeedsOfACase; seed++)
         {

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Tests.Transport;
 
 namespace DistCache.Tests.Replication;
 
@@ -168,7 +167,7 @@ public sealed class SlotRebalancerTests
     public void VersionFromTheFarFuture_IsNotFetched()
     {
         using var cluster = new InMemoryCluster("a");
-        using var counted = new CountedMetrics();
+        using var counted = Instruments.Collect("distcache.replication.refused");
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
         var wrong = new EntryInfo(new EntryVersion(future, 1), Expiration.None, 0, EntryFlags.None);
         cluster.Nodes[0].Store.Apply(Key(1), wrong, new ReadOnlySequence<byte>([1]), out _);
@@ -182,7 +181,7 @@ public sealed class SlotRebalancerTests
             Assert.That(taker.Held(Key(2)), Is.Not.Null);
             Assert.That(taker.Held(Key(1)), Is.Null);
             Assert.That(taker.Clock.Current, Is.LessThan(future));
-            Assert.That(counted["distcache.replication.refused/future_version"], Is.Positive);
+            Assert.That(counted.Sum("future_version"), Is.Positive);
         });
     }
 

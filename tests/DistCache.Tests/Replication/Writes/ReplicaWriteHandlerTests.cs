@@ -1,7 +1,6 @@
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Tests.Transport;
 
 namespace DistCache.Tests.Replication;
 
@@ -82,7 +81,7 @@ public sealed class ReplicaWriteHandlerTests
     public void Replicate_OfAVersionFromTheFarFuture_IsRefusedAndChangesNothing()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        using var counted = new CountedMetrics();
+        using var counted = Instruments.Collect("distcache.replication.refused");
         var node = cluster.Nodes[1];
         var key = InMemoryCluster.KeyLedBy(node, node);
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << 16;
@@ -95,7 +94,7 @@ public sealed class ReplicaWriteHandlerTests
             Assert.That(reply.Outcome, Is.EqualTo(ReplicateOutcome.Refused));
             Assert.That(node.Held(key), Is.Null);
             Assert.That(node.Clock.Current, Is.LessThan(future));
-            Assert.That(counted["distcache.replication.refused/future_version"], Is.EqualTo(1));
+            Assert.That(counted.Sum("future_version"), Is.EqualTo(1));
         });
     }
 
@@ -104,7 +103,7 @@ public sealed class ReplicaWriteHandlerTests
     public async Task Write_OfAVersionFromTheFarFuture_IsLedByNobodyAndChangesNothing()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        using var counted = new CountedMetrics();
+        using var counted = Instruments.Collect("distcache.replication.refused");
         var node = cluster.Nodes[1];
         var key = InMemoryCluster.KeyLedBy(node, node);
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
@@ -126,7 +125,7 @@ public sealed class ReplicaWriteHandlerTests
             Assert.That((reply.Outcome, reply.Copies), Is.EqualTo((WriteOutcome.Unavailable, 0)));
             Assert.That(cluster.Nodes.Select(each => each.Held(key)), Is.All.Null);
             Assert.That(node.Clock.Current, Is.LessThan(future));
-            Assert.That(counted["distcache.replication.refused/future_version"], Is.EqualTo(1));
+            Assert.That(counted.Sum("future_version"), Is.EqualTo(1));
         });
     }
 
@@ -135,7 +134,7 @@ public sealed class ReplicaWriteHandlerTests
     public void Replicate_ToANodeThatDoesNotOwnTheSlot_IsNotMine()
     {
         using var cluster = new InMemoryCluster("a", "b", "c");
-        using var counted = new CountedMetrics();
+        using var counted = Instruments.Collect("distcache.replication.refused");
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         var stranger = cluster.Nodes.Except(cluster.OwnersOf(key)).Single();
         var entry = new EntryRecord(key, new EntryVersion(1, 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 });
@@ -146,7 +145,7 @@ public sealed class ReplicaWriteHandlerTests
                 Is.EqualTo(ReplicateOutcome.NotMine)
             );
             Assert.That(stranger.Held(key), Is.Null);
-            Assert.That(counted["distcache.replication.refused/not_mine"], Is.EqualTo(1));
+            Assert.That(counted.Sum("not_mine"), Is.EqualTo(1));
             Assert.That(
                 stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: true)).Outcome,
                 Is.EqualTo(ReplicateOutcome.Applied)

@@ -15,12 +15,8 @@ internal sealed class NoEvictionClusterTests
         await first.StartAsync(token);
         using var second = NodeRegistration.BuildHost(first.Services.Address(), configure: Configure);
         await second.StartAsync(token);
-        await NodeRegistration.WaitAsync(
-            () =>
-                new[] { first, second }.All(static host =>
-                    host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2
-                ),
-            token
+        await Wait.UntilAsync(() =>
+            new[] { first, second }.All(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
         );
         List<int> stored = [];
         for (var key = 0; key < 800; key++)

@@ -55,6 +55,7 @@ internal sealed class CodecTests
 
     /// <summary>Bytes that one of the two codecs takes and the other refuses would end connections between releases.</summary>
     [Test]
+    [Category("Slow")]
     public void BytesOfAnyKind_AreTakenOrRefused_AsAReleasedNodeDoes([Range(1, 4)] int seed)
     {
         TestContext.Out.WriteLine($"seed {seed}");

@@ -65,7 +65,7 @@ internal sealed class TlsTests
     [NonParallelizable]
     public async Task Stranger_WithACertificateOfAnotherAuthority_IsRefusedAndBothSidesSayWhy()
     {
-        using var metrics = new CountedMetrics();
+        using var metrics = Instruments.Collect("distcache.wire.connections.refused");
         await using var there = await TestNode.StartAsync("there", tls: _authority.Options(), logger: _log);
         var dials = _authority.Options(_other.Issue());
         await using var here = TestNode.Create("here", tls: dials);
@@ -78,7 +78,7 @@ internal sealed class TlsTests
             Is.True.After(Patience.Milliseconds, 10),
             Lines()
         );
-        Assert.That(metrics["distcache.wire.connections.refused/tls"], Is.EqualTo(1));
+        Assert.That(metrics.Sum("tls"), Is.EqualTo(1));
     }
 
     [Test]

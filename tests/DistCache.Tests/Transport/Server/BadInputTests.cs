@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Tests.Released;
+using Microsoft.Extensions.Diagnostics.Metrics.Testing;
 using TransportLimits = DistCache.Transport.TransportLimits;
 
 namespace DistCache.Tests.Transport;
@@ -13,13 +14,17 @@ namespace DistCache.Tests.Transport;
 [NonParallelizable]
 internal sealed class BadInputTests
 {
-    private CountedMetrics _metrics = null!;
+    private MetricCollector<long> _refusedChannels = null!;
+    private MetricCollector<long> _refusedConnections = null!;
+    private MetricCollector<long> _unsupportedMessages = null!;
     private TestNode _node = null!;
 
     [SetUp]
     public async Task StartNode()
     {
-        _metrics = new CountedMetrics();
+        _refusedChannels = Instruments.Collect("distcache.wire.lanes.refused");
+        _refusedConnections = Instruments.Collect("distcache.wire.connections.refused");
+        _unsupportedMessages = Instruments.Collect("distcache.wire.messages.unsupported");
         _node = await TestNode.StartAsync("node");
     }
 
@@ -33,7 +38,9 @@ internal sealed class BadInputTests
 
         Assert.That(() => _node.Transport.ServedConnections, Is.Zero.After(Patience.Milliseconds, 20), "a connection is leaked");
         await _node.DisposeAsync();
-        _metrics.Dispose();
+        _refusedChannels.Dispose();
+        _refusedConnections.Dispose();
+        _unsupportedMessages.Dispose();
     }
 
     private static IEnumerable<TestCaseData> BadFirstMessages()
@@ -90,7 +97,7 @@ internal sealed class BadInputTests
 
         Assert.That(end.Status, Is.EqualTo(status), end.Message);
         Assert.That(end.Message, Does.Match(message));
-        Assert.That(_metrics[$"distcache.wire.lanes.refused/{reason}"], Is.EqualTo(1));
+        Assert.That(_refusedChannels.Sum(reason), Is.EqualTo(1));
     }
 
     [Test]
@@ -113,7 +120,7 @@ internal sealed class BadInputTests
             channel.EndRequest();
 
             Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.InvalidArgument), $"{length} bytes");
-            Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo(length + 1), $"{length} bytes");
+            Assert.That(_refusedChannels.Sum("malformed"), Is.EqualTo(length + 1), $"{length} bytes");
         }
     }
 
@@ -133,7 +140,7 @@ internal sealed class BadInputTests
                 Is.EqualTo(length == 0 ? GrpcStatus.Ok : GrpcStatus.InvalidArgument),
                 $"{length} bytes"
             );
-            Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo(length), $"{length} bytes");
+            Assert.That(_refusedChannels.Sum("malformed"), Is.EqualTo(length), $"{length} bytes");
         }
     }
 
@@ -148,7 +155,7 @@ internal sealed class BadInputTests
 
         Assert.That(end.Status, Is.EqualTo(GrpcStatus.InvalidArgument), end.Message);
         Assert.That(end.Message, Does.Contain("ends before what it announces"));
-        Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo(1));
+        Assert.That(_refusedChannels.Sum("malformed"), Is.EqualTo(1));
     }
 
     [Test]
@@ -163,7 +170,7 @@ internal sealed class BadInputTests
 
         Assert.That(end.Status, Is.EqualTo(GrpcStatus.InvalidArgument), end.Message);
         Assert.That(end.Message, Does.Match("256 bytes.*255"));
-        Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo(1));
+        Assert.That(_refusedChannels.Sum("malformed"), Is.EqualTo(1));
     }
 
     [Test]
@@ -250,7 +257,7 @@ internal sealed class BadInputTests
             Throws.InstanceOf<IOException>().Or.InstanceOf<HttpRequestException>().Or.InstanceOf<ObjectDisposedException>()
         );
 
-        Assert.That(() => _metrics["distcache.wire.connections.refused/unproved"], Is.EqualTo(1).After(Patience.Milliseconds, 10));
+        Assert.That(() => _refusedConnections.Sum("unproved"), Is.EqualTo(1).After(Patience.Milliseconds, 10));
     }
 
     [Test]
@@ -369,7 +376,7 @@ internal sealed class BadInputTests
 
         Assert.That(end.Status, Is.EqualTo(GrpcStatus.InvalidArgument));
         Assert.That(end.Message, Does.Contain("kind 16 with 0 fields"));
-        Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo(1));
+        Assert.That(_refusedChannels.Sum("malformed"), Is.EqualTo(1));
     }
 
     [TestCase(PeerChannel.Control, TransportLimits.InlineMessageBytes)]
@@ -390,7 +397,7 @@ internal sealed class BadInputTests
 
         Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.ResourceExhausted));
         await Task.WhenAny(writing);
-        Assert.That(_metrics["distcache.wire.lanes.refused/limit"], Is.EqualTo(1));
+        Assert.That(_refusedChannels.Sum("limit"), Is.EqualTo(1));
     }
 
     /// <summary>Several messages in one of gRPC are for peers that say that they do so; whatever is wrong, those before it are answered.</summary>
@@ -441,7 +448,7 @@ internal sealed class BadInputTests
 
         Assert.That(answered, Is.EqualTo(answers));
         Assert.That((await channel.ReadStatusAsync()).Status, Is.EqualTo(status));
-        Assert.That(_metrics["distcache.wire.lanes.refused/malformed"], Is.EqualTo((GrpcStatus)status == GrpcStatus.Ok ? 0 : 1));
+        Assert.That(_refusedChannels.Sum("malformed"), Is.EqualTo((GrpcStatus)status == GrpcStatus.Ok ? 0 : 1));
     }
 
     /// <summary>A load balancer looks whether the port is open.</summary>
@@ -455,7 +462,7 @@ internal sealed class BadInputTests
             await probe.ConnectAsync(node.Address.Host, node.Address.Port);
         }
 
-        Assert.That(() => _metrics["distcache.wire.connections.refused/http2"], Is.EqualTo(1).After(Patience.Milliseconds, 10));
+        Assert.That(() => _refusedConnections.Sum("http2"), Is.EqualTo(1).After(Patience.Milliseconds, 10));
         Assert.That(log.Lines, Is.Empty);
     }
 
@@ -473,7 +480,7 @@ internal sealed class BadInputTests
         Assert.That(faultHead.Id, Is.EqualTo(7));
         Assert.That(hit, Is.TypeOf<ReadReply>());
         Assert.That(hitHead.Id, Is.EqualTo(9), "the unknown note was answered");
-        Assert.That(_metrics["distcache.wire.messages.unsupported"], Is.EqualTo(2));
+        Assert.That(_unsupportedMessages.Sum(), Is.EqualTo(2));
     }
 
     [TestCase(100, 0, 10, 0, 10, TestName = "Chunk_OutOfOrder_EndsTheChannel(the same again)")]
@@ -522,7 +529,7 @@ internal sealed class BadInputTests
 
         Assert.That(response.Headers.GetValues(GrpcProtocol.StatusName), Is.EqualTo(new[] { "12" }));
         Assert.That((int)response.StatusCode, Is.EqualTo(contentType == "application/json" ? 415 : 200));
-        Assert.That(_metrics["distcache.wire.connections.refused/path"], Is.EqualTo(1));
+        Assert.That(_refusedConnections.Sum("path"), Is.EqualTo(1));
     }
 
     private static IEnumerable<TestCaseData> NotHttp2()
@@ -545,7 +552,7 @@ internal sealed class BadInputTests
 
         await ReadToEndAsync(socket);
 
-        Assert.That(() => _metrics["distcache.wire.connections.refused/http2"], Is.EqualTo(1).After(Patience.Milliseconds, 10));
+        Assert.That(() => _refusedConnections.Sum("http2"), Is.EqualTo(1).After(Patience.Milliseconds, 10));
     }
 
     [Test]
@@ -560,7 +567,7 @@ internal sealed class BadInputTests
 
         await Task.WhenAll(ReadToEndAsync(silent), ReadToEndAsync(tls));
 
-        Assert.That(() => _metrics["distcache.wire.connections.refused/http2"], Is.EqualTo(2).After(Patience.Milliseconds, 10));
+        Assert.That(() => _refusedConnections.Sum("http2"), Is.EqualTo(2).After(Patience.Milliseconds, 10));
     }
 
     private static async Task ReadToEndAsync(Socket socket)

@@ -82,12 +82,12 @@ internal sealed class HealthCheckTests
     [NonParallelizable]
     public async Task Request_ThatIsNotOne_IsRefused(byte[] request)
     {
-        using var metrics = new CountedMetrics();
+        using var metrics = Instruments.Collect("distcache.wire.connections.refused");
         using var call = new RawStream(_node.Address, RawStream.Frame(request), GrpcProtocol.HealthCheckPath);
         call.EndRequest();
 
         Assert.That((await call.ReadStatusAsync()).Status, Is.EqualTo(GrpcStatus.InvalidArgument));
-        Assert.That(metrics["distcache.wire.connections.refused/malformed"], Is.EqualTo(1));
+        Assert.That(metrics.Sum("malformed"), Is.EqualTo(1));
     }
 
     private RawStream Check(string service, PeerAddress? address = null)

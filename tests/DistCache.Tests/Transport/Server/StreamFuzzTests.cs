@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using DistCache.Protocol;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Released;
+using Microsoft.Extensions.Diagnostics.Metrics.Testing;
 using TransportLimits = DistCache.Transport.TransportLimits;
 
 namespace DistCache.Tests.Transport;
@@ -21,7 +22,7 @@ internal sealed class StreamFuzzTests
     private const int SpoiledEvery = 4;
 
     private readonly LineLogger _log = new();
-    private CountedMetrics _metrics = null!;
+    private MetricCollector<long> _refusedChannels = null!;
     private TestNode _node = null!;
     private Neighbour _neighbour = null!;
     private long _heapBefore;
@@ -32,7 +33,7 @@ internal sealed class StreamFuzzTests
     {
         _seed = MessageFuzzer.NewSeed();
         TestContext.Out.WriteLine($"seed {_seed}");
-        _metrics = new CountedMetrics();
+        _refusedChannels = Instruments.Collect("distcache.wire.lanes.refused");
         _node = await TestNode.StartAsync("node", logger: _log);
         _neighbour = await Neighbour.StartAsync(_node);
         _heapBefore = GC.GetTotalMemory(forceFullCollection: true);
@@ -45,9 +46,11 @@ internal sealed class StreamFuzzTests
         TestContext.Out.WriteLine($"the neighbour was answered {served} times, slowest {_neighbour.Slowest.TotalMilliseconds:F0} ms");
         Assert.That(() => _node.Transport.ServedConnections, Is.Zero.After(Patience.Milliseconds, 20), "a connection is leaked");
         await _node.DisposeAsync();
+
+        // The collector keeps each measurement until it is disposed.
+        _refusedChannels.Dispose();
         Assert.That(GC.GetTotalMemory(forceFullCollection: true) - _heapBefore, Is.LessThan(32 << 20), "memory is leaked");
         Assert.That(_log.Lines, Has.None.Contain(MessageFuzzer.Marker), "a key or a value is in the log");
-        _metrics.Dispose();
     }
 
     /// <summary>Flipped, repeated, reordered, cut, lying about lengths; also good ones, so that channels live for a while.</summary>
@@ -61,7 +64,7 @@ internal sealed class StreamFuzzTests
         TestContext.Out.WriteLine($"{inputs} messages on {counts.Sum(count => count.Channels)} channels, {refused} channels refused");
         string[] causes = ["malformed", "limit", "clock", "self", "cluster", "protocol", "secret", "silent"];
         Assert.That(
-            () => causes.Sum(cause => _metrics[$"distcache.wire.lanes.refused/{cause}"]),
+            () => causes.Sum(cause => _refusedChannels.Sum(cause)),
             Is.EqualTo(refused).After(Patience.Milliseconds, 20),
             "a refusal is not counted"
         );
