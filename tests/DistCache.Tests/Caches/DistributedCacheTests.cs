@@ -173,8 +173,11 @@ public sealed class DistributedCacheTests(bool isAsync) : CacheContract(isAsync)
         Assert.Multiple(() =>
         {
             Assert.That(isHit, Is.True);
-            Assert.That(destination.WrittenMemory.ToArray(), Is.EqualTo((byte[])[.. Value, .. value]));
-            Assert.That(Cache.Get("key"), Is.EqualTo(value));
+            Assert.That(
+                destination.WrittenSpan.SequenceEqual([.. Value, .. value]),
+                "the destination has its own bytes and then the value"
+            );
+            Assert.That(Cache.Get("key")?.SequenceEqual(value), Is.True, "the entry has the value");
         });
     }
 

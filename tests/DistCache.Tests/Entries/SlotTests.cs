@@ -98,7 +98,7 @@ internal sealed class SlotTests
         }
 
         // A hundred are expected in each; five standard deviations either way.
-        Assert.That(counts, Is.All.InRange(50, 150));
+        Assert.That(new[] { counts.Min(), counts.Max() }, Is.All.InRange(50, 150));
     }
 
     private static int SlotOf(string key) => Slot.Of(Encoding.UTF8.GetBytes(key)).Number;

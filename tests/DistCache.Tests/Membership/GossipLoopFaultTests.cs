@@ -57,6 +57,7 @@ public sealed class GossipLoopFaultTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Loop_MessagesTicksAndStopOnManyThreads_ViewsComeInOrderAndNothingAfterTheStop()
     {
         var seed = TestContext.CurrentContext.Random.Next();

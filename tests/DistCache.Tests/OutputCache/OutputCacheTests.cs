@@ -94,8 +94,8 @@ internal sealed class OutputCacheTests : IAsyncDisposable
 
     [TestCase(0)]
     [TestCase(100)]
-    [TestCase(PeerLimits.MaximumValueBytes)]
-    [TestCase(PeerLimits.MaximumValueBytes + 100_000)]
+    [TestCase(PeerLimits.MaximumValueBytes, Category = "Slow")]
+    [TestCase(PeerLimits.MaximumValueBytes + 100_000, Category = "Slow")]
     public async Task Response_OfAnyLength_ComesBack(int length, CancellationToken token)
     {
         await using var services = Local(options => options.Memory.SizeLimit = 512 << 20);

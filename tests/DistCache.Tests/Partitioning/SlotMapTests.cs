@@ -35,11 +35,14 @@ internal sealed class SlotMapTests
         var slotMap = Build(nodes, replicaCount);
         Assert.That(slotMap.ReplicaCount, Is.EqualTo(replicaCount));
         Assert.That(slotMap.OwnerCount, Is.EqualTo(owners));
-        for (var slot = 0; slot < Slot.Count; slot++)
-        {
-            var indexes = slotMap.Owners(new Slot(slot)).ToArray();
-            Assert.That(indexes, Has.Length.EqualTo(owners).And.Unique.And.All.LessThan(nodes));
-        }
+        var wrongSlots = Enumerable
+            .Range(0, Slot.Count)
+            .Where(slot =>
+            {
+                var indexes = slotMap.Owners(new Slot(slot)).ToArray();
+                return indexes.Length != owners || indexes.Distinct().Count() != owners || indexes.Any(index => index >= nodes);
+            });
+        Assert.That(wrongSlots, Is.Empty);
     }
 
     [Test]

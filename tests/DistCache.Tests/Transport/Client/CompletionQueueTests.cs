@@ -81,6 +81,7 @@ internal sealed class CompletionQueueTests
 
     /// <summary>Several writers in the list of those put off, pushed and taken out by several threads: none may be forgotten there.</summary>
     [Test]
+    [Category("Slow")]
     public void Wake_OfManyWritersByManyThreads_SendsEverything()
     {
         const int Threads = 4;

@@ -38,6 +38,7 @@ internal sealed class CodecFuzzTests
         );
 
     [Test]
+    [Category("Slow")]
     public void Greeting_ThatIsSpoiled_IsReadOrRefused()
     {
         var hello = ControlCodec.Write(

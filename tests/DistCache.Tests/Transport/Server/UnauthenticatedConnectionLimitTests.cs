@@ -129,6 +129,7 @@ internal sealed class UnauthenticatedConnectionLimitTests
 
     /// <summary>Two threads: one welcomes the oldest, the other brings the one too many. One of the two wins, and both agree which.</summary>
     [Test]
+    [Category("Slow")]
     public async Task Oldest_WelcomedWhileItHasToGo_IsEitherKnownOrCutOff()
     {
         const int Rounds = 3_000;
