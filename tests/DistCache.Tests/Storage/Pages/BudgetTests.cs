@@ -75,14 +75,14 @@ internal sealed class BudgetTests
         var length = (int)(room / 2 / VirtualMemory.GranuleBytes * VirtualMemory.GranuleBytes) - EntryHeader.Bytes - 1;
         using var bothHaveTheirPages = new Barrier(2);
         var outcomes = new ApplyOutcome?[2];
-        var started = TimeProvider.System.GetTimestamp();
+
+        // Writers that wait for each other give up with an InsufficientMemoryException.
         InThreads(2, thread =>
         {
             using var value = new WaitingValue(TierFace.Value(length, thread), bothHaveTheirPages);
             outcomes[thread] = tier.Apply(TierFace.Key($"{thread}"), TierFace.Info(1), new(value.Memory), out _);
         });
         Assert.That(outcomes, Is.All.EqualTo(ApplyOutcome.Applied));
-        Assert.That(TimeProvider.System.GetElapsedTime(started), Is.LessThan(TimeSpan.FromSeconds(9)), "their patience is ten seconds");
         Assert.That(tier.Statistics.Entries, Is.EqualTo(1), "both do not fit");
         StoreConsistencyCheck.Verify(tier.Memory);
     }

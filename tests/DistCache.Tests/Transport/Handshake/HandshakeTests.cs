@@ -119,6 +119,8 @@ internal sealed class HandshakeTests
     }
 
     [Test]
+    [Category("Slow")]
+    [Platform("Linux", Reason = "Elsewhere 127.0.0.1 is the only address of the loopback interface.")]
     public async Task Seeds_ThatRefuseAtOnce_AreNotDialledAgainAtOnce()
     {
         const int seeds = 20;
