@@ -29,8 +29,8 @@ internal sealed class EntryContextTests
         _hosts.Clear();
     }
 
-    [TestCase(0, 32)]
-    [TestCase(32, 128, Category = "Slow")]
+    [TestCase(0, 16)]
+    [TestCase(16, 128, Category = "Slow")]
     public async Task RandomCalls_WithContexts_GiveTheResultsAndFactoryRunsOfMicrosofts(int firstSeed, int endSeed, CancellationToken token)
     {
         for (var seed = firstSeed; seed < endSeed; seed++)

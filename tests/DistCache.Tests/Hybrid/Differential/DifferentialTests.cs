@@ -10,7 +10,7 @@ internal sealed class DifferentialTests
     private const int SeedsOfACase = 32;
 
     private static IEnumerable<TestCaseData> Groups() =>
-        Enumerable.Range(0, 8).Select(static group => group < 2 ? new TestCaseData(group) : new TestCaseData(group).SetCategory("Slow"));
+        Enumerable.Range(0, 8).Select(static group => group == 0 ? new TestCaseData(group) : new TestCaseData(group).SetCategory("Slow"));
 
     [TestCaseSource(nameof(Groups))]
     public async Task RandomCalls_GiveTheResultsAndFactoryRunsOfMicrosofts(int group, CancellationToken token)
