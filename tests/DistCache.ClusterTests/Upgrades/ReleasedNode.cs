@@ -80,7 +80,7 @@ internal sealed class ReleasedNode(string release, bool hasHybridCache = false) 
                 <FrameworkReference Include="Microsoft.AspNetCore.App" />
                 <ProjectReference Include="../src/DistCache/DistCache.csproj" />
                 <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/*.cs" />
-                <Compile Include="{System.Security.SecurityElement.Escape(tests)}/HybridCommands.cs" Condition="{hasHybridCache}" />
+                <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/Additions/HybridCommands.cs" Condition="{hasHybridCache}" />
               </ItemGroup>
             </Project>
             """;
