@@ -27,23 +27,8 @@ internal static class Measure
         }
     }
 
-    /// <summary>Runs this program again, so that a measurement starts from an empty process; false if it failed.</summary>
-    public static void InChild(params string[] arguments)
-    {
-        var start = new ProcessStartInfo(Environment.ProcessPath!);
-        if (Path.GetFileNameWithoutExtension(start.FileName) == "dotnet")
-        {
-            start.ArgumentList.Add(typeof(Measure).Assembly.Location);
-        }
-
-        Array.ForEach(arguments, start.ArgumentList.Add);
-        using var child = Process.Start(start)!;
-        child.WaitForExit();
-        if (child.ExitCode != 0)
-        {
-            throw new InvalidOperationException($"{string.Join(' ', arguments)} failed with {child.ExitCode}.");
-        }
-    }
+    /// <summary>Runs this program again, so that a measurement starts from an empty process.</summary>
+    public static void InChild(params string[] arguments) => ThisProgram.Run(arguments);
 
     public static string Spread(IReadOnlyCollection<double> values, string format = "F2")
     {

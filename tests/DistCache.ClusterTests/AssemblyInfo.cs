@@ -1,2 +1,2 @@
-// Fixtures marked with [Parallelizable] run first, two at a time: they pause no process, and take few processors. The others follow one after another.
-[assembly: LevelOfParallelism(2)]
+// No fixture is [Parallelizable]: the processes of one test would starve those of another. See docs/decisions/0015.
+[assembly: ReportStarvation]

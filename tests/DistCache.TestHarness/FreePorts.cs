@@ -15,11 +15,28 @@ public static class FreePorts
         try
         {
             listeners.ForEach(static listener => listener.Start());
+            listeners.ForEach(Reserve);
             return [.. listeners.Select(static listener => ((IPEndPoint)listener.LocalEndpoint).Port)];
         }
         finally
         {
             listeners.ForEach(static listener => listener.Dispose());
+        }
+    }
+
+    /// <summary>
+    /// Linux chooses free ports at random, so another process could get this one before its server has started. A closed connection keeps
+    /// the port in TIME_WAIT for a minute: Linux then does not choose it, but a server can bind it. Other systems give ports in turn.
+    /// </summary>
+    private static void Reserve(TcpListener listener)
+    {
+        if (OperatingSystem.IsLinux())
+        {
+            using var client = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+            client.Connect(listener.LocalEndpoint);
+
+            // The side that closes first keeps its port.
+            listener.AcceptSocket().Dispose();
         }
     }
 }

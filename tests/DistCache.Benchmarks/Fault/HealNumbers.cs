@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Globalization;
-using DistCache.ClusterTests;
 
 namespace DistCache.Benchmarks.Fault;
 

@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using DistCache.ClusterTests;
-
 namespace DistCache.Benchmarks.Fault;
 
 /// <summary>Where three nodes are: each in a network namespace of its own, or all on loopback.</summary>
@@ -40,28 +37,21 @@ internal sealed class Place
         else
         {
             using var network = new SwitchedNetwork(Nodes);
-            using var process = Start(
-                network.LauncherOf(0),
-                ["fault", command, $"network={network.Name}", .. arguments.Words],
-                isAsked: true
-            );
-            process.WaitForExit();
+            ThisProgram.Run(["fault", command, $"network={network.Name}", .. arguments.Words], network.LauncherOf(0));
         }
     }
 
     /// <summary>Starts this program again as a node.</summary>
-    public Process StartNode(int index, Arguments arguments) =>
-        Start(
-            Network?.LauncherOf(index) ?? [],
+    public ChildProcess StartNode(int index, Arguments arguments) =>
+        ThisProgram.Start(
             ["fault", "node", $"index={index}", $"addresses={string.Join(',', Addresses)}", .. arguments.Words],
-            isAsked: true,
-            isAnswering: true
+            Network?.LauncherOf(index)
         );
 
     /// <summary>Ports that somebody just left may be in use for a while.</summary>
     public void Refresh() => Addresses = Network is null ? FreeAddresses() : Addresses;
 
-    private static string[] FreeAddresses() => [.. Peers.BenchmarkNode.FreePorts(Nodes).Select(port => $"127.0.0.1:{port}")];
+    private static string[] FreeAddresses() => [.. FreePorts.Take(Nodes).Select(port => $"127.0.0.1:{port}")];
 
     /// <summary>The standard input ends with the process that started this one: nothing may be left behind.</summary>
     private static void EndWithStarter() =>
@@ -74,12 +64,4 @@ internal sealed class Place
         {
             IsBackground = true,
         }.Start();
-
-    private static Process Start(string[] launcher, string[] words, bool isAsked = false, bool isAnswering = false)
-    {
-        string[] all = [.. launcher, Environment.ProcessPath!, .. words];
-        return Process.Start(
-            new ProcessStartInfo(all[0], all[1..]) { RedirectStandardInput = isAsked, RedirectStandardOutput = isAnswering }
-        )!;
-    }
 }

@@ -51,9 +51,6 @@ internal static class RestoreNumbers
     private static async Task LoseOneAsync(Trio trio)
     {
         trio.Kill(2);
-        while (!trio.Owns(2))
-        {
-            await Task.Delay(10);
-        }
+        await Wait.UntilAsync(() => trio.Owns(2), "two owners");
     }
 }

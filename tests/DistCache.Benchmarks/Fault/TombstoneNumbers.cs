@@ -10,7 +10,7 @@ internal static class TombstoneNumbers
     public static async Task RunAsync(Arguments arguments)
     {
         var keys = arguments.Number("entries", 2_000_000);
-        await using var node = await FaultNode.StartAsync(0, [$"127.0.0.1:{Peers.BenchmarkNode.FreePorts(1)[0]}"], arguments);
+        await using var node = await FaultNode.StartAsync(0, [$"127.0.0.1:{FreePorts.Take()}"], arguments);
         var most = 0L;
         for (var part = 0; part < 10; part++)
         {

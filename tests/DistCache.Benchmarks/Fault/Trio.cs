@@ -1,19 +1,15 @@
-using System.Diagnostics;
 using System.Globalization;
-using System.Runtime.InteropServices;
 
 namespace DistCache.Benchmarks.Fault;
 
 /// <summary>Three nodes: the first in this process, the others each in its own.</summary>
-internal sealed partial class Trio : IAsyncDisposable
+internal sealed class Trio : IAsyncDisposable
 {
-    private const int StopSignal = 19;
-    private const int ContinueSignal = 18;
     private static readonly TimeSpan AgreeTimeout = TimeSpan.FromSeconds(30);
 
     private readonly Place _place;
     private readonly Arguments _arguments;
-    private readonly Process?[] _others = new Process?[Place.Nodes];
+    private readonly ChildProcess?[] _others = new ChildProcess?[Place.Nodes];
     private string _seen = "nothing";
 
     private Trio(Place place, Arguments arguments)
@@ -52,9 +48,9 @@ internal sealed partial class Trio : IAsyncDisposable
         _others[index] = null;
     }
 
-    public void Pause(int index) => _ = kill(ProcessOf(index), StopSignal);
+    public void Pause(int index) => _others[index]!.Pause();
 
-    public void Continue(int index) => _ = kill(ProcessOf(index), ContinueSignal);
+    public void Continue(int index) => _others[index]!.Continue();
 
     public void Cut(int index) => _place.Network!.Cut(index);
 
@@ -62,7 +58,7 @@ internal sealed partial class Trio : IAsyncDisposable
     public async Task RestartAsync(int index, Action<string> begins)
     {
         begins("hands over and exits");
-        await _others[index]!.StandardInput.WriteLineAsync("stop");
+        _others[index]!.WriteLine("stop");
         await _others[index]!.WaitForExitAsync();
         _others[index] = null;
         begins("is away");
@@ -75,26 +71,15 @@ internal sealed partial class Trio : IAsyncDisposable
     }
 
     /// <summary>So many nodes own everything by one table, and each has fetched what it owns.</summary>
-    public async Task AgreeAsync(int owners)
-    {
-        var clock = Stopwatch.StartNew();
-        while (!await IsAgreedAsync(owners))
-        {
-            if (clock.Elapsed > AgreeTimeout)
-            {
-                throw new TimeoutException($"No {owners} owners after {AgreeTimeout.TotalSeconds} s: {_seen}");
-            }
-
-            await Task.Delay(20);
-        }
-    }
+    public Task AgreeAsync(int owners) =>
+        Wait.UntilAsync(() => IsAgreedAsync(owners), $"{owners} owners", AgreeTimeout, () => Task.FromResult(_seen));
 
     /// <summary>How many keys the node shows with another value, and how many it does not answer.</summary>
     public async Task<(int Older, int Unanswered)> OlderAsync(int index, int keys, byte value)
     {
         var other = _others[index]!;
-        await other.StandardInput.WriteLineAsync(string.Create(CultureInfo.InvariantCulture, $"older {keys} {value}"));
-        var told = (await other.StandardOutput.ReadLineAsync())!.Split(' ');
+        other.WriteLine(string.Create(CultureInfo.InvariantCulture, $"older {keys} {value}"));
+        var told = (await other.ReadLineAsync(Timeout.InfiniteTimeSpan)).Split(' ');
         return (int.Parse(told[0], CultureInfo.InvariantCulture), int.Parse(told[1], CultureInfo.InvariantCulture));
     }
 
@@ -107,11 +92,9 @@ internal sealed partial class Trio : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _place.Network?.Heal();
-        foreach (var other in _others.OfType<Process>())
+        foreach (var other in _others.OfType<ChildProcess>())
         {
-            other.Kill();
-            await other.WaitForExitAsync();
-            other.Dispose();
+            await other.DisposeAsync();
         }
 
         await Node.DisposeAsync();
@@ -125,10 +108,10 @@ internal sealed partial class Trio : IAsyncDisposable
             return false;
         }
 
-        foreach (var other in _others.OfType<Process>())
+        foreach (var other in _others.OfType<ChildProcess>())
         {
-            await other.StandardInput.WriteLineAsync("");
-            var told = (await other.StandardOutput.ReadLineAsync())!.Split(' ');
+            other.WriteLine("");
+            var told = (await other.ReadLineAsync()).Split(' ');
             _seen = $"table {Node.View.TableHash} here, {string.Join(' ', told)} in process {other.Id}";
             if (ulong.Parse(told[0], CultureInfo.InvariantCulture) != Node.View.TableHash || told[1] != "0")
             {
@@ -141,12 +124,9 @@ internal sealed partial class Trio : IAsyncDisposable
 
     private async Task ReadyAsync(int index)
     {
-        if (await _others[index]!.StandardOutput.ReadLineAsync() != "ready")
+        if (await _others[index]!.ReadLineAsync() != "ready")
         {
             throw new InvalidOperationException($"{FaultNode.NameOf(index)} did not start.");
         }
     }
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int kill(int id, int signal);
 }

@@ -1,7 +1,4 @@
-using System.Diagnostics;
 using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -120,7 +117,6 @@ internal sealed class BenchmarkNode : IDisposable
         ClusterProfile profile = ClusterProfile.Fast
     )
     {
-        var start = new ProcessStartInfo(Environment.ProcessPath!) { RedirectStandardInput = true, RedirectStandardOutput = true };
         string[] words =
         [
             "peer",
@@ -133,44 +129,17 @@ internal sealed class BenchmarkNode : IDisposable
             $"count={count}",
             $"profile={profile}",
         ];
-        foreach (var word in words)
-        {
-            start.ArgumentList.Add(word);
-        }
-
-        var process = Process.Start(start)!;
-        if (process.StandardOutput.ReadLine() != "ready")
-        {
-            throw new InvalidOperationException("The other node did not start.");
-        }
-
+        var process = ThisProgram.Start(words);
+        process.ReadAfterAsync("ready").GetAwaiter().GetResult();
         return new OtherNode(process);
-    }
-
-    public static int[] FreePorts(int count)
-    {
-        var listeners = Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0)).ToList();
-        listeners.ForEach(listener => listener.Start());
-        var ports = listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port).ToArray();
-        listeners.ForEach(listener => listener.Stop());
-        return ports;
     }
 
     public async Task WaitForOwnersAsync(int count)
     {
-        for (var i = 0; i < 600; i++)
-        {
-            if (Cluster.View.Members.Count(member => member.ShareOfSlots > 0) == count)
-            {
-                // The other side may be a moment behind, and so may the takeover.
-                await Task.Delay(1_000);
-                return;
-            }
+        await Wait.UntilAsync(() => Cluster.View.Members.Count(member => member.ShareOfSlots > 0) == count, $"{count} owners");
 
-            await Task.Delay(50);
-        }
-
-        throw new TimeoutException($"There are not {count} owners after 30 s.");
+        // The other side may be a moment behind, and so may the takeover.
+        await Task.Delay(1_000);
     }
 
     public void Dispose() => _host.Dispose();

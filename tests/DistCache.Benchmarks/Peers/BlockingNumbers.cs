@@ -14,7 +14,7 @@ internal static class BlockingNumbers
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 3));
         var callers = arguments.Number("callers", 500);
         ThreadPool.SetMinThreads(callers + 100, callers + 100);
-        var ports = BenchmarkNode.FreePorts(2);
+        var ports = FreePorts.Take(2);
         using var other = BenchmarkNode.StartProcess(1, ports, replicas: 0, WriteAck.Majority);
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 0, WriteAck.Majority);
         await node.WaitForOwnersAsync(2);

@@ -14,7 +14,7 @@ internal static class ChangeNumbers
     {
         var rounds = arguments.Number("rounds", 3);
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 3));
-        var ports = BenchmarkNode.FreePorts(3);
+        var ports = FreePorts.Take(3);
         using var second = BenchmarkNode.StartProcess(1, ports, replicas: 1, WriteAck.All);
         using var third = BenchmarkNode.StartProcess(2, ports, replicas: 1, WriteAck.All);
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 1, WriteAck.All);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using DistCache.Diagnostics;
 using DistCache.Entries;
@@ -25,15 +24,8 @@ internal static class DashboardNumbers
     {
         var count = arguments.Number("members", 100);
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 20));
-        using var others = Process.Start(
-            new ProcessStartInfo(Environment.ProcessPath!, ["peer", "members", $"count={count - 1}"])
-            {
-                RedirectStandardInput = true,
-                RedirectStandardOutput = true,
-            }
-        )!;
-        var ports = others
-            .StandardOutput.ReadLine()!
+        await using var others = ThisProgram.Start(["peer", "members", $"count={count - 1}"]);
+        var ports = (await others.ReadLineAsync())
             .Split(',')
             .Select(static port => int.Parse(port, CultureInfo.InvariantCulture))
             .ToArray();
@@ -70,7 +62,7 @@ internal static class DashboardNumbers
             await MeasureAsync("it has gone", time, static () => 0);
         }
 
-        others.StandardInput.Close();
+        others.CloseInput();
         await others.WaitForExitAsync();
     }
 

@@ -34,7 +34,7 @@ internal static class DiskNumbers
 
     private static async Task CompareSetsAsync(DirectoryInfo folder, int rounds, TimeSpan time, int perSecond)
     {
-        var ports = BenchmarkNode.FreePorts(4);
+        var ports = FreePorts.Take(4);
         using var plain = await StartAsync(0, ports[..2]);
         using var plainReplica = await StartAsync(1, ports[..2]);
         using var saving = await StartAsync(0, ports[2..], folder);
@@ -96,7 +96,7 @@ internal static class DiskNumbers
 
     private static async Task RestartAsync(DirectoryInfo folder, int restarts, int entries)
     {
-        var ports = BenchmarkNode.FreePorts(1);
+        var ports = FreePorts.Take(1);
         var files = folder.CreateSubdirectory("restart");
         using (var node = await StartAsync(0, ports, files))
         {

@@ -22,7 +22,7 @@ internal static class GetNumbers
             .Split(',')
             .Select(text => int.Parse(text, CultureInfo.InvariantCulture))
             .ToArray();
-        var ports = BenchmarkNode.FreePorts(2);
+        var ports = FreePorts.Take(2);
         using var other = BenchmarkNode.StartProcess(1, ports, replicas: 0, WriteAck.Majority);
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 0, WriteAck.Majority);
         using var redis = arguments.Text("beside", "redis") == "redis" ? RedisSide.TryStart() : null;

@@ -8,7 +8,7 @@ internal static class IdleNumbers
     public static async Task RunAsync(Arguments arguments)
     {
         var time = TimeSpan.FromSeconds(arguments.Number("seconds", 20));
-        var ports = BenchmarkNode.FreePorts(Others + 1);
+        var ports = FreePorts.Take(Others + 1);
         using var others = BenchmarkNode.StartProcess(1, ports, replicas: 1, WriteAck.Majority, count: Others, profile: ClusterProfile.Lan);
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 1, WriteAck.Majority, profile: ClusterProfile.Lan);
         await node.WaitForOwnersAsync(Others + 1);

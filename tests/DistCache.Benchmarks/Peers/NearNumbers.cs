@@ -30,7 +30,7 @@ internal static class NearNumbers
         var theirs = services.GetRequiredService<IDistributedCache>();
         foreach (var (count, room) in Cases)
         {
-            var ports = BenchmarkNode.FreePorts(3);
+            var ports = FreePorts.Take(3);
             using var second = BenchmarkNode.StartProcess(1, ports, replicas: 1, WriteAck.Majority);
             using var third = BenchmarkNode.StartProcess(2, ports, replicas: 1, WriteAck.Majority);
             using var node = await BenchmarkNode.StartAsync(0, ports, replicas: 1, WriteAck.Majority, nearBytes: room);

@@ -18,7 +18,7 @@ internal static class NearWriteNumbers
 
     public static async Task RunAsync(Arguments arguments)
     {
-        var ports = BenchmarkNode.FreePorts(4);
+        var ports = FreePorts.Take(4);
         using var first = BenchmarkNode.StartProcess(0, ports, replicas: 1, WriteAck.Majority);
         using var second = BenchmarkNode.StartProcess(1, ports, replicas: 1, WriteAck.Majority);
         using var writer = await BenchmarkNode.StartAsync(2, ports, replicas: 1, WriteAck.Majority, nearBytes: CopyBytes);

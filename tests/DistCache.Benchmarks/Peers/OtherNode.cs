@@ -1,19 +1,13 @@
-using System.Diagnostics;
-
 namespace DistCache.Benchmarks.Peers;
 
 /// <summary>A node in a process of its own, until it is disposed.</summary>
-internal sealed class OtherNode(Process process) : IDisposable
+internal sealed class OtherNode(ChildProcess process) : IDisposable
 {
     public Cost Cost()
     {
-        process.StandardInput.WriteLine();
-        return Peers.Cost.Parse(process.StandardOutput.ReadLine()!);
+        process.WriteLine("");
+        return Peers.Cost.Parse(process.ReadLineAsync().GetAwaiter().GetResult());
     }
 
-    public void Dispose()
-    {
-        process.Kill();
-        process.Dispose();
-    }
+    public void Dispose() => process.DisposeAsync().AsTask().GetAwaiter().GetResult();
 }

@@ -18,7 +18,7 @@ internal static class RedisPortNumbers
             ?? throw new InvalidOperationException(
                 "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
             );
-        var port = BenchmarkNode.FreePorts(1)[0];
+        var port = FreePorts.Take();
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.ClearProviders();
         builder.Services.AddDistCacheRedisPort(string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{port}"));

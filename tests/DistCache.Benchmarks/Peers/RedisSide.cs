@@ -10,10 +10,10 @@ namespace DistCache.Benchmarks.Peers;
 /// <summary>A real redis-server from the system's packages, its own benchmark, and a plain client on a socket.</summary>
 internal sealed partial class RedisSide : IDisposable
 {
-    private readonly Process _server;
+    private readonly ChildProcess _server;
     private readonly int _port;
 
-    private RedisSide(Process server, int port)
+    private RedisSide(ChildProcess server, int port)
     {
         _server = server;
         _port = port;
@@ -27,37 +27,15 @@ internal sealed partial class RedisSide : IDisposable
     /// <summary>Null where there is none on this machine.</summary>
     public static RedisSide? TryStart()
     {
-        var port = BenchmarkNode.FreePorts(1)[0];
-        try
+        if (Programs.Find("redis-server") is not { } program)
         {
-            var server = Process.Start(
-                new ProcessStartInfo("redis-server", $"--port {port} --bind 127.0.0.1 --save \"\" --appendonly no")
-                {
-                    RedirectStandardOutput = true,
-                }
-            )!;
-            server.OutputDataReceived += static (_, _) => { };
-            server.BeginOutputReadLine();
-            for (var i = 0; i < 100; i++)
-            {
-                try
-                {
-                    using var probe = new TcpClient("127.0.0.1", port);
-                    return new RedisSide(server, port);
-                }
-                catch (SocketException)
-                {
-                    Thread.Sleep(50);
-                }
-            }
+            return null;
+        }
 
-            server.Kill();
-            return null;
-        }
-        catch (System.ComponentModel.Win32Exception)
-        {
-            return null;
-        }
+        var port = FreePorts.Take();
+        var server = ChildProcess.Start(program, ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]);
+        server.ReadAfterAsync("Ready to accept connections").GetAwaiter().GetResult();
+        return new RedisSide(server, port);
     }
 
     /// <summary>
@@ -76,17 +54,8 @@ internal sealed partial class RedisSide : IDisposable
     /// <summary>Sets and gets a second at any Redis port of this machine, by <c>redis-benchmark</c>.</summary>
     public static (double Sets, double Gets) Benchmark(int port, int clients, int requests, int pipelined, int valueBytes)
     {
-        using var process = Process.Start(
-            new ProcessStartInfo(
-                "redis-benchmark",
-                $"-p {port} -c {clients} -n {requests} -P {pipelined} -d {valueBytes} -r 10000 -t set,get -q"
-            )
-            {
-                RedirectStandardOutput = true,
-            }
-        )!;
-        var output = process.StandardOutput.ReadToEnd();
-        process.WaitForExit();
+        var arguments = $"-p {port} -c {clients} -n {requests} -P {pipelined} -d {valueBytes} -r 10000 -t set,get -q".Split(' ');
+        var output = ChildProcess.RunAsync("redis-benchmark", arguments, timeout: TimeSpan.FromHours(1)).GetAwaiter().GetResult().Log;
         return (Last("SET"), Last("GET"));
 
         double Last(string command) =>
@@ -116,11 +85,7 @@ internal sealed partial class RedisSide : IDisposable
         return times[requests / 2] * 1e6 / Stopwatch.Frequency;
     }
 
-    public void Dispose()
-    {
-        _server.Kill();
-        _server.Dispose();
-    }
+    public void Dispose() => _server.DisposeAsync().AsTask().GetAwaiter().GetResult();
 
     private static void Exchange(Socket socket, byte[] request, int replyLength)
     {

@@ -63,7 +63,7 @@ internal static class TlsNumbers
     {
         public static async Task<Pair> StartAsync(string tls)
         {
-            var ports = BenchmarkNode.FreePorts(2);
+            var ports = FreePorts.Take(2);
             var other = BenchmarkNode.StartProcess(1, ports, replicas: 0, WriteAck.Majority, tls);
             var node = await BenchmarkNode.StartAsync(0, ports, replicas: 0, WriteAck.Majority, tls);
             await node.WaitForOwnersAsync(2);

@@ -40,7 +40,7 @@ internal static class VersusNumbers
             throw new ArgumentException($"nodes={nodes}, where 2 or 3 is expected.");
         }
 
-        var ports = BenchmarkNode.FreePorts(nodes);
+        var ports = FreePorts.Take(nodes);
         using var second = BenchmarkNode.StartProcess(1, ports, replicas: nodes - 2, WriteAck.Majority);
         using var third = nodes == 3 ? BenchmarkNode.StartProcess(2, ports, replicas: 1, WriteAck.Majority) : null;
         using var node = await BenchmarkNode.StartAsync(0, ports, replicas: nodes - 2, WriteAck.Majority);

@@ -13,6 +13,7 @@ namespace DistCache.ClusterTests;
 /// </code>
 /// </summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class DatabaseRunTests : ClusterTest
 {
     private const int Nodes = 3;
@@ -32,8 +33,8 @@ internal sealed class DatabaseRunTests : ClusterTest
         await using var server = await PostgresServer.StartAsync();
         await using var database = NpgsqlDataSource.Create(server.Connection);
         await database.CreateItemsAsync();
-        var duration = TimeSpan.FromSeconds(LongRunTests.Setting("DISTCACHE_RUN_SECONDS", 10));
-        var random = new Random(LongRunTests.Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next()));
+        var duration = TimeSpan.FromSeconds(RunSettings.Number("DISTCACHE_RUN_SECONDS", 10));
+        var random = new Random(RunSettings.Seed());
         var cluster = NewCluster(
             Nodes,
             NodeHost.ConsoleRole,
@@ -69,11 +70,17 @@ internal sealed class DatabaseRunTests : ClusterTest
         await Task.WhenAll(callers);
         TestContext.Out.WriteLine($"{faults} faults; {_written:N0} writes acknowledged");
         var missing = _items.ToList();
-        for (var clock = Stopwatch.StartNew(); missing.Count > 0 && clock.Elapsed < Cluster.AgreeTimeout; await Task.Delay(100))
-        {
-            var saved = await Task.WhenAll(missing.Select(async item => await NumberAsync(database, item.Id) >= item.Acknowledged));
-            missing = [.. missing.Where((_, i) => !saved[i])];
-        }
+        await Wait.UntilAsync(
+            async () =>
+            {
+                var saved = await Task.WhenAll(missing.Select(async item => await NumberAsync(database, item.Id) >= item.Acknowledged));
+                missing = [.. missing.Where((_, i) => !saved[i])];
+                return missing.Count == 0;
+            },
+            "the database has the last acknowledged value of each item",
+            Cluster.AgreeTimeout,
+            () => Task.FromResult($"Missing: {string.Join(", ", missing)}")
+        );
 
         // One setback on purpose shows that the trigger notes them.
         await using var setbacks = database.CreateCommand(
@@ -83,7 +90,7 @@ internal sealed class DatabaseRunTests : ClusterTest
         Assert.Multiple(() =>
         {
             Assert.That(_written, Is.Positive);
-            Assert.That(missing, Is.Empty);
+
             Assert.That(noted, Is.EqualTo("control went from 2 to 1"));
         });
     }
@@ -91,7 +98,7 @@ internal sealed class DatabaseRunTests : ClusterTest
     [Test]
     public async Task SqlOfThePage_WritesInAnyOrder_TheHighestVersionWins()
     {
-        var page = await File.ReadAllTextAsync(Path.Combine(DotNet.FindRepository(), "docs", "database.md"));
+        var page = await File.ReadAllTextAsync(RepositoryRoot.Combine("docs", "database.md"));
         var sql = page.Split("```sql")[1].Split("```")[0].Split(';');
         var (create, load, save, delete) = (sql[0], sql[1], sql[2], sql[3]);
         await using var server = await PostgresServer.StartAsync();
@@ -148,7 +155,7 @@ internal sealed class DatabaseRunTests : ClusterTest
                 items[place].Acknowledged = number;
                 Interlocked.Increment(ref _written);
             }
-            catch (Exception e) when (e is NodeGoneException or NodeErrorException)
+            catch (Exception e) when (e is NodeGoneException or NodeErrorException { IsUnavailable: true })
             {
                 items[place] = NewItem($"{caller}.{place}.{number}");
                 await Task.Delay(20);

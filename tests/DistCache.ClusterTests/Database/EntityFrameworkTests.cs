@@ -14,8 +14,9 @@ namespace DistCache.ClusterTests;
 /// in random ways, while readers keep filling the cache. After each round the table must have what a request wrote, and each node must read
 /// the same. DISTCACHE_RUN_SEED repeats the requests of a run, and DISTCACHE_RUN_ROUNDS makes it longer.
 /// </summary>
-[Platform("Linux,MacOsX")]
+[Platform(ClusterTest.Unix)]
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Processes")]
 internal sealed class EntityFrameworkTests
 {
     private const int Nodes = 3;
@@ -67,12 +68,10 @@ internal sealed class EntityFrameworkTests
         CancellationToken token
     )
     {
-        var seed = LongRunTests.Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next());
-        TestContext.Out.WriteLine($"DISTCACHE_RUN_SEED={seed}");
-        var random = new Random(seed);
+        var random = new Random(RunSettings.Seed());
         await StartClusterAsync(write, preservesReferences, token);
         var rows = Enumerable.Repeat(NoRow, Customers).ToArray();
-        for (var round = 0; round < LongRunTests.Setting("DISTCACHE_RUN_ROUNDS", 20); round++)
+        for (var round = 0; round < RunSettings.Number("DISTCACHE_RUN_ROUNDS", 20); round++)
         {
             Request[] requests = [.. Enumerable.Range(0, Customers).SelectMany(id => PlanRequests(id, round, random))];
             var outcomes = await WhileReadingAsync(
@@ -166,11 +165,7 @@ internal sealed class EntityFrameworkTests
             _hosts.Add(host);
         }
 
-        while (!_hosts.TrueForAll(static host => MembersOf(host).Count() == Nodes))
-        {
-            await Task.Delay(20, token);
-        }
-
+        await Wait.UntilAsync(() => _hosts.TrueForAll(static host => MembersOf(host).Count() == Nodes), "the nodes know each other");
         await using var scope = _hosts[0].Services.CreateAsyncScope();
         var database = scope.ServiceProvider.GetRequiredService<CustomerContext>().Database;
         await database.EnsureCreatedAsync(token);
@@ -295,23 +290,29 @@ internal sealed class EntityFrameworkTests
             .Concat(sent.Any(static one => one.Outcome == Outcome.Written) ? [] : [before])
             .ToArray();
 
-        // On a busy machine an aborted save may outlive its call, so the cache may need a moment. A stale value would stay for an hour.
-        using var patience = new CancellationTokenSource(sent.Any(static one => one.Outcome == Outcome.Unknown) ? 10_000 : 0);
-        while (true)
+        var (row, read) = (NoRow, Array.Empty<string>());
+        var requests = string.Join(" and ", sent);
+        if (sent.Any(static one => one.Outcome == Outcome.Unknown))
         {
-            var row = Describe(await database.ReadAsync(id, token));
-            var read = await Task.WhenAll(
-                Enumerable.Range(0, Nodes).Select(async node => Describe(await CacheOf(node).GetAsync(id, token)))
-            );
-            Assert.That(allowed, Does.Contain(row), $"The table after {string.Join(" and ", sent)}.");
-            if (read.All(row.Equals) || patience.IsCancellationRequested)
-            {
-                Assert.That(read, Is.All.EqualTo(row), $"The cache after {string.Join(" and ", sent)}.");
-                return row;
-            }
-
-            await Task.Delay(20, token);
+            // An aborted save may outlive its call, so the cache may need a moment. A stale value would stay for an hour.
+            await Wait.UntilAsync(AgreeAsync, $"the cache agrees with the table after {requests}", TimeSpan.FromSeconds(10), DescribeAsync);
         }
+        else
+        {
+            Assert.That(await AgreeAsync(), $"After {requests}: {await DescribeAsync()}");
+        }
+
+        return row;
+
+        async Task<bool> AgreeAsync()
+        {
+            row = Describe(await database.ReadAsync(id, token));
+            read = await Task.WhenAll(Enumerable.Range(0, Nodes).Select(async node => Describe(await CacheOf(node).GetAsync(id, token))));
+            Assert.That(allowed, Does.Contain(row), $"The table after {requests}.");
+            return read.All(row.Equals);
+        }
+
+        Task<string> DescribeAsync() => Task.FromResult($"The table has {row}, the nodes have {string.Join("; ", read)}.");
     }
 
     private sealed record Request(int Id, Customer? Value, int Node, Ending Ending, TimeSpan AbortAfter, bool IsAlone)

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Npgsql;
 
 namespace DistCache.ClusterTests;
@@ -6,10 +5,8 @@ namespace DistCache.ClusterTests;
 /// <summary>A PostgreSQL server of a test's own, on loopback, with its data in a temporary folder.</summary>
 internal sealed class PostgresServer : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("distcache-postgres-");
-    private Process? _process;
+    private ChildProcess? _process;
 
     private PostgresServer() { }
 
@@ -34,25 +31,13 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        if (_process is { HasExited: false } running)
+        if (_process is not null)
         {
-            // The server's other processes end when they see that the first one has gone.
-            running.Kill(entireProcessTree: true);
-            await running.WaitForExitAsync();
+            // The server's other processes inherit its output, so this also waits until they have ended.
+            await _process.DisposeAsync();
         }
 
-        _process?.Dispose();
-        for (var attempt = 1; _folder.Exists; attempt++, _folder.Refresh())
-        {
-            try
-            {
-                _folder.Delete(recursive: true);
-            }
-            catch (IOException) when (attempt < 100)
-            {
-                await Task.Delay(50);
-            }
-        }
+        _folder.Delete(recursive: true);
     }
 
     private static string FindPrograms()
@@ -60,16 +45,8 @@ internal sealed class PostgresServer : IAsyncDisposable
         var debian = Directory.Exists("/usr/lib/postgresql")
             ? Directory.GetDirectories("/usr/lib/postgresql").Select(static version => Path.Combine(version, "bin"))
             : [];
-        var path = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
-        var found = debian
-            .Concat(path)
-            .FirstOrDefault(static folder => File.Exists(Path.Combine(folder, "initdb")) && File.Exists(Path.Combine(folder, "postgres")));
-        if (found is null)
-        {
-            Assert.Ignore("PostgreSQL is not installed: with Debian, \"apt-get install postgresql\".");
-        }
-
-        return found;
+        var postgres = Programs.Require("postgres", debian);
+        return Path.GetDirectoryName(postgres)!;
     }
 
     private async Task StartAsync(string programs)
@@ -78,8 +55,7 @@ internal sealed class PostgresServer : IAsyncDisposable
         string[] user = Environment.IsPrivilegedProcess ? ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "--"] : [];
         if (user.Length > 0)
         {
-            var (owned, problem) = await DotNet.RunAsync("chown", ["postgres", _folder.FullName]);
-            Assert.That(owned, Is.Zero, problem);
+            (await ChildProcess.RunAsync("chown", ["postgres", _folder.FullName])).EnsureSuccess();
         }
 
         var data = Path.Combine(_folder.FullName, "data");
@@ -97,58 +73,27 @@ internal sealed class PostgresServer : IAsyncDisposable
             "--locale=C",
             "--encoding=UTF8",
         ];
-        var (exitCode, output) = await DotNet.RunAsync(initialize[0], initialize[1..]);
-        Assert.That(exitCode, Is.Zero, output);
+        (await ChildProcess.RunAsync(initialize[0], initialize[1..])).EnsureSuccess();
 
-        for (var attempt = 1; ; attempt++)
-        {
-            // Another program may take the port in between.
-            var port = Cluster.FreePorts(1)[0];
-            string[] words =
-            [
-                .. user,
-                Path.Combine(programs, "postgres"),
-                "-D",
-                data,
-                "-h",
-                "127.0.0.1",
-                "-p",
-                $"{port}",
-                "-k",
-                _folder.FullName,
-                "-F",
-                "-c",
-                "max_connections=200",
-            ];
-            _process = Process.Start(new ProcessStartInfo(words[0], words[1..]) { RedirectStandardError = true })!;
-            _process.ErrorDataReceived += static (_, _) => { };
-            _process.BeginErrorReadLine();
-            Connection = $"Host=127.0.0.1;Port={port};Username=postgres;Database=postgres;Timeout=5;Command Timeout=10";
-            if (await AnswersAsync())
-            {
-                return;
-            }
-
-            Assert.That(attempt, Is.LessThan(3), "PostgreSQL does not start.");
-        }
+        var port = FreePorts.Take();
+        string[] settings = ["-h", "127.0.0.1", "-p", $"{port}", "-k", _folder.FullName, "-F", "-c", "max_connections=200"];
+        string[] words = [.. user, Path.Combine(programs, "postgres"), "-D", data, .. settings];
+        var process = _process = ChildProcess.Start(words[0], words[1..]);
+        Connection = $"Host=127.0.0.1;Port={port};Username=postgres;Database=postgres;Timeout=5;Command Timeout=10";
+        await using var source = NpgsqlDataSource.Create(Connection);
+        await Wait.UntilAsync(() => AnswersAsync(source), "PostgreSQL answers", describe: () => Task.FromResult(process.Log));
     }
 
-    private async Task<bool> AnswersAsync()
+    private static async Task<bool> AnswersAsync(NpgsqlDataSource source)
     {
-        await using var source = NpgsqlDataSource.Create(Connection);
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Patience && !_process!.HasExited; )
+        try
         {
-            try
-            {
-                await using var connection = await source.OpenConnectionAsync();
-                return true;
-            }
-            catch (NpgsqlException)
-            {
-                await Task.Delay(50);
-            }
+            await using var connection = await source.OpenConnectionAsync();
+            return true;
         }
-
-        return false;
+        catch (NpgsqlException)
+        {
+            return false;
+        }
     }
 }

@@ -4,6 +4,7 @@ namespace DistCache.ClusterTests;
 /// More callers block at once than the thread pool can ever have threads, so that the answers wait behind the callers. If those waited for their answers
 /// without an end, none would return.
 /// </summary>
+[Category("Processes")]
 internal sealed class BlockedPoolTests : ClusterTest
 {
     /// <summary>Half of the keys are this node's own, and do not block.</summary>
@@ -14,13 +15,12 @@ internal sealed class BlockedPoolTests : ClusterTest
     [Test]
     public async Task Burst_OfBlockingCallersInAFullPool_ReturnsAndIsLogged()
     {
-        // With a short timeout the callers are soon through; so short a pause declares no node dead with profile Lan.
+        // The callers are through after a few time-outs. So short a pause declares no node dead with profile Lan.
         var cluster = NewCluster(
             2,
             NodeHost.ConsoleRole,
             "--DistCache:Replication:ReplicaCount=0",
             "--DistCache:Replication:OnReadFailure=Miss",
-            "--DistCache:Replication:Timeout=00:00:00.3",
             "--DistCache:Cluster:Profile=Lan"
         );
         await cluster.StartAllAsync();
@@ -31,16 +31,10 @@ internal sealed class BlockedPoolTests : ClusterTest
 
         var values = await node.GetBlockingAsync(keys);
 
-        await cluster.WaitUntilAsync(
-            "callers that do not block get every value again",
-            async () => (await node.GetAsync(keys)).SequenceEqual(entries.Values),
-            Cluster.AgreeTimeout
+        await cluster.WaitUntilAsync("callers that do not block get every value again", async () =>
+            (await node.GetAsync(keys)).SequenceEqual(entries.Values)
         );
-        await cluster.WaitUntilAsync(
-            "the starvation is logged",
-            () => Task.FromResult(node.Errors.Contains(StarvedEvent, StringComparison.Ordinal)),
-            Cluster.AgreeTimeout
-        );
+        await cluster.WaitUntilAsync("the starvation is logged", () => node.Errors.Contains(StarvedEvent, StringComparison.Ordinal));
         Assert.Multiple(() =>
         {
             Assert.That(keys.Where((key, i) => values[i] is not null && values[i] != entries[key]), Is.Empty, "a miss or the value");

@@ -11,6 +11,7 @@ namespace DistCache.ClusterTests;
 /// </code>
 /// </summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class ChangeRunTests : ClusterTest
 {
     private const int Nodes = 3;
@@ -37,8 +38,8 @@ internal sealed class ChangeRunTests : ClusterTest
     [Test]
     public async Task ChangeRun_NodesKilledAndRestarted_LosesNoIncrementAndGivesNoLockTwice()
     {
-        var duration = TimeSpan.FromSeconds(LongRunTests.Setting("DISTCACHE_RUN_SECONDS", 10));
-        var random = new Random(LongRunTests.Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next()));
+        var duration = TimeSpan.FromSeconds(RunSettings.Number("DISTCACHE_RUN_SECONDS", 10));
+        var random = new Random(RunSettings.Seed());
         var cluster = NewCluster(
             Nodes,
             NodeHost.ConsoleRole,
@@ -48,11 +49,7 @@ internal sealed class ChangeRunTests : ClusterTest
         await cluster.StartAllAsync();
         foreach (var keys in Enumerable.Range(0, Fillers).Select(static i => $"first filler:{i}").Chunk(100))
         {
-            await Cluster.UntilAnsweredAsync(async () =>
-            {
-                await cluster[0].SetAsync(keys, new string('.', FillerBytes));
-                return true;
-            });
+            await cluster[0].SetAsync(keys, new string('.', FillerBytes));
         }
 
         var callers = Enumerable
@@ -79,21 +76,10 @@ internal sealed class ChangeRunTests : ClusterTest
 
         await _stop.CancelAsync();
         await Task.WhenAll(callers);
-        var sums = await Task.WhenAll(
-            Enumerable
-                .Range(0, Counters)
-                .Select(counter => Cluster.UntilAnsweredAsync(() => cluster[0].IncrementAsync($"counter:{counter}", 0)))
-        );
+        var sums = await Task.WhenAll(Enumerable.Range(0, Counters).Select(counter => cluster[0].IncrementAsync($"counter:{counter}", 0)));
         TestContext.Out.WriteLine(
             $"{kills} kills; {_acknowledged.Sum():N0} increments acknowledged, {_unknown.Sum():N0} unknown; {_holdings.Sum(static held => held.Count):N0} locks held"
         );
-        if (cluster.Starvations.Any(static starved => Stopwatch.GetElapsedTime(starved.From, starved.To) >= Calm))
-        {
-            Assert.Inconclusive(
-                "The machine gave a node no processor for so long that the others may have gone on without it, as in a split."
-            );
-        }
-
         Assert.Multiple(() =>
         {
             Assert.That(_acknowledged, Is.All.Positive);
@@ -104,6 +90,7 @@ internal sealed class ChangeRunTests : ClusterTest
                 Is.Empty,
                 $"sums {string.Join(", ", sums)}; acknowledged {string.Join(", ", _acknowledged)}; unknown {string.Join(", ", _unknown)}"
             );
+            Assert.That(_holdings, Has.All.Not.Empty, "Each lock was held.");
             Assert.That(_holdings.Select(FindOverlap), Is.All.Null);
         });
     }
@@ -131,7 +118,7 @@ internal sealed class ChangeRunTests : ClusterTest
                     }
                 );
             }
-            catch (Exception e) when (e is NodeGoneException or NodeErrorException)
+            catch (Exception e) when (e is NodeGoneException or NodeErrorException { IsUnavailable: true })
             {
                 // Killed, or it asked one that was.
                 await Task.Delay(20);

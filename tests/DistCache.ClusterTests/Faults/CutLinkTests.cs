@@ -5,18 +5,13 @@ namespace DistCache.ClusterTests;
 /// <summary>
 /// Nodes whose network is cut: both ends of each link look up, nothing arrives, and nobody is told. Each test gets a network of its own.
 /// </summary>
+[Category("Processes")]
 internal sealed class CutLinkTests : ClusterTest
 {
     private const int Keys = 500;
 
     [OneTimeSetUp]
-    public void LookForNamespaces()
-    {
-        if (SwitchedNetwork.FindObstacle() is { } obstacle)
-        {
-            Assert.Ignore(obstacle);
-        }
-    }
+    public void LookForNamespaces() => SwitchedNetwork.Require();
 
     [TestCase(3, 2)]
     [TestCase(4, 2, 3)]
@@ -27,16 +22,14 @@ internal sealed class CutLinkTests : ClusterTest
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "before");
         int[] rest = [.. Enumerable.Range(0, count).Except(cutOff)];
-        var load = new Load(cluster, keys: 2_000, TestContext.CurrentContext.Random.Next());
+        var load = new Load(cluster, keys: 2_000, RunSettings.Seed());
         Array.ForEach(cutOff, load.Leave);
         load.Start();
 
         network.Cut(cutOff);
         var clock = Stopwatch.StartNew();
-        await cluster.WaitUntilAsync(
-            "each side has given the other up",
-            async () => await IsSideAsync(cluster, rest) && await IsSideAsync(cluster, cutOff),
-            Cluster.AgreeTimeout
+        await cluster.WaitUntilAsync("each side has given the other up", async () =>
+            await IsSideAsync(cluster, rest) && await IsSideAsync(cluster, cutOff)
         );
         TestContext.Out.WriteLine($"Given up after {clock.Elapsed.TotalSeconds:F1} s.");
 
@@ -55,16 +48,12 @@ internal sealed class CutLinkTests : ClusterTest
         TestContext.Out.WriteLine(load.Describe());
 
         // The members agree over the control channel; a writer whose data channel is dialled a moment later still passes an owner over, and owes it.
-        await cluster.WaitUntilAsync(
-            "every owner has got what it is owed",
-            async () =>
-            {
-                var wrong = await load.CheckAsync();
-                wrong.ForEach(TestContext.Out.WriteLine);
-                return wrong.Count == 0;
-            },
-            Cluster.AgreeTimeout
-        );
+        await cluster.WaitUntilAsync("every owner has got what it is owed", async () =>
+        {
+            var wrong = await load.CheckAsync();
+            wrong.ForEach(TestContext.Out.WriteLine);
+            return wrong.Count == 0;
+        });
         Assert.That(load.Acknowledged, Is.Positive, string.Join('\n', load.Failures));
     }
 
@@ -82,7 +71,7 @@ internal sealed class CutLinkTests : ClusterTest
             begin: () =>
             {
                 network.Cut(2);
-                writes = Task.WhenAll(writes, WriteAsync(cluster, 0, entries, key => key % 2 == 0, "meanwhile"));
+                writes = WriteAsync(cluster, 0, entries, key => key % 2 == 0, "meanwhile");
             },
             end: network.Heal
         );
@@ -110,15 +99,5 @@ internal sealed class CutLinkTests : ClusterTest
         Dictionary<string, string> entries,
         Func<int, bool> isChosen,
         string value
-    ) =>
-        Task.WhenAll(
-            entries
-                .Keys.ToArray()
-                .Where((_, key) => isChosen(key))
-                .Select(key =>
-                {
-                    entries[key] = value;
-                    return cluster[index].PrepareAsync(key, value);
-                })
-        );
+    ) => ForEachAsync(entries.Keys.Where((_, key) => isChosen(key)), (key, _) => cluster[index].SetAsync(key, entries[key] = value));
 }

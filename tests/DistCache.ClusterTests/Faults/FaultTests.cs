@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>What happens to processes in the world: all start at once, one stands still, one is back before anybody noticed.</summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class FaultTests : ClusterTest
 {
     private const int Keys = 1_000;
@@ -9,7 +10,7 @@ internal sealed class FaultTests : ClusterTest
     [Test]
     public async Task FiveNodes_StartedAtOnce_FormOneCluster()
     {
-        var cluster = NewCluster(5);
+        var cluster = NewCluster(5, NodeHost.ConsoleRole, PatientCalls);
         await cluster.StartAllAsync();
         await AssertHoldsAsync(cluster, await FillAsync(cluster, 500, "five"));
     }
@@ -35,24 +36,12 @@ internal sealed class FaultTests : ClusterTest
         var before = (await cluster[0].ViewAsync()).Find(Cluster.NameOf(2))!;
 
         cluster[2].Pause();
-        await cluster.WaitUntilAsync(
-            "both others have given the paused node up",
-            async () => await HasGivenUpAsync(0) && await HasGivenUpAsync(1),
-            Cluster.AgreeTimeout
+        await cluster.WaitUntilAsync("both others have given the paused node up", async () =>
+            await HasGivenUpAsync(0) && await HasGivenUpAsync(1)
         );
 
         // Overwritten behind its back: what it remembers is old now.
-        await Task.WhenAll(
-            entries
-                .Keys.ToArray()
-                .Select(
-                    (key, i) =>
-                    {
-                        entries[key] = $"rewritten {i}";
-                        return cluster[i % 2].PrepareAsync(key, entries[key]);
-                    }
-                )
-        );
+        await ForEachAsync(entries.Keys, (key, i) => cluster[i % 2].SetAsync(key, entries[key] = $"rewritten {i}"));
         cluster[2].Continue();
         await cluster.WaitUntilAgreedAsync();
 
@@ -81,10 +70,8 @@ internal sealed class FaultTests : ClusterTest
         await cluster.WaitUntilSafeAsync();
         await cluster[1].KillAsync();
         await cluster.StartAsync(1);
-        await cluster.WaitUntilAsync(
-            "the new life is known",
-            async () => (await cluster[0].ViewAsync()).Find(Cluster.NameOf(1))?.Incarnation > former && await cluster.IsAgreedAsync(),
-            Cluster.AgreeTimeout
+        await cluster.WaitUntilAsync("the new life is known", async () =>
+            (await cluster[0].ViewAsync()).Find(Cluster.NameOf(1))?.Incarnation > former && await cluster.IsAgreedAsync()
         );
         await AssertHoldsAsync(cluster, entries);
 

@@ -1,18 +1,16 @@
-using System.Globalization;
-
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// Four nodes under load, and a killer that at random kills, stops, pauses and restarts them one at a time. No acknowledged write may be lost. Of reads
-/// and writes only those may fail that went through the very process which was killed, paused or has stopped, or was given nothing to run on by the
-/// machine, or while two of them were hurt; no read may show what is older than what had been acknowledged when it began, unless an owner stands
-/// still, for either reason. The default is a short run; the long one is
+/// Four nodes under load, and a killer that at random kills, stops, pauses and restarts them one at a time. No acknowledged write may be lost.
+/// Only calls through the very process that was killed, paused or stopped may fail. No read may show an older value than was acknowledged when it began,
+/// except around a pause. The default is a short run with each kind of fault once; the long one is
 /// <code>
 /// DISTCACHE_RUN_SECONDS=300 DISTCACHE_RUN_KEYS=200000 dotnet test -c Release tests/DistCache.ClusterTests --filter LongRun
 /// </code>
 /// and <c>DISTCACHE_RUN_SEED</c> repeats the killer's choices of an earlier run.
 /// </summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class LongRunTests : ClusterTest
 {
     private const int Nodes = 4;
@@ -20,7 +18,7 @@ internal sealed class LongRunTests : ClusterTest
     /// <summary>A pause from one that is hardly seen to one that costs membership.</summary>
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(8);
 
-    /// <summary>Long enough for a busy machine. A node takes a pause for one from here on: most of these pauses must be longer.</summary>
+    /// <summary>A node takes a pause for one from here on: most of these pauses must be longer.</summary>
     private const string Timeout = "--DistCache:Replication:Timeout=00:00:03";
 
     private static readonly TimeSpan Calm = TimeSpan.FromSeconds(1);
@@ -28,33 +26,29 @@ internal sealed class LongRunTests : ClusterTest
     [Test]
     public async Task LongRun_NodesKilledStoppedAndPausedAtRandom_LosesNothingAndFailsNowhereElse()
     {
-        var duration = TimeSpan.FromSeconds(Setting("DISTCACHE_RUN_SECONDS", 5));
-        var seed = Setting("DISTCACHE_RUN_SEED", TestContext.CurrentContext.Random.Next());
+        var duration = TimeSpan.FromSeconds(RunSettings.Number("DISTCACHE_RUN_SECONDS", 0));
+        var seed = RunSettings.Seed();
         var random = new Random(seed);
         var cluster = NewCluster(Nodes, NodeHost.ConsoleRole, Timeout);
         await cluster.StartAllAsync();
-        var load = new Load(cluster, Setting("DISTCACHE_RUN_KEYS", 20_000), seed);
+        var load = new Load(cluster, RunSettings.Number("DISTCACHE_RUN_KEYS", 20_000), seed);
         load.Start();
         List<Fault> faults = [];
+        var kinds = Enum.GetValues<FaultKind>();
+        random.Shuffle(kinds);
         do
         {
             // All is well meanwhile: whatever fails now has no excuse.
             await Task.Delay(Calm);
-            faults.Add(await HurtAsync(cluster, load, random));
+            var kind = kinds[faults.Count < kinds.Length ? faults.Count : random.Next(kinds.Length)];
+            faults.Add(await HurtAsync(cluster, load, kind, random));
             TestContext.Out.WriteLine(faults[^1]);
-        } while (load.Elapsed < duration);
+        } while (faults.Count < kinds.Length || load.Elapsed < duration);
 
         await Task.Delay(Calm);
         await load.StopAsync();
         var lost = await load.CheckAsync();
-        var starvations = load.Starvations.ToArray();
-        Array.ForEach(starvations, TestContext.Out.WriteLine);
-        faults.AddRange(starvations);
-        TestContext.Out.WriteLine(
-            FormattableString.Invariant(
-                $"{load.Describe()}; starved {starvations.Length} times; p99 of reads {load.TakeReadPercentile99():F2} ms"
-            )
-        );
+        TestContext.Out.WriteLine(FormattableString.Invariant($"{load.Describe()}; p99 of reads {load.TakeReadPercentile99():F2} ms"));
         foreach (
             var group in load
                 .Failures.GroupBy(call => (call.IsRead, call.Outcome, Fault.FindReason(faults, call)?.Kind))
@@ -83,17 +77,17 @@ internal sealed class LongRunTests : ClusterTest
             );
             Assert.That(
                 load.Failures.Count(call => call.Outcome == Outcome.Failed),
-                Is.LessThanOrEqualTo(Load.Callers * faults.Count),
+                Is.LessThanOrEqualTo(Load.Callers * faults.Count(fault => fault.Kind == FaultKind.Pause)),
                 "no more can be under way when a process is paused"
             );
         });
     }
 
     /// <summary>One fault from its beginning until all copies are there again: more than that, one copy beside the primary's cannot bear.</summary>
-    private static async Task<Fault> HurtAsync(Cluster cluster, Load load, Random random)
+    private static async Task<Fault> HurtAsync(Cluster cluster, Load load, FaultKind kind, Random random)
     {
         var index = random.Next(Nodes);
-        var kind = (FaultKind)random.Next(4);
+
         var began = load.Elapsed;
         switch (kind)
         {
@@ -126,8 +120,4 @@ internal sealed class LongRunTests : ClusterTest
         await cluster.WaitUntilAgreedAsync(areAllOwners: false);
         return new Fault(kind, index, began, ended, load.Elapsed);
     }
-
-    /// <summary>A number from the environment, for a run that is longer than the usual one.</summary>
-    public static int Setting(string name, int otherwise) =>
-        Environment.GetEnvironmentVariable(name) is { Length: > 0 } text ? int.Parse(text, CultureInfo.InvariantCulture) : otherwise;
 }

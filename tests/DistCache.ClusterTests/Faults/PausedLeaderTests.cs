@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Changes whose leader is a process that stands still, with the requests in its socket.</summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class PausedLeaderTests : ClusterTest
 {
     private static readonly string[] Keys = [.. Enumerable.Range(0, 60).Select(static i => $"counter:{i}")];
@@ -14,7 +15,7 @@ internal sealed class PausedLeaderTests : ClusterTest
 
         cluster[2].Pause();
         var sums = await Task.WhenAll(Keys.Select(key => TryIncrementAsync(cluster[0], key)));
-        await Task.WhenAll(Keys.Select(key => cluster[0].PrepareAsync(key, "5")));
+        await Task.WhenAll(Keys.Select(key => cluster[0].SetAsync(key, "5")));
         cluster[2].Continue();
         await cluster.WaitUntilAgreedAsync();
         await cluster.WaitUntilSafeAsync();
@@ -26,33 +27,34 @@ internal sealed class PausedLeaderTests : ClusterTest
     [Test]
     public async Task Counters_WhoseOnlyOwnerIsSilent_AreRefusedAndNotReset()
     {
+        // With MinimumMembers a write needs the answer of another member within a sixth of Timeout. The first answer of a new process can take longer than 167 ms.
+
         var cluster = NewCluster(
             3,
             NodeHost.ConsoleRole,
+            PatientCalls,
             "--DistCache:Replication:ReplicaCount=0",
             "--DistCache:Replication:MinimumMembers=2"
         );
         await StartWithCountersAsync(cluster);
 
         cluster[2].Pause();
-        await cluster.WaitUntilAsync(
-            "the others have taken its slots",
-            async () => await HasGivenUpAsync(cluster[0]) && await HasGivenUpAsync(cluster[1]),
-            Cluster.AgreeTimeout
+        await cluster.WaitUntilAsync("the others have taken its slots", async () =>
+            await HasGivenUpAsync(cluster[0]) && await HasGivenUpAsync(cluster[1])
         );
         var sums = await Task.WhenAll(Keys.Select(key => TryIncrementAsync(cluster[0], key)));
         cluster[2].Continue();
         await cluster.WaitUntilAgreedAsync();
 
         Assert.That(sums.Distinct(), Is.EquivalentTo(new long?[] { null, 1_001 }), "refused, or counted on");
-        var after = await Task.WhenAll(Keys.Select(key => Cluster.UntilAnsweredAsync(() => cluster[0].IncrementAsync(key, 0))));
+        var after = await Task.WhenAll(Keys.Select(key => cluster[0].IncrementAsync(key, 0)));
         Assert.That(after, Is.All.InRange(1_000, 1_001));
     }
 
     private static async Task StartWithCountersAsync(Cluster cluster)
     {
         await cluster.StartAllAsync();
-        await Task.WhenAll(Keys.Select(key => cluster[0].PrepareAsync(key, "1000")));
+        await Task.WhenAll(Keys.Select(key => cluster[0].SetAsync(key, "1000")));
     }
 
     private static async Task<bool> HasGivenUpAsync(NodeProcess node) =>
@@ -64,7 +66,7 @@ internal sealed class PausedLeaderTests : ClusterTest
         {
             return await node.IncrementAsync(key, 1);
         }
-        catch (NodeErrorException error) when (error.Message.StartsWith(nameof(DistCacheUnavailableException), StringComparison.Ordinal))
+        catch (NodeErrorException error) when (error.IsUnavailable)
         {
             return null;
         }

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 
 namespace DistCache.ClusterTests;
 
@@ -17,8 +15,6 @@ internal sealed class Cluster : IAsyncDisposable
     /// That is 30 s where each process gets a processor; a busy machine gets four times as long.
     /// </summary>
     public static readonly TimeSpan AgreeTimeout = TimeSpan.FromMinutes(2);
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
-    private const int StartAttempts = 3;
     private const int SwitchedPort = 7_600;
 
     /// <summary>In a setting, the name of each node.</summary>
@@ -31,6 +27,7 @@ internal sealed class Cluster : IAsyncDisposable
     private readonly NodeProcess?[] _nodes;
     private readonly string?[] _urls;
     private readonly List<(int Index, NodeProcess Node)> _lives = [];
+    private readonly long _created = Stopwatch.GetTimestamp();
 
     /// <param name="count">How many nodes there can be; none is started yet.</param>
     /// <param name="role">A role of <see cref="NodeHost"/>.</param>
@@ -42,7 +39,7 @@ internal sealed class Cluster : IAsyncDisposable
         _network = network;
         _settings = settings;
         _addresses = network is null
-            ? [.. FreePorts(count).Select(port => $"127.0.0.1:{port}")]
+            ? [.. FreePorts.Take(count).Select(port => $"127.0.0.1:{port}")]
             : [.. Enumerable.Range(0, count).Select(index => $"{SwitchedNetwork.AddressOf(index)}:{SwitchedPort}")];
         _nodes = new NodeProcess?[count];
         _urls = new string?[count];
@@ -52,10 +49,6 @@ internal sealed class Cluster : IAsyncDisposable
 
     /// <summary>The indexes of the nodes that are started and were neither killed nor stopped.</summary>
     public IEnumerable<int> Running => Enumerable.Range(0, Count).Where(index => _nodes[index] is { HasExited: false });
-
-    /// <summary>When a node had no threads or no processors, in all its lives, in ticks of <see cref="Stopwatch"/>.</summary>
-    public IEnumerable<(int Index, long From, long To)> Starvations =>
-        _lives.SelectMany(life => life.Node.Starvations.Select(starvation => (life.Index, starvation.From, starvation.To)));
 
     public NodeProcess this[int index] => _nodes[index] ?? throw new InvalidOperationException($"{NameOf(index)} was not started.");
 
@@ -67,25 +60,14 @@ internal sealed class Cluster : IAsyncDisposable
     /// <param name="program">Another build of the node program than this one: the path of its .dll.</param>
     public async Task StartAsync(int index, string? program = null)
     {
-        for (var attempt = 1; ; attempt++)
+        var node = NodeProcess.Start(_role, SettingsOf(index), _network?.LauncherOf(index), program);
+        lock (_lives)
         {
-            var node = NodeProcess.Start(_role, SettingsOf(index), _network?.LauncherOf(index), program);
-            lock (_lives)
-            {
-                _lives.Add((index, node));
-            }
-
-            _nodes[index] = node;
-            try
-            {
-                _urls[index] = (await node.WaitUntilReadyAsync()).Url;
-                return;
-            }
-            catch (NodeGoneException e) when (attempt < StartAttempts && e.Message.Contains("in use", StringComparison.OrdinalIgnoreCase))
-            {
-                // Between the test's letting go of the port and the node's taking it, somebody else had it for a moment.
-            }
+            _lives.Add((index, node));
         }
+
+        _nodes[index] = node;
+        _urls[index] = (await node.WaitUntilReadyAsync()).Url;
     }
 
     public async Task StartAllAsync(string? program = null)
@@ -110,8 +92,7 @@ internal sealed class Cluster : IAsyncDisposable
     /// <param name="areAllOwners">
     /// Each has a share of the table too; not so after repeated faults, since a member that died twice owns nothing until it has been quiet.
     /// </param>
-    public Task WaitUntilAgreedAsync(bool areAllOwners = true) =>
-        WaitUntilAsync("the nodes agree", () => IsAgreedAsync(areAllOwners), AgreeTimeout);
+    public Task WaitUntilAgreedAsync(bool areAllOwners = true) => WaitUntilAsync("the nodes agree", () => IsAgreedAsync(areAllOwners));
 
     public async Task<bool> IsAgreedAsync(bool areAllOwners = true)
     {
@@ -132,46 +113,14 @@ internal sealed class Cluster : IAsyncDisposable
     /// have been passed over, and a write is acknowledged with the copies of those who can be reached.
     /// </summary>
     public Task WaitUntilSafeAsync() =>
-        WaitUntilAsync(
-            "each node may stop",
-            async () => (await Task.WhenAll(Running.Select(index => this[index].IsSafeToStopAsync()))).All(isSafe => isSafe),
-            AgreeTimeout
+        WaitUntilAsync("each node may stop", async () =>
+            (await Task.WhenAll(Running.Select(index => this[index].IsSafeToStopAsync()))).All(isSafe => isSafe)
         );
 
-    /// <summary>
-    /// For what only prepares, or looks at the end: a call that ran out of time, as the first of a process may on a busy machine, is made
-    /// again; one with a wrong answer is not.
-    /// </summary>
-    public static async Task<T> UntilAnsweredAsync<T>(Func<Task<T>> call)
-    {
-        for (var clock = Stopwatch.StartNew(); ; )
-        {
-            try
-            {
-                return await call();
-            }
-            catch (NodeErrorException e)
-                when (clock.Elapsed < AgreeTimeout && e.Message.StartsWith(nameof(DistCacheUnavailableException), StringComparison.Ordinal))
-            {
-                await Task.Delay(PollInterval);
-            }
-        }
-    }
+    /// <summary>A failure says what the nodes saw.</summary>
+    public Task WaitUntilAsync(string what, Func<Task<bool>> condition) => Wait.UntilAsync(condition, what, AgreeTimeout, DescribeAsync);
 
-    /// <summary>Polls, since only the other process knows; bounded, and a failure says what the nodes saw.</summary>
-    public async Task WaitUntilAsync(string what, Func<Task<bool>> condition, TimeSpan timeout)
-    {
-        var clock = Stopwatch.StartNew();
-        while (!await condition())
-        {
-            if (clock.Elapsed > timeout)
-            {
-                Assert.Fail($"Not so within {timeout.TotalSeconds:F0} s: {what}.{Environment.NewLine}{await DescribeAsync()}");
-            }
-
-            await Task.Delay(PollInterval);
-        }
-    }
+    public Task WaitUntilAsync(string what, Func<bool> condition) => Wait.UntilAsync(condition, what, AgreeTimeout, DescribeAsync);
 
     public async ValueTask DisposeAsync()
     {
@@ -189,26 +138,13 @@ internal sealed class Cluster : IAsyncDisposable
     {
         foreach (var (index, node) in _lives)
         {
+            TestContext.Out.WriteLine(Starvation.Describe($"{NameOf(index)}, process {node.Id}", node.Starvations, _created));
+        }
+
+        foreach (var (index, node) in _lives)
+        {
             TestContext.Out.WriteLine($"--- {NameOf(index)}, process {node.Id}, logged:{Environment.NewLine}{node.Errors}");
         }
-    }
-
-    /// <summary>Ports that were free a moment ago.</summary>
-    public static int[] FreePorts(int count)
-    {
-        var listeners = Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0)).ToArray();
-        foreach (var listener in listeners)
-        {
-            listener.Start();
-        }
-
-        var ports = listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port).ToArray();
-        foreach (var listener in listeners)
-        {
-            listener.Dispose();
-        }
-
-        return ports;
     }
 
     private async Task<string> DescribeAsync()
@@ -224,7 +160,7 @@ internal sealed class Cluster : IAsyncDisposable
                     $"{NameOf(index)}: table {view.TableHash:x16}{(view.IsImporting ? ", importing" : "")}; {string.Join(", ", members)}"
                 );
             }
-            catch (NodeGoneException e)
+            catch (Exception e) when (e is NodeGoneException or TimeoutException)
             {
                 lines.Add($"{NameOf(index)}: {e.Message}");
             }

@@ -9,18 +9,16 @@ internal abstract class ClusterTest
     /// <summary>The length of a fault, not a wait for its effect. Nobody may be given up for it: the suspicion minimum of profile Fast is 4 x 500 ms.</summary>
     private static readonly TimeSpan ShortFault = TimeSpan.FromSeconds(1);
 
-    /// <summary>Beyond this it is another fault: less than a probe interval is left of that minimum, in which to be told of a suspicion and to refute it.</summary>
-    private static readonly TimeSpan LongestShortFault = TimeSpan.FromSeconds(1.5);
-
-    private const int ShortFaults = 3;
+    /// <summary>Calls that a test makes at once to prepare or check entries. Thousands would wait for each other for longer than their time limit.</summary>
+    private const int CallsAtOnce = 50;
 
     private readonly List<Cluster> _clusters = [];
 
     /// <summary>Signals are Unix's; elsewhere the tests that send them have nothing to do.</summary>
-    protected const string Unix = "Linux,MacOsX";
+    public const string Unix = "Linux,MacOsX";
 
-    /// <summary>For tests in which no call may fail: one that does was not answered at all, and not only late on a busy machine.</summary>
-    protected const string PatientCalls = "--DistCache:Replication:Timeout=00:00:10";
+    /// <summary>For tests that are not about time limits. No call is repeated, so one that fails was not answered at all.</summary>
+    public const string PatientCalls = "--DistCache:Replication:Timeout=00:00:10";
 
     [TearDown]
     public async Task EndProcessesAsync()
@@ -58,8 +56,16 @@ internal abstract class ClusterTest
     {
         var running = cluster.Running.ToArray();
         var entries = Enumerable.Range(0, keys).ToDictionary(i => $"{prefix}:{i}", i => $"value {i} of {prefix}");
-        await Task.WhenAll(entries.Select((entry, i) => cluster[running[i % running.Length]].PrepareAsync(entry.Key, entry.Value)));
+        await ForEachAsync(entries, (entry, i) => cluster[running[i % running.Length]].SetAsync(entry.Key, entry.Value));
         return entries;
+    }
+
+    protected static async Task ForEachAsync<T>(IEnumerable<T> items, Func<T, int, Task> call)
+    {
+        foreach (var part in items.Index().ToArray().Chunk(CallsAtOnce))
+        {
+            await Task.WhenAll(part.Select(one => call(one.Item, one.Index)));
+        }
     }
 
     /// <summary>
@@ -69,51 +75,26 @@ internal abstract class ClusterTest
     protected static async Task<int[]> CountTablesOfTwoAsync(Cluster cluster)
     {
         NodeProcess[] watched = [cluster[0], cluster[1]];
-        await cluster.WaitUntilAsync(
-            "the table of three nodes is logged",
-            () => Task.FromResult(watched.All(node => TablesOf(3, node) > 0)),
-            Cluster.AgreeTimeout
-        );
+        await cluster.WaitUntilAsync("the table of three nodes is logged", () => watched.All(node => TablesOf(3, node) > 0));
         return [.. watched.Select(node => TablesOf(2, node))];
 
         static int TablesOf(int count, NodeProcess node) => node.Errors.Split($" has {count} nodes. This node must import").Length - 1;
     }
 
-    /// <summary>
-    /// A short fault of the third node changes no ownership, not even for a moment. Where it did while this machine made the fault longer, or gave another
-    /// process no processor, that says nothing, and is done once more.
-    /// </summary>
+    /// <summary>A short fault of the third node changes no ownership, not even for a moment.</summary>
     protected static async Task AssertKeepsItsTableAsync(Cluster cluster, Action begin, Action end)
     {
-        for (var attempt = 1; attempt <= ShortFaults; attempt++)
-        {
-            await cluster.WaitUntilAgreedAsync();
-            var before = (await cluster[0].ViewAsync()).TableHash;
-            var tablesOfTwo = await CountTablesOfTwoAsync(cluster);
-            var began = Stopwatch.GetTimestamp();
-            begin();
-            await Task.Delay(ShortFault);
-            end();
-            var length = Stopwatch.GetElapsedTime(began);
-            await cluster.WaitUntilAgreedAsync();
-            var hasKept =
-                (await cluster[0].ViewAsync()).TableHash == before && (await CountTablesOfTwoAsync(cluster)).SequenceEqual(tablesOfTwo);
-            if (hasKept)
-            {
-                return;
-            }
-
-            // A paused process reports its pause as well.
-            var isBusy =
-                length >= LongestShortFault
-                || cluster.Starvations.Any(starved =>
-                    starved.To > began && (starved.Index != 2 || Stopwatch.GetElapsedTime(starved.From, starved.To) >= LongestShortFault)
-                );
-            Assert.That(isBusy, $"A fault of {length.TotalSeconds:F1} s changed the slot map.");
-            TestContext.Out.WriteLine($"Attempt {attempt}, busy machine: a fault of {length.TotalSeconds:F1} s changed the slot map.");
-        }
-
-        Assert.Inconclusive($"This machine was too busy for a fault of {ShortFault.TotalSeconds:F0} s, {ShortFaults} times.");
+        await cluster.WaitUntilAgreedAsync();
+        var before = (await cluster[0].ViewAsync()).TableHash;
+        var tablesOfTwo = await CountTablesOfTwoAsync(cluster);
+        var clock = Stopwatch.StartNew();
+        begin();
+        await Task.Delay(ShortFault);
+        end();
+        var message = $"A fault of {clock.Elapsed.TotalSeconds:F1} s changed the slot map.";
+        await cluster.WaitUntilAgreedAsync();
+        Assert.That((await cluster[0].ViewAsync()).TableHash, Is.EqualTo(before), message);
+        Assert.That(await CountTablesOfTwoAsync(cluster), Is.EqualTo(tablesOfTwo), message);
     }
 
     /// <summary>Every running node shows every entry.</summary>
@@ -122,7 +103,7 @@ internal abstract class ClusterTest
         string[] keys = [.. entries.Keys];
         foreach (var index in cluster.Running)
         {
-            var values = await Cluster.UntilAnsweredAsync(() => cluster[index].GetAsync(keys));
+            var values = await ReadAsync(cluster[index], keys);
             var lost = keys.Where((key, i) => values[i] != entries[key]).ToArray();
             Assert.That(lost, Is.Empty, $"lost or older on {Cluster.NameOf(index)}: {lost.Length} of {keys.Length}");
         }
@@ -133,11 +114,18 @@ internal abstract class ClusterTest
     {
         foreach (var index in cluster.Running)
         {
-            Assert.That(
-                await Cluster.UntilAnsweredAsync(() => cluster[index].GetAsync(removed)),
-                Is.All.Null,
-                $"removed, on {Cluster.NameOf(index)}"
-            );
+            Assert.That(await ReadAsync(cluster[index], removed), Is.All.Null, $"removed, on {Cluster.NameOf(index)}");
         }
+    }
+
+    private static async Task<List<string?>> ReadAsync(NodeProcess node, string[] keys)
+    {
+        List<string?> values = [];
+        foreach (var part in keys.Chunk(CallsAtOnce))
+        {
+            values.AddRange(await node.GetAsync(part));
+        }
+
+        return values;
     }
 }

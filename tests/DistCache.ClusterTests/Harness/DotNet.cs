@@ -1,6 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics;
-
 namespace DistCache.ClusterTests;
 
 /// <summary>The SDK that runs these tests, for programs that a test builds in a folder of its own.</summary>
@@ -29,22 +26,6 @@ internal static class DotNet
         Environment.GetEnvironmentVariable("NUGET_PACKAGES")
         ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
 
-    public static string Program => Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
-
-    /// <summary>The folder of the repository that these tests were built in.</summary>
-    public static string FindRepository()
-    {
-        for (var folder = new DirectoryInfo(AppContext.BaseDirectory); folder is not null; folder = folder.Parent)
-        {
-            if (File.Exists(Path.Combine(folder.FullName, "DistCache.sln")))
-            {
-                return folder.FullName;
-            }
-        }
-
-        throw new DirectoryNotFoundException($"No folder above {AppContext.BaseDirectory} has DistCache.sln in it.");
-    }
-
     /// <summary>Builds a project into <paramref name="output"/>. It needs no packages but those that the user's package cache has, unless the switches name a source.</summary>
     public static Task BuildAsync(string project, string output, params string[] switches) =>
         RunBuildAsync("build", project, output, switches);
@@ -56,43 +37,7 @@ internal static class DotNet
     private static async Task RunBuildAsync(string verb, string project, string output, string[] switches)
     {
         var noPackages = Directory.CreateDirectory(Path.Combine(Path.GetDirectoryName(project)!, "obj", "no-packages")).FullName;
-        var (exitCode, text) = await RunAsync(
-            Program,
-            [verb, project, "--output", output, $"-p:RestoreSources={noPackages}", .. BuildSwitches, .. switches]
-        );
-        Assert.That(exitCode, Is.Zero, $"{project} does not compile:{Environment.NewLine}{text}");
-    }
-
-    /// <summary>Runs a program to its end; exit code -1 if there is no such program.</summary>
-    public static async Task<(int ExitCode, string Output)> RunAsync(string program, string[] arguments)
-    {
-        using var process = new Process
-        {
-            StartInfo = new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true },
-        };
-        try
-        {
-            process.Start();
-        }
-        catch (Win32Exception e)
-        {
-            return (-1, e.Message);
-        }
-
-        using var timeout = new CancellationTokenSource(Patience);
-        try
-        {
-            var output = await Task.WhenAll(
-                process.StandardOutput.ReadToEndAsync(timeout.Token),
-                process.StandardError.ReadToEndAsync(timeout.Token)
-            );
-            await process.WaitForExitAsync(timeout.Token);
-            return (process.ExitCode, string.Concat(output));
-        }
-        catch (OperationCanceledException)
-        {
-            process.Kill(entireProcessTree: true);
-            throw new TimeoutException($"\"{program} {arguments[0]}\" did not end within {Patience.TotalMinutes:F0} minutes.");
-        }
+        string[] arguments = [verb, project, "--output", output, $"-p:RestoreSources={noPackages}", .. BuildSwitches, .. switches];
+        (await ChildProcess.RunAsync(Programs.DotNet, arguments, timeout: Patience)).EnsureSuccess();
     }
 }

@@ -1,72 +1,44 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Globalization;
-using System.Runtime.InteropServices;
-using System.Text;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The process did not reply: it ended, or the reply took too long. What was asked may or may not have been done.</summary>
+/// <summary>The process ended before it replied. What was asked may or may not have been done.</summary>
 internal sealed class NodeGoneException(string message) : Exception(message);
 
 /// <summary>The cache of the node threw; its message begins with the type of the exception.</summary>
-internal sealed class NodeErrorException(string message) : Exception(message);
+internal sealed class NodeErrorException(string message) : Exception(message)
+{
+    public bool IsUnavailable => Message.StartsWith(nameof(DistCacheUnavailableException), StringComparison.Ordinal);
+}
 
 /// <summary>A test's hold on one node process.</summary>
-internal sealed partial class NodeProcess : IAsyncDisposable
+internal sealed class NodeProcess : IAsyncDisposable
 {
-    /// <summary>For its start, a reply, its end: how long they take is not what is tested, and on a busy machine seconds are nothing.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-
-    // The numbers of these signals differ between systems.
-    private static readonly int StopSignal = OperatingSystem.IsMacOS() ? 17 : 19;
-    private static readonly int ContinueSignal = OperatingSystem.IsMacOS() ? 19 : 18;
-    private const int TerminateSignal = 15;
-
-    private readonly Process _process;
+    private readonly ChildProcess _process;
     private readonly Task _replies;
-    private readonly Task _log;
-    private readonly StringBuilder _errors = new();
     private readonly ConcurrentDictionary<long, TaskCompletionSource<Reply>> _pending = new();
-    private readonly ConcurrentQueue<(long From, long To)> _starvations = new();
+    private readonly ConcurrentQueue<Starvation> _starvations = new();
     private readonly TaskCompletionSource<Reply> _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly Lock _input = new();
+    private volatile bool _isGone;
     private long _lastId;
 
     private NodeProcess(string program, string role, IEnumerable<string> configuration, string[] launcher)
     {
-        string[] words = [.. launcher, DotNet.Program, program, role, .. configuration];
-        _process = Process.Start(
-            new ProcessStartInfo(words[0], words[1..])
-            {
-                RedirectStandardInput = true,
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-            }
-        )!;
-        Id = _process.Id;
+        string[] words = [.. launcher, Programs.DotNet, program, role, .. configuration];
+        _process = ChildProcess.Start(words[0], words[1..], new() { KeepsOutput = false });
         _replies = ReadRepliesAsync();
-        _log = ReadErrorsAsync();
     }
 
-    public int Id { get; }
+    public int Id => _process.Id;
 
     public bool HasExited => _process.HasExited;
 
-    /// <summary>When it had no threads or no processors, in ticks of <see cref="Stopwatch"/>.</summary>
-    public IReadOnlyCollection<(long From, long To)> Starvations => _starvations;
+    /// <summary>For the output of a failed test only. A pause by the test shows up here too.</summary>
+    public IReadOnlyCollection<Starvation> Starvations => _starvations;
 
     /// <summary>All that it logged.</summary>
-    public string Errors
-    {
-        get
-        {
-            lock (_errors)
-            {
-                return _errors.ToString();
-            }
-        }
-    }
+    public string Errors => _process.Errors;
 
     /// <param name="role">A role of <see cref="NodeHost"/>.</param>
     /// <param name="configuration">The words after it.</param>
@@ -79,7 +51,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         try
         {
-            return await _ready.Task.WaitAsync(Patience);
+            return await _ready.Task.WaitAsync(Wait.DefaultTimeout);
         }
         catch (Exception e) when (e is TimeoutException or NodeGoneException)
         {
@@ -103,17 +75,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     public Task FixPoolAsync() => AskAsync(Command.FixPool, []);
 
-    public Task SetAsync(string key, string value) => SetAsync([key], value);
+    public Task SetAsync(string key, string value, TimeSpan? sliding = null) => AskAsync(Command.Set, [key], value, sliding);
 
     /// <summary>The same value for all keys.</summary>
     public Task SetAsync(string[] keys, string value) => AskAsync(Command.Set, keys, value);
-
-    /// <summary>Until it is acknowledged.</summary>
-    public Task PrepareAsync(string key, string value, TimeSpan? sliding = null) =>
-        Cluster.UntilAnsweredAsync(() => AskAsync(Command.Set, [key], value, sliding));
-
-    /// <summary>Until it is acknowledged.</summary>
-    public Task PrepareRemovalAsync(string key) => Cluster.UntilAnsweredAsync(() => AskAsync(Command.Remove, [key]));
 
     public Task RemoveAsync(string key) => AskAsync(Command.Remove, [key]);
 
@@ -139,6 +104,11 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     public async Task<string?[]> CreateAsync(string[] keys, string value, TimeSpan duration) =>
         (await AskAsync(Command.Create, keys, value, duration)).Values!;
 
+    /// <summary>As <see cref="CreateAsync"/>, by factories that run until <see cref="ReleaseFactoriesAsync"/>.</summary>
+    public Task<string?[]> CreateHeldAsync(string[] keys, string value) => CreateAsync(keys, value, Timeout.InfiniteTimeSpan);
+
+    public Task ReleaseFactoriesAsync() => AskAsync(Command.ReleaseFactories, []);
+
     /// <summary>Replaces the object of each key in HybridCache by a factory that returns this value.</summary>
     public Task ReplaceAsync(string[] keys, string value) => AskAsync(Command.Replace, keys, value, TimeSpan.Zero);
 
@@ -146,6 +116,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     public async Task<int> CountFactoriesAsync() =>
         int.Parse((await AskAsync(Command.CountFactories, [])).Values![0]!, CultureInfo.InvariantCulture);
+
+    public async Task<int> CountCallersAsync() =>
+        int.Parse((await AskAsync(Command.CountCallers, [])).Values![0]!, CultureInfo.InvariantCulture);
 
     public async Task<NodeView> ViewAsync() => (await AskAsync(Command.Members, [])).View!;
 
@@ -166,35 +139,22 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>SIGTERM, as an orchestrator sends it; gives back the exit code.</summary>
     public async Task<int> StopAsync()
     {
-        Signal(TerminateSignal);
+        _process.Terminate();
         return await WaitForExitAsync();
     }
 
-    /// <summary>SIGSTOP. It reads nothing now: what it is asked must not be more than its pipe holds (64 KiB), or this test stands still too.</summary>
-    public void Pause() => Signal(StopSignal);
+    public void Pause() => _process.Pause();
 
-    /// <summary>SIGCONT.</summary>
-    public void Continue() => Signal(ContinueSignal);
+    public void Continue() => _process.Continue();
 
     public async Task<int> WaitForExitAsync()
     {
-        using var timeout = new CancellationTokenSource(Patience);
-        await _process.WaitForExitAsync(timeout.Token);
+        var result = await _process.WaitForExitAsync();
         await _replies;
-        await _log;
-        return _process.ExitCode;
+        return result.ExitCode;
     }
 
-    /// <summary>Always by its own id, whatever the test did to it.</summary>
-    public async ValueTask DisposeAsync()
-    {
-        if (!_process.HasExited)
-        {
-            await KillAsync();
-        }
-
-        _process.Dispose();
-    }
+    public ValueTask DisposeAsync() => _process.DisposeAsync();
 
     private async Task<Reply> AskAsync(string verb, string[] keys, string? value = null, TimeSpan? sliding = null)
     {
@@ -202,18 +162,19 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         var pending = _pending[id] = new TaskCompletionSource<Reply>(TaskCreationOptions.RunContinuationsAsynchronously);
         try
         {
-            Say(new Command(id, verb, keys, value, sliding));
-            if (_replies.IsCompleted)
+            _process.WriteLine(Json.Write(new Command(id, verb, keys, value, sliding)));
+            if (_isGone)
             {
                 throw new NodeGoneException("The process has ended.");
             }
 
-            var reply = await pending.Task.WaitAsync(Patience);
+            var reply = await pending.Task.WaitAsync(Wait.DefaultTimeout);
             return reply.Error is null ? reply : throw new NodeErrorException(reply.Error);
         }
-        catch (Exception e) when (e is TimeoutException or IOException or ObjectDisposedException or InvalidOperationException)
+        catch (TimeoutException)
         {
-            throw new NodeGoneException($"No reply to \"{verb}\": {e.Message}");
+            // Not a NodeGoneException, which callers under load expect of a killed node: a call that hangs always fails the test.
+            throw new TimeoutException($"Process {Id} did not reply to \"{verb}\" within {Wait.DefaultTimeout}.");
         }
         finally
         {
@@ -221,18 +182,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         }
     }
 
-    private void Say(Command command)
-    {
-        lock (_input)
-        {
-            _process.StandardInput.WriteLine(Json.Write(command));
-            _process.StandardInput.Flush();
-        }
-    }
-
     private async Task ReadRepliesAsync()
     {
-        while (await _process.StandardOutput.ReadLineAsync() is { } line)
+        await foreach (var line in _process.ReadLinesAsync())
         {
             // A process that was killed may leave half a line.
             if (!line.EndsWith('}'))
@@ -243,7 +195,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             var reply = Json.Read<Reply>(line);
             if (reply.Starved is [var from, var to])
             {
-                _starvations.Enqueue((from, to));
+                _starvations.Enqueue(new(from, to));
             }
             else if (reply.Id == 0)
             {
@@ -255,6 +207,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             }
         }
 
+        _isGone = true;
         var gone = new NodeGoneException("The process has ended.");
         _ready.TrySetException(gone);
         _ = _ready.Task.Exception;
@@ -263,26 +216,4 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             pending.TrySetException(gone);
         }
     }
-
-    private async Task ReadErrorsAsync()
-    {
-        while (await _process.StandardError.ReadLineAsync() is { } line)
-        {
-            lock (_errors)
-            {
-                _errors.AppendLine(line);
-            }
-        }
-    }
-
-    private void Signal(int signal)
-    {
-        if (kill(Id, signal) != 0)
-        {
-            throw new InvalidOperationException($"Signal {signal} could not be sent: error {Marshal.GetLastPInvokeError()}.");
-        }
-    }
-
-    [LibraryImport("libc", SetLastError = true)]
-    private static partial int kill(int id, int signal);
 }

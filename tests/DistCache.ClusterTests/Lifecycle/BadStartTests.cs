@@ -1,7 +1,7 @@
 namespace DistCache.ClusterTests;
 
 /// <summary>A node that cannot be what it was told to be ends at once, and says why in one message.</summary>
-[Parallelizable]
+[Category("Processes")]
 internal sealed class BadStartTests
 {
     [TestCase("Replication:ReplicaCount", "9", "Replication.ReplicaCount is 9; it must be from 0 to 7.")]
@@ -27,6 +27,6 @@ internal sealed class BadStartTests
     {
         await using var node = NodeProcess.Start(NodeHost.ConsoleRole, configuration);
         var exitCode = await node.WaitForExitAsync();
-        return (exitCode, node.Errors.Split(Environment.NewLine));
+        return (exitCode, node.Errors.Split('\n'));
     }
 }

@@ -3,22 +3,13 @@ using System.Net.Sockets;
 namespace DistCache.ClusterTests;
 
 /// <summary>Nodes that listen on every address, and start before their machines have the one by which the others reach them.</summary>
-[Parallelizable]
+[Category("Processes")]
 internal sealed class LateAddressTests : ClusterTest
 {
     private const int Keys = 50;
 
-    /// <summary>Seeds are dialled again within 7.5 s; the rest is for a machine that is busy with the start of all these processes.</summary>
-    private static readonly TimeSpan MeetTimeout = 4 * Cluster.AgreeTimeout;
-
     [OneTimeSetUp]
-    public void LookForNamespaces()
-    {
-        if (SwitchedNetwork.FindObstacle() is { } obstacle)
-        {
-            Assert.Ignore(obstacle);
-        }
-    }
+    public void LookForNamespaces() => SwitchedNetwork.Require();
 
     /// <summary>All at once: each waits for its seeds to be dialled again, and has little to do meanwhile.</summary>
     [Test]
@@ -56,6 +47,7 @@ internal sealed class LateAddressTests : ClusterTest
             network,
             count: 2,
             [
+                PatientCalls,
                 "--DistCache:Cluster:JoinTimeout=00:00:00.5",
                 $"--DistCache:Cluster:Listen={machines.Listen}:7600",
                 .. machines.Seeds.Select((seed, i) => $"--DistCache:Cluster:Seeds:{i}={seed}:7600"),
@@ -75,7 +67,7 @@ internal sealed class LateAddressTests : ClusterTest
             network.Configure(i, $"address add {string.Format(null, machines.Address, i + 1)} dev eth0");
         }
 
-        await cluster.WaitUntilAsync("they have found each other", () => cluster.IsAgreedAsync(), MeetTimeout);
+        await cluster.WaitUntilAgreedAsync();
         await AssertHoldsAsync(cluster, await FillAsync(cluster, Keys, "late"));
     }
 

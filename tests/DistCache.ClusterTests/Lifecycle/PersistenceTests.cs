@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace DistCache.ClusterTests;
 
 /// <summary>Processes that keep their entries on disk.</summary>
-[Parallelizable]
+[Category("Processes")]
 internal sealed class PersistenceTests : ClusterTest
 {
     private const int Keys = 3_000;
@@ -69,7 +69,7 @@ internal sealed class PersistenceTests : ClusterTest
     {
         var entries = await FillAsync(cluster, Keys, "kept");
         string[] removed = [.. (await FillAsync(cluster, 100, "removed")).Keys];
-        await Task.WhenAll(removed.Select(key => cluster[0].PrepareRemovalAsync(key)));
+        await Task.WhenAll(removed.Select(key => cluster[0].RemoveAsync(key)));
         return (entries, removed);
     }
 
@@ -102,11 +102,7 @@ internal sealed class PersistenceTests : ClusterTest
     private async Task WaitForDiskAsync(Cluster cluster)
     {
         await FillAsync(cluster, 100, "last");
-        await cluster.WaitUntilAsync(
-            "each node has written the last changes",
-            () => Task.FromResult(_folder.GetDirectories().All(HasLast)),
-            Cluster.AgreeTimeout
-        );
+        await cluster.WaitUntilAsync("each node has written the last changes", () => _folder.GetDirectories().All(HasLast));
 
         static bool HasLast(DirectoryInfo folder) =>
             folder

@@ -5,7 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace DistCache.ClusterTests;
 
 /// <summary>Processes that speak mutual TLS and know a secret, all by configuration.</summary>
-[Parallelizable]
+[Category("Processes")]
 internal sealed class SecureClusterTests : ClusterTest
 {
     private string _folder = null!;
@@ -40,6 +40,7 @@ internal sealed class SecureClusterTests : ClusterTest
             3,
             NodeHost.ConsoleRole,
             [
+                PatientCalls,
                 $"--DistCache:Cluster:Tls:CertificatePath={Path.Combine(_folder, "node.pem")}",
                 $"--DistCache:Cluster:Tls:AuthorityPath={Path.Combine(_folder, "authority.crt")}",
                 .. peerName is null ? Array.Empty<string>() : [$"--DistCache:Cluster:Tls:PeerName={peerName}"],

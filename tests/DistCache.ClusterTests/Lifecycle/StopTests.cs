@@ -3,22 +3,20 @@ using System.Text.RegularExpressions;
 namespace DistCache.ClusterTests;
 
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class StopTests : ClusterTest
 {
     private const int Keys = 5_000;
     private const int QuietReads = 5_000;
-
-    /// <summary>A node that got no processor for longer in all may have been silent for so long that the others did take it for crashed.</summary>
-    private static readonly TimeSpan LongestStarvation = TimeSpan.FromSeconds(1);
 
     [Test]
     public async Task RollingRestart_BySigtermUnderLoad_LosesNothingAndFailsNoRead()
     {
         var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);
         await cluster.StartAllAsync();
-        var load = new Load(cluster, Keys, TestContext.CurrentContext.Random.Next());
+        var load = new Load(cluster, Keys, RunSettings.Seed());
         load.Start();
-        await cluster.WaitUntilAsync("there is load", () => Task.FromResult(load.Reads > QuietReads), Cluster.AgreeTimeout);
+        await cluster.WaitUntilAsync("there is load", () => load.Reads > QuietReads);
         var quiet = load.TakeReadPercentile99();
         var stops = new List<(string Identity, NodeProcess Witness)>();
         for (var index = 0; index < cluster.Count; index++)
@@ -30,10 +28,8 @@ internal sealed class StopTests : ClusterTest
             stops.AddRange(witnesses.Select(witness => (identity, witness)));
             Assert.That(await cluster[index].StopAsync(), Is.Zero, "a graceful stop is a success");
             await cluster.WaitUntilAgreedAsync();
-            await cluster.WaitUntilAsync(
-                $"the others have logged that {identity} is leaving",
-                () => Task.FromResult(witnesses.All(witness => ChangesOf(identity, witness).Contains("Leaving"))),
-                Cluster.AgreeTimeout
+            await cluster.WaitUntilAsync($"the others have logged that {identity} is leaving", () =>
+                witnesses.All(witness => ChangesOf(identity, witness).Contains("Leaving"))
             );
             await cluster.StartAsync(index);
             await cluster.WaitUntilAgreedAsync();
@@ -48,17 +44,14 @@ internal sealed class StopTests : ClusterTest
             )
         );
         var lost = await load.CheckAsync();
-        var starvations = load.Starvations.ToArray();
-        Array.ForEach(starvations, TestContext.Out.WriteLine);
         Assert.Multiple(() =>
         {
             Assert.That(load.Acknowledged, Is.Positive, "there was load");
             Assert.That(lost, Is.Empty);
-            Assert.That(load.Failures.Where(call => Fault.FindReason(starvations, call) is null), Is.Empty);
-            var starved = TimeSpan.FromTicks(starvations.Sum(starvation => (starvation.Ended - starvation.Began).Ticks));
-            foreach (var (identity, witness) in starved < LongestStarvation ? stops : [])
+            Assert.That(load.Failures, Is.Empty);
+            foreach (var (identity, witness) in stops)
             {
-                // Before that a node which got no processor for a while may have been suspected, and refuted it.
+                // Only the stop is judged: a suspicion that was refuted before it says nothing about it.
                 Assert.That(
                     ChangesOf(identity, witness).SkipWhile(state => state != "Leaving"),
                     Has.None.EqualTo("Suspect").And.None.EqualTo("Dead"),

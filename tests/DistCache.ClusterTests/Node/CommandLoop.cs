@@ -21,11 +21,12 @@ internal sealed class CommandLoop(
     /// <summary>After <see cref="Command.FixPool"/>. The pool takes no fewer than there are processors.</summary>
     public static int FixedPoolThreads { get; } = Math.Max(8, Environment.ProcessorCount);
 
-    public async Task RunAsync(string? url)
+    /// <summary>Blocks until the input ends.</summary>
+    public void Run(string? url)
     {
         Say(new Reply(0) { Url = url });
-        Beat.Start((from, to) => Say(new Reply(0) { Starved = [from, to] }));
-        while (await Console.In.ReadLineAsync() is { } line)
+        using var meter = new StarvationMeter(starved => Say(new Reply(0) { Starved = [starved.From, starved.To] }));
+        while (Console.In.ReadLine() is { } line)
         {
             _ = Task.Run(() => AnswerAsync(Json.Read<Command>(line)));
         }

@@ -32,6 +32,12 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
 
     /// <summary>How many factories this process has begun to run.</summary>
     public const string CountFactories = "count factories";
+
+    /// <summary>How many calls of HybridCache this process has begun for <see cref="Create"/>.</summary>
+    public const string CountCallers = "count callers";
+
+    /// <summary>Ends the factories whose time is infinite, also those that begin later.</summary>
+    public const string ReleaseFactories = "release factories";
     public const string Members = "members";
     public const string Collect = "collect";
     public const string IsSafe = "is safe";
@@ -63,7 +69,7 @@ internal sealed record Reply(long Id)
     /// <summary>Where a web node serves.</summary>
     public string? Url { get; init; }
 
-    /// <summary>From when to when this process had no threads or no processors; see <see cref="Beat"/>.</summary>
+    /// <summary>From when to when this process had no threads or no processors; see <see cref="StarvationMeter"/>.</summary>
     public long[]? Starved { get; init; }
 
     /// <summary>Live bytes on the garbage-collected heap, after a full collection.</summary>

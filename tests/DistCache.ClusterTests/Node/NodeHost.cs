@@ -33,11 +33,16 @@ internal static class NodeHost
         );
 
         // It goes on answering while the host stops: what is asked of a node that hands over is part of what is tested.
-        _ = Task.Run(async () =>
+        // Reading the console blocks, so the loop has a thread of its own. On two cores it would take half of the thread pool.
+        new Thread(() =>
         {
-            await commands.RunAsync(UrlOf(host));
+            commands.Run(UrlOf(host));
             lifetime.StopApplication();
-        });
+        })
+        {
+            IsBackground = true,
+            Name = "commands",
+        }.Start();
         await host.WaitForShutdownAsync();
     }
 

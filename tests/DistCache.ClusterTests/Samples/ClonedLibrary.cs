@@ -23,13 +23,8 @@ internal sealed class ClonedLibrary : IDisposable
     /// <summary>Ends the test as ignored where git cannot clone the repository, as in a source archive.</summary>
     public async Task CreateAsync()
     {
-        var source = new Uri(DotNet.FindRepository()).AbsoluteUri;
-        var (exitCode, output) = await DotNet.RunAsync("git", ["clone", "--quiet", "--depth", "1", source, Root]);
-        if (exitCode != 0)
-        {
-            Assert.Ignore($"Git cannot clone {source}. It says: {output.Trim()}");
-        }
-
+        await Git.RequireAsync("HEAD");
+        await Git.RunAsync("clone", "--quiet", "--depth", "1", new Uri(RepositoryRoot.Folder).AbsoluteUri, Root);
         await DotNet.PackAsync(Project, Feed, _version);
     }
 
@@ -38,9 +33,9 @@ internal sealed class ClonedLibrary : IDisposable
 
     /// <summary>The value that MSBuild computes for a property of a project in the clone.</summary>
     public async Task<string> ReadPropertyAsync(string project, string name) =>
-        (
-            await DotNet.RunAsync(DotNet.Program, ["msbuild", Path.Combine(Root, project), $"-getProperty:{name}", "-nodeReuse:false"])
-        ).Output.Trim();
+        (await ChildProcess.RunAsync(Programs.DotNet, ["msbuild", Path.Combine(Root, project), $"-getProperty:{name}", "-nodeReuse:false"]))
+            .EnsureSuccess()
+            .Output.Trim();
 
     /// <summary>What the package brings into an application: names and lowest versions.</summary>
     public IEnumerable<string> ReadDependencies(string name = "DistCache")

@@ -1,13 +1,9 @@
-using System.Diagnostics;
-
 namespace DistCache.ClusterTests;
 
 /// <summary>New web projects that use the library in both ways in which others can: as a package and as a project in a clone.</summary>
-[Parallelizable]
+[Category("Processes")]
 internal sealed class PackageTests
 {
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
-
     private readonly ClonedLibrary _library = new();
     private readonly List<SampleInstance> _instances = [];
     private readonly DirectoryInfo _keyFolder = Directory.CreateTempSubdirectory("distcache-keys-");
@@ -73,29 +69,21 @@ internal sealed class PackageTests
         await sample.BuildAsync();
         for (var i = 0; i < 3; i++)
         {
-            _instances.Add(await SampleInstance.StartAsync(sample, _keyFolder.FullName, _instances.FirstOrDefault()));
+            _instances.Add(
+                await SampleInstance.StartAsync(sample, _keyFolder.FullName, _instances.FirstOrDefault(), ClusterTest.PatientCalls)
+            );
         }
 
         using var browser = new HttpClient();
         foreach (var writer in _instances)
         {
             var news = $"from-{_instances.IndexOf(writer)}";
-            await SampleInstance.AskAsync(() => browser.PutAsync($"{writer.Url}/news/{news}", content: null));
+            await SampleInstance.ReadAsync(browser.PutAsync($"{writer.Url}/news/{news}", content: null));
             await Task.WhenAll(_instances.Select(reader => WaitForAsync(browser, reader, news)));
         }
     }
 
-    /// <summary>The instances have just joined, and a busy machine may pause one of them: how soon they agree is not what is tested.</summary>
-    private static async Task WaitForAsync(HttpClient browser, SampleInstance reader, string news)
-    {
-        for (
-            var clock = Stopwatch.StartNew();
-            await SampleInstance.AskAsync(() => browser.GetAsync($"{reader.Url}/news")) is var found && found != news;
-
-        )
-        {
-            Assert.That(clock.Elapsed, Is.LessThan(SampleInstance.Patience), $"{reader.Url} has \"{found}\", not \"{news}\"");
-            await Task.Delay(PollInterval);
-        }
-    }
+    /// <summary>The instances have just joined. Only a stable cluster promises that a read sees the last write at once.</summary>
+    private static Task WaitForAsync(HttpClient browser, SampleInstance reader, string news) =>
+        Wait.UntilAsync(async () => await browser.GetStringAsync($"{reader.Url}/news") == news, $"{reader.Url} has \"{news}\"");
 }

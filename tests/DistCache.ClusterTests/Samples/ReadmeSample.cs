@@ -62,7 +62,7 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
     /// <summary>The README's only block of this language that contains the text.</summary>
     public static string BlockOf(string language, string text)
     {
-        var blocks = File.ReadAllText(Path.Combine(DotNet.FindRepository(), "README.md")).ReplaceLineEndings("\n").Split("\n```");
+        var blocks = File.ReadAllText(RepositoryRoot.Combine("README.md")).ReplaceLineEndings("\n").Split("\n```");
         var found = blocks.Where(block => block.StartsWith($"{language}\n", StringComparison.Ordinal) && block.Contains(text)).ToArray();
         Assert.That(found, Has.Length.EqualTo(1), $"README.md must have one block of {language} with \"{text}\" in it.");
         return found[0][language.Length..];

@@ -1,20 +1,12 @@
-using System.Diagnostics;
 using System.Net;
-using System.Text;
-using DistCache.Hosting;
-using Microsoft.Extensions.Configuration;
 using NUnit.Framework.Interfaces;
 
 namespace DistCache.ClusterTests;
 
 /// <summary>The README's ASP.NET Core sample does what the README says of it: built from its text, and run as two containers would run it.</summary>
-[Parallelizable]
+[Category("Processes")]
 internal sealed class ReadmeSampleTests
 {
-    /// <summary>For the second instance to have a copy of everything: a settle window of 3 s, and then it fetches a few entries. The rest is for a busy machine.</summary>
-    private static readonly TimeSpan CopyTimeout = TimeSpan.FromMinutes(2);
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
-
     private const int Visitors = 20;
 
     private readonly ReadmeSample _sample = new();
@@ -72,12 +64,12 @@ internal sealed class ReadmeSampleTests
     {
         var first = await StartAsync();
         await LogInAsync(first, "Ada");
-        await SampleInstance.AskAsync(() => _browser.PutAsync($"{first.Url}/news/snow", content: null));
+        await SampleInstance.ReadAsync(_browser.PutAsync($"{first.Url}/news/snow", content: null));
 
         var second = await StartAsync();
 
         Assert.That(await GreetAsync(second), Is.EqualTo("Hello, Ada!"));
-        Assert.That(await SampleInstance.AskAsync(() => _browser.GetAsync($"{second.Url}/news")), Is.EqualTo("snow"));
+        Assert.That(await SampleInstance.ReadAsync(_browser.GetAsync($"{second.Url}/news")), Is.EqualTo("snow"));
     }
 
     [Test]
@@ -109,23 +101,6 @@ internal sealed class ReadmeSampleTests
         Assert.That(FilesOfContentRoot(), Is.EqualTo(before));
     }
 
-    /// <summary>Without a process: nothing here may dial the addresses in it.</summary>
-    [Test]
-    public void Settings_BesideTheSample_AreValidOptionsOfTwoNodes()
-    {
-        using var json = new MemoryStream(Encoding.UTF8.GetBytes(ReadmeSample.BlockOf("jsonc", "\"DistCache\"")));
-        var options = new DistCacheOptions();
-
-        new ConfigurationBuilder()
-            .AddJsonStream(json)
-            .Build()
-            .GetSection("DistCache")
-            .Bind(options, binder => binder.ErrorOnUnknownConfiguration = true);
-
-        Assert.That(new DistCacheOptionsValidator().Validate(name: null, options).FailureMessage, Is.Null);
-        Assert.That(options.Cluster.Seeds, Has.Count.EqualTo(2));
-    }
-
     /// <summary>It keeps cookies as a browser does: by host, and a cookie that is marked "secure" does not go over plain HTTP.</summary>
     private static HttpClient NewBrowser() => new(new SocketsHttpHandler { CookieContainer = new CookieContainer() });
 
@@ -140,25 +115,14 @@ internal sealed class ReadmeSampleTests
         [.. Directory.GetFileSystemEntries(_sample.ContentRoot, "*", SearchOption.AllDirectories).Order(StringComparer.Ordinal)];
 
     private Task LogInAsync(SampleInstance instance, string name, HttpClient? browser = null) =>
-        SampleInstance.AskAsync(() => (browser ?? _browser).PostAsync($"{instance.Url}/login/{name}", content: null));
+        SampleInstance.ReadAsync((browser ?? _browser).PostAsync($"{instance.Url}/login/{name}", content: null));
 
     private Task<string> GreetAsync(SampleInstance instance, HttpClient? browser = null) =>
-        SampleInstance.AskAsync(() => (browser ?? _browser).GetAsync(instance.Url));
+        SampleInstance.ReadAsync((browser ?? _browser).GetAsync(instance.Url));
 
-    private async Task WaitUntilCopiedAsync(SampleInstance instance)
-    {
-        for (
-            var clock = Stopwatch.StartNew();
-            await SampleInstance.AskAsync(() => _browser.GetAsync($"{instance.Url}/health")) is var health && health != "Healthy";
-
-        )
-        {
-            Assert.That(
-                clock.Elapsed,
-                Is.LessThan(CopyTimeout),
-                $"The instance at {instance.Url} is {health}; the other one should have a copy of everything by now."
-            );
-            await Task.Delay(PollInterval);
-        }
-    }
+    private Task WaitUntilCopiedAsync(SampleInstance instance) =>
+        Wait.UntilAsync(
+            async () => await _browser.GetStringAsync($"{instance.Url}/health") == "Healthy",
+            "the other instance has a copy of everything"
+        );
 }

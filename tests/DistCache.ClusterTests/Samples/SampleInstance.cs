@@ -1,47 +1,28 @@
-using System.Diagnostics;
-using System.Net;
-using System.Text;
-
 namespace DistCache.ClusterTests;
 
-/// <summary>One process of <see cref="ReadmeSample"/>, with a home directory of its own, as a container has; it is configured by its environment only.</summary>
+/// <summary>One process of <see cref="ReadmeSample"/>, with a home directory of its own, as a container has; it is configured by its environment.</summary>
 internal sealed class SampleInstance : IAsyncDisposable
 {
-    /// <summary>For its start, and for its end: how long they take is not what is tested.</summary>
-    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
-
-    private const string Announcement = "Now listening on: ";
-    private const int StartAttempts = 5;
-
     private readonly DirectoryInfo _home = Directory.CreateTempSubdirectory("distcache-home-");
-    private readonly TaskCompletionSource<string> _url = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly StringBuilder _log = new();
-    private readonly Process _process;
-    private readonly Task _reading;
+    private readonly ChildProcess _process;
 
-    private SampleInstance(ReadmeSample sample, string keyFolder, string address, string seed)
+    private SampleInstance(ReadmeSample sample, string keyFolder, string? seed, string[] settings)
     {
-        Address = address;
-        _process = Process.Start(
-            new ProcessStartInfo(DotNet.Program, [sample.Assembly])
+        Address = $"127.0.0.1:{FreePorts.Take()}";
+        var options = new ProcessOptions
+        {
+            WorkingDirectory = sample.ContentRoot,
+            Environment =
             {
-                WorkingDirectory = sample.ContentRoot,
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-                Environment =
-                {
-                    ["HOME"] = _home.FullName,
-                    ["ASPNETCORE_URLS"] = "http://127.0.0.1:0",
-                    ["KeyFolder"] = keyFolder,
-                    ["DistCache__Cluster__Listen"] = address,
-                    ["DistCache__Cluster__Seeds__0"] = seed,
-                    ["Logging__LogLevel__Microsoft.AspNetCore"] = "Warning",
-                },
-            }
-        )!;
-        _reading = ReadLogsAsync();
+                ["HOME"] = _home.FullName,
+                ["ASPNETCORE_URLS"] = "http://127.0.0.1:0",
+                ["KeyFolder"] = keyFolder,
+                ["DistCache__Cluster__Listen"] = Address,
+                ["DistCache__Cluster__Seeds__0"] = seed ?? Address,
+                ["Logging__LogLevel__Microsoft.AspNetCore"] = "Warning",
+            },
+        };
+        _process = ChildProcess.Start(Programs.DotNet, [sample.Assembly, .. settings], options);
     }
 
     /// <summary>Where peers reach it.</summary>
@@ -51,98 +32,46 @@ internal sealed class SampleInstance : IAsyncDisposable
     public string Url { get; private set; } = "";
 
     /// <summary>All that it logged.</summary>
-    public string Log
-    {
-        get
-        {
-            lock (_log)
-            {
-                return _log.ToString();
-            }
-        }
-    }
+    public string Log => _process.Log;
 
     /// <summary>Ends when it serves browsers.</summary>
     /// <param name="sample">What it runs.</param>
     /// <param name="keyFolder">Where all instances have the keys that protect the session cookie.</param>
     /// <param name="first">The instance that it joins; null if it is the first.</param>
-    public static async Task<SampleInstance> StartAsync(ReadmeSample sample, string keyFolder, SampleInstance? first = null)
+    /// <param name="settings">Options that differ from the sample's.</param>
+    public static async Task<SampleInstance> StartAsync(
+        ReadmeSample sample,
+        string keyFolder,
+        SampleInstance? first,
+        params string[] settings
+    )
     {
-        for (var attempt = 1; ; attempt++)
+        var instance = new SampleInstance(sample, keyFolder, first?.Address, settings);
+        try
         {
-            var address = $"127.0.0.1:{Cluster.FreePorts(1)[0]}";
-            var instance = new SampleInstance(sample, keyFolder, address, first?.Address ?? address);
-            try
-            {
-                instance.Url = await instance._url.Task.WaitAsync(Patience);
-                return instance;
-            }
-            catch (Exception e) when (e is NodeGoneException or TimeoutException)
-            {
-                await instance.DisposeAsync();
-
-                // Another process may have taken the port after this one let go of it.
-                if (attempt == StartAttempts || !instance.Log.Contains(" in use", StringComparison.OrdinalIgnoreCase))
-                {
-                    throw new NodeGoneException($"The sample does not serve. {e.Message}{Environment.NewLine}{instance.Log}");
-                }
-            }
+            instance.Url = (await instance._process.ReadAfterAsync("Now listening on: ")).Trim();
+            return instance;
+        }
+        catch
+        {
+            await instance.DisposeAsync();
+            throw;
         }
     }
 
-    /// <summary>
-    /// A request that ran out of time in the cache, as one may on a busy machine, is answered with an error, and the visitor tries again. A wrong answer counts.
-    /// </summary>
-    public static async Task<string> AskAsync(Func<Task<HttpResponseMessage>> request)
+    /// <summary>The body of the response, which must be a success.</summary>
+    public static async Task<string> ReadAsync(Task<HttpResponseMessage> request)
     {
-        for (var clock = Stopwatch.StartNew(); ; )
-        {
-            using var response = await request();
-            if (response.StatusCode != HttpStatusCode.InternalServerError || clock.Elapsed > Patience)
-            {
-                return await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
-            }
-
-            await Task.Delay(RetryDelay);
-        }
+        using var response = await request;
+        return await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
     }
 
     /// <summary>SIGKILL; nothing happens if it has ended already.</summary>
-    public async Task KillAsync()
-    {
-        _process.Kill();
-        using var timeout = new CancellationTokenSource(Patience);
-        await _process.WaitForExitAsync(timeout.Token);
-        await _reading;
-    }
+    public Task KillAsync() => _process.KillAsync();
 
     public async ValueTask DisposeAsync()
     {
-        await KillAsync();
-        _process.Dispose();
+        await _process.DisposeAsync();
         _home.Delete(recursive: true);
-    }
-
-    private async Task ReadLogsAsync()
-    {
-        await Task.WhenAll(ReadAsync(_process.StandardOutput), ReadAsync(_process.StandardError));
-        _url.TrySetException(new NodeGoneException("The process has ended."));
-        _ = _url.Task.Exception;
-    }
-
-    private async Task ReadAsync(StreamReader output)
-    {
-        while (await output.ReadLineAsync() is { } line)
-        {
-            lock (_log)
-            {
-                _log.AppendLine(line);
-            }
-
-            if (line.IndexOf(Announcement, StringComparison.Ordinal) is >= 0 and var start)
-            {
-                _url.TrySetResult(line[(start + Announcement.Length)..].Trim());
-            }
-        }
     }
 }

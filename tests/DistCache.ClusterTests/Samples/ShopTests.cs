@@ -6,54 +6,21 @@ using Npgsql;
 namespace DistCache.ClusterTests;
 
 /// <summary>The sample shop in a real browser: a Chromium that is on the PATH, or the one that the environment variable CHROMIUM names.</summary>
-[Platform("Linux,MacOsX")]
-[Parallelizable]
+[Platform(ClusterTest.Unix)]
+[Category("Processes")]
 internal sealed class ShopTests
 {
-    /// <summary>For whatever the page shows in the end.</summary>
-    private const float PatienceMilliseconds = 120_000;
-
     private const string Prices = ".till .price";
-
-    /// <summary>Where to put pictures of the page, for those who work on its looks.</summary>
-    private static readonly string? Pictures = Environment.GetEnvironmentVariable("DISTCACHE_PICTURES");
-
-    private static readonly string[] Names = ["chromium", "chromium-browser", "google-chrome"];
-
-    /// <summary>So that it asks nothing of the network.</summary>
-    private static readonly string[] Switches =
-    [
-        "--disable-gpu",
-        "--disable-quic",
-        "--no-first-run",
-        "--disable-background-networking",
-        "--disable-component-update",
-        "--disable-sync",
-    ];
 
     [Test]
     public async Task Price_ThatOneVisitorChanges_IsSeenAtAllInstances()
     {
-        if (FindChromium() is not { } chromium)
-        {
-            Assert.Ignore("There is no Chromium on the PATH, and CHROMIUM names none.");
-            return;
-        }
-
+        await using var chromium = await Chromium.StartAsync();
         await using var shop = new Shop();
         var url = await shop.WaitForUrlAsync();
-        using var playwright = await Playwright.CreateAsync();
-        await using var browser = await playwright.Chromium.LaunchAsync(
-            new()
-            {
-                ExecutablePath = chromium,
-                Args = Switches,
-                Timeout = PatienceMilliseconds,
-            }
-        );
 
-        await ChangePriceAsync(browser, url, ColorScheme.Light, width: 1280, "€2.40", "€2.50");
-        await ChangePriceAsync(browser, url, ColorScheme.Dark, width: 390, "€2.50", "€2.60");
+        await ChangePriceAsync(chromium.Browser, url, ColorScheme.Light, width: 1280, "€2.40", "€2.50");
+        await ChangePriceAsync(chromium.Browser, url, ColorScheme.Dark, width: 390, "€2.50", "€2.60");
     }
 
     [Test]
@@ -86,7 +53,7 @@ internal sealed class ShopTests
                 ViewportSize = new() { Width = width, Height = 860 },
             }
         );
-        context.SetDefaultTimeout(PatienceMilliseconds);
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
         var problems = new ConcurrentQueue<string>();
         page.PageError += (_, error) => problems.Enqueue(error);
@@ -119,11 +86,7 @@ internal sealed class ShopTests
             await page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= innerWidth"),
             "nothing is wider than the window"
         );
-        if (Pictures is not null)
-        {
-            await page.ScreenshotAsync(new() { Path = Path.Combine(Pictures, $"shop-{scheme}-{width}.png"), FullPage = true });
-        }
-
+        await Chromium.TakePictureAsync(page, $"shop-{scheme}-{width}");
         Assert.That(problems, Is.Empty);
     }
 
@@ -132,12 +95,4 @@ internal sealed class ShopTests
             "([selector, price]) => [...document.querySelectorAll(selector)].every(shown => shown.textContent === price)",
             new[] { Prices, price }
         );
-
-    private static string? FindChromium() =>
-        Environment.GetEnvironmentVariable("CHROMIUM") is { Length: > 0 } named
-            ? named
-            : (Environment.GetEnvironmentVariable("PATH") ?? "")
-                .Split(Path.PathSeparator)
-                .SelectMany(static folder => Names.Select(name => Path.Combine(folder, name)))
-                .FirstOrDefault(File.Exists);
 }

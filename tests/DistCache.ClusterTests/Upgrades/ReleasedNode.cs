@@ -1,14 +1,14 @@
 using System.Formats.Tar;
+using System.Security.Cryptography;
+using System.Text;
 
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// The node program of these tests with the library as it was released. The library's sources come from the repository's own history; the program is
-/// today's <c>Node</c> folder, which therefore uses the released API only.
+/// The node program of these tests with the library as it was released. The library's sources come from the repository's own history. The
+/// program is today's files at the top of the <c>Node</c> folder, which therefore use the API of release 0.1 only.
 /// </summary>
-/// <param name="release">The version of a release, such as "0.1".</param>
-/// <param name="hasHybridCache">The program also has the <see cref="HybridCommands"/>, which need release 0.2.</param>
-internal sealed class ReleasedNode(string release, bool hasHybridCache = false) : IDisposable
+internal static class ReleasedNode
 {
     private const string Name = "ReleasedNode";
 
@@ -23,65 +23,93 @@ internal sealed class ReleasedNode(string release, bool hasHybridCache = false) 
         await NodeHost.RunAsync(host, new HybridCommands(cache, (_, reply) => Task.FromResult(reply)).DoAsync);
         """;
 
+    private const string ProjectText = """
+        <Project Sdk="Microsoft.NET.Sdk">
+          <PropertyGroup>
+            <OutputType>Exe</OutputType>
+            <UseAppHost>false</UseAppHost>
+          </PropertyGroup>
+          <ItemGroup>
+            <FrameworkReference Include="Microsoft.AspNetCore.App" />
+            <ProjectReference Include="../src/DistCache/DistCache.csproj" />
+            <Using Include="DistCache.TestHarness" />
+          </ItemGroup>
+        </Project>
+        """;
+
     private static readonly Dictionary<string, string> Commits = new()
     {
         ["0.1"] = "05dc9016b98a81305819d34c17690cdd1530c147",
         ["0.2"] = "2fe90b5fb84364a6a53da0606544dc0c39531487",
     };
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("distcache-released-");
+    private static string Tests => RepositoryRoot.Combine("tests", "DistCache.ClusterTests");
 
-    /// <summary>The path of the program's .dll.</summary>
-    public string Program => Path.Combine(_folder.FullName, "program", $"{Name}.dll");
-
-    private string Commit => Commits[release];
-
-    /// <summary>Ends the test as ignored where the history does not have the commit: in a source archive, or a shallow clone.</summary>
-    public async Task BuildAsync()
+    /// <summary>
+    /// The path of the program's .dll. The build is kept in obj/released under the hash of the commit and of the program's sources, so
+    /// all tests and later runs share it.
+    /// </summary>
+    /// <param name="release">The version of a release, such as "0.1".</param>
+    public static async Task<string> GetProgramAsync(string release)
     {
-        var root = DotNet.FindRepository();
-        await ExtractLibraryAsync(root);
-        var project = Path.Combine(_folder.FullName, "node", $"{Name}.csproj");
-        Directory.CreateDirectory(Path.GetDirectoryName(project)!);
-        await File.WriteAllTextAsync(project, ProjectText(Path.Combine(root, "tests", "DistCache.ClusterTests")));
-        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "node", "Program.cs"), hasHybridCache ? HybridProgram : PlainProgram);
-
-        // The released sources passed the analyzers of their time.
-        await DotNet.BuildAsync(project, Path.GetDirectoryName(Program)!, "-p:RunAnalyzers=false", "-p:TreatWarningsAsErrors=false");
-    }
-
-    public void Dispose() => _folder.Delete(recursive: true);
-
-    private async Task ExtractLibraryAsync(string root)
-    {
-        var archive = Path.Combine(_folder.FullName, "library.tar");
-        string[] paths = ["src/DistCache", "Directory.Build.props", "Directory.Packages.props", "README.md"];
-        var (exitCode, output) = await DotNet.RunAsync(
-            "git",
-            ["-C", root, "archive", "--format=tar", "--output", archive, Commit, .. paths]
-        );
-        if (exitCode != 0)
+        var (commit, files) = (Commits[release], ReadFiles(hasHybridCache: release != "0.1"));
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\0', [commit, .. files.Values])));
+        var folder = Path.Combine(Tests, "obj", "released", $"{release}-{Convert.ToHexStringLower(hash)[..16]}");
+        if (!Directory.Exists(folder))
         {
-            Assert.Ignore($"Git cannot give the released build, commit {Commit}; a full clone has it. It says: {output.Trim()}");
+            // A build that is interrupted leaves nothing under the final name.
+            var unfinished = $"{folder}.{Environment.ProcessId}";
+            await BuildAsync(commit, files, unfinished);
+            Directory.Move(unfinished, folder);
         }
 
-        await TarFile.ExtractToDirectoryAsync(archive, _folder.FullName, overwriteFiles: false);
+        return Path.Combine(folder, $"{Name}.dll");
     }
 
-    private string ProjectText(string tests) =>
-        $"""
-            <Project Sdk="Microsoft.NET.Sdk">
-              <PropertyGroup>
-                <OutputType>Exe</OutputType>
-                <UseAppHost>false</UseAppHost>
-                <AllowUnsafeBlocks>true</AllowUnsafeBlocks>
-              </PropertyGroup>
-              <ItemGroup>
-                <FrameworkReference Include="Microsoft.AspNetCore.App" />
-                <ProjectReference Include="../src/DistCache/DistCache.csproj" />
-                <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/*.cs" />
-                <Compile Include="{System.Security.SecurityElement.Escape(tests)}/Node/Additions/HybridCommands.cs" Condition="{hasHybridCache}" />
-              </ItemGroup>
-            </Project>
-            """;
+    /// <summary>The texts of the program's project, by file name.</summary>
+    private static SortedDictionary<string, string> ReadFiles(bool hasHybridCache)
+    {
+        List<string> paths =
+        [
+            .. Directory.GetFiles(Path.Combine(Tests, "Node"), "*.cs"),
+            RepositoryRoot.Combine("tests", "DistCache.TestHarness", $"{nameof(StarvationMeter)}.cs"),
+        ];
+        if (hasHybridCache)
+        {
+            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(HybridCommands)}.cs"));
+        }
+
+        return new(paths.ToDictionary(static path => Path.GetFileName(path), File.ReadAllText), StringComparer.Ordinal)
+        {
+            [$"{Name}.csproj"] = ProjectText,
+            ["Program.cs"] = hasHybridCache ? HybridProgram : PlainProgram,
+        };
+    }
+
+    private static async Task BuildAsync(string commit, SortedDictionary<string, string> files, string output)
+    {
+        await Git.RequireAsync(commit);
+
+        // Outside of the repository, whose build rules are today's.
+        var folder = Directory.CreateTempSubdirectory("distcache-released-");
+        try
+        {
+            var archive = Path.Combine(folder.FullName, "library.tar");
+            string[] paths = ["src/DistCache", "Directory.Build.props", "Directory.Packages.props", "README.md"];
+            await Git.RunAsync(["archive", "--format=tar", "--output", archive, commit, .. paths]);
+            await TarFile.ExtractToDirectoryAsync(archive, folder.FullName, overwriteFiles: false);
+            var node = folder.CreateSubdirectory("node").FullName;
+            foreach (var (name, text) in files)
+            {
+                await File.WriteAllTextAsync(Path.Combine(node, name), text);
+            }
+
+            // The released sources passed the compiler of their time.
+            await DotNet.BuildAsync(Path.Combine(node, $"{Name}.csproj"), output, "-p:TreatWarningsAsErrors=false");
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
 }

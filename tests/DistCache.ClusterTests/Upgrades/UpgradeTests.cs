@@ -11,42 +11,41 @@ namespace DistCache.ClusterTests;
 [Platform(Unix)]
 [TestFixture("0.1")]
 [TestFixture("0.2")]
+[Category("Processes")]
 internal sealed class UpgradeTests(string release) : ClusterTest
 {
     private const int Nodes = 3;
-    private const int ReadsBefore = 2_000;
 
-    /// <summary>All of them upgraded, and one taken back.</summary>
-    private const int ShortRun = Nodes + 1;
+    /// <summary>Each mixture of releases acknowledges so many writes before the next node is replaced.</summary>
+    private const int WritesPerStep = 1_000;
 
-    private const int SlidingAttempts = 3;
+    /// <summary>All nodes are upgraded, and all are taken back.</summary>
+    private const int ShortRun = 2 * Nodes;
 
     private static readonly TimeSpan Sliding = TimeSpan.FromSeconds(3);
 
-    private readonly ReleasedNode _released = new(release);
+    private string _released = null!;
 
     /// <summary>Release 0.1 knows no atomic operations, locks or removals by prefix.</summary>
     private bool KnowsChanges => release != "0.1";
 
     [OneTimeSetUp]
-    public Task BuildReleasedNodeAsync() => _released.BuildAsync();
-
-    [OneTimeTearDown]
-    public void DeleteReleasedNode() => _released.Dispose();
+    public async Task BuildReleasedNodeAsync() => _released = await ReleasedNode.GetProgramAsync(release);
 
     [Test]
     public async Task RollingUpgrade_FromTheReleasedBuildAndBackUnderLoad_LosesNothingAndFailsNothing()
     {
-        var duration = TimeSpan.FromSeconds(LongRunTests.Setting("DISTCACHE_RUN_SECONDS", 0));
+        var duration = TimeSpan.FromSeconds(RunSettings.Number("DISTCACHE_RUN_SECONDS", 0));
         var cluster = NewMixedCluster(Nodes);
-        await cluster.StartAllAsync(_released.Program);
-        var load = new Load(cluster, LongRunTests.Setting("DISTCACHE_RUN_KEYS", 5_000), TestContext.CurrentContext.Random.Next());
+        await cluster.StartAllAsync(_released);
+        var load = new Load(cluster, RunSettings.Number("DISTCACHE_RUN_KEYS", 5_000), RunSettings.Seed());
         load.Start();
-        await cluster.WaitUntilAsync("there is load", () => Task.FromResult(load.Reads > ReadsBefore), Cluster.AgreeTimeout);
+        await WaitForWritesAsync(cluster, load);
         for (var step = 0; step < ShortRun || load.Elapsed < duration; step++)
         {
             var isUpgrade = step / Nodes % 2 == 0;
-            await ReplaceAsync(cluster, load, step % Nodes, isUpgrade ? null : _released.Program);
+            await ReplaceAsync(cluster, load, step % Nodes, isUpgrade ? null : _released);
+            await WaitForWritesAsync(cluster, load);
             TestContext.Out.WriteLine(
                 $"{load.Elapsed.TotalSeconds:F1} s: {Cluster.NameOf(step % Nodes)} is {(isUpgrade ? "upgraded" : "taken back")}"
             );
@@ -55,14 +54,11 @@ internal sealed class UpgradeTests(string release) : ClusterTest
         await load.StopAsync();
         await cluster.WaitUntilAgreedAsync();
         var lost = await load.CheckAsync();
-        var starvations = load.Starvations.ToArray();
-        Array.ForEach(starvations, TestContext.Out.WriteLine);
         TestContext.Out.WriteLine(load.Describe());
         Assert.Multiple(() =>
         {
-            Assert.That(load.Acknowledged, Is.Positive, "there was load");
             Assert.That(lost, Is.Empty);
-            Assert.That(load.Failures.Where(call => Fault.FindReason(starvations, call) is null), Is.Empty);
+            Assert.That(load.Failures, Is.Empty);
         });
     }
 
@@ -70,19 +66,19 @@ internal sealed class UpgradeTests(string release) : ClusterTest
     public async Task ReleasedNodeAndThisBuilds_ReadRemoveAndKeepAliveEachOthersEntries()
     {
         var cluster = NewMixedCluster(2);
-        await Task.WhenAll(cluster.StartAsync(0, _released.Program), cluster.StartAsync(1));
+        await Task.WhenAll(cluster.StartAsync(0, _released), cluster.StartAsync(1));
         await cluster.WaitUntilAgreedAsync();
 
         var entries = await FillAsync(cluster, 200, "small");
         foreach (var (key, i) in Enumerable.Range(0, 8).Select(i => ($"large:{i}", i)))
         {
             entries[key] = new string((char)('a' + i), 1 << 20);
-            await cluster[i % 2].PrepareAsync(key, entries[key]);
+            await cluster[i % 2].SetAsync(key, entries[key]);
         }
 
         await AssertHoldsAsync(cluster, entries);
         string[] removed = [.. entries.Keys.Where((_, i) => i % 3 == 0)];
-        await Task.WhenAll(removed.Select((key, i) => cluster[i % 2].PrepareRemovalAsync(key)));
+        await Task.WhenAll(removed.Select((key, i) => cluster[i % 2].RemoveAsync(key)));
         await AssertHasNoneAsync(cluster, removed);
 
         Array.ForEach(removed, key => entries.Remove(key));
@@ -99,29 +95,34 @@ internal sealed class UpgradeTests(string release) : ClusterTest
     }
 
     [Test]
-    public async Task HybridCache_WhileAReleasedNodeIsAMember_RunsAFactoryAtMostOnceOnEachNode()
+    public async Task HybridCache_WhileAReleasedNodeIsAMember_RunsAFactoryOnceOrWithRelease01OnceOnEachNode()
     {
         var cluster = NewMixedCluster(3);
-        await Task.WhenAll(cluster.StartAsync(0, _released.Program), cluster.StartAsync(1), cluster.StartAsync(2));
+        await Task.WhenAll(cluster.StartAsync(0, _released), cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.WaitUntilAgreedAsync();
-        string[] keys = [.. Enumerable.Range(0, 10).SelectMany(static i => Enumerable.Repeat($"{i}", 10))];
+        const int Keys = 10;
+        string[] keys = [.. Enumerable.Range(0, Keys).SelectMany(static i => Enumerable.Repeat($"{i}", 10))];
+        var expected = KnowsChanges ? Keys : 2 * Keys;
 
-        await Task.WhenAll(
-            cluster[1].CreateAsync(keys, "first", TimeSpan.FromSeconds(1)),
-            cluster[2].CreateAsync(keys, "first", TimeSpan.FromSeconds(1))
-        );
-        int[] runs = [await cluster[1].CountFactoriesAsync(), await cluster[2].CountFactoriesAsync()];
-        Assert.That(runs, Has.All.InRange(0, 10), "A node runs its factory once, unless the other one was much faster.");
+        var stampede = await Stampede.BeginAsync(cluster, [1, 2], keys, expected, static _ => "first");
+        Assert.That(await stampede.EndAsync(), Has.All.All.EqualTo("first"));
+        Assert.That(await stampede.CountFactoriesAsync(), Is.EqualTo(expected));
 
         Assert.That(await cluster[1].CreateAsync(keys, "second", TimeSpan.Zero), Has.All.EqualTo("first"), "The objects are stored.");
         await cluster[2].RemoveTagAsync();
         Assert.That(await cluster[1].CreateAsync(keys, "third", TimeSpan.Zero), Has.All.EqualTo("third"));
     }
 
+    private static Task WaitForWritesAsync(Cluster cluster, Load load)
+    {
+        var enough = load.Acknowledged + WritesPerStep;
+        return cluster.WaitUntilAsync("the load is acknowledged", () => load.Acknowledged >= enough);
+    }
+
     /// <summary>As docs/operations.md tells operators: no waiting times, each node goes when it may.</summary>
     private static async Task ReplaceAsync(Cluster cluster, Load load, int index, string? program)
     {
-        await cluster.WaitUntilAsync($"{Cluster.NameOf(index)} may stop", cluster[index].IsSafeToStopAsync, Cluster.AgreeTimeout);
+        await cluster.WaitUntilAsync($"{Cluster.NameOf(index)} may stop", cluster[index].IsSafeToStopAsync);
 
         // As a load balancer does: no new requests for the node that is about to stop.
         await load.LeaveAsync(index);
@@ -130,60 +131,20 @@ internal sealed class UpgradeTests(string release) : ClusterTest
         load.Use(index);
     }
 
-    /// <summary>
-    /// Entries of one node live for as long as the other one uses them, and no longer. An attempt in which a process got no processor for a while says nothing.
-    /// </summary>
+    /// <summary>Entries of one node live for as long as the other node uses them, and no longer.</summary>
     private static async Task AssertSlidesAsync(Cluster cluster, int writer, int user)
     {
-        for (var attempt = 1; attempt <= SlidingAttempts; attempt++)
-        {
-            var began = Stopwatch.GetTimestamp();
-            var (fault, isJudged) = await SlideAsync(cluster[writer], cluster[user], $"sliding:{writer}:{attempt}");
-            if (fault is null)
-            {
-                return;
-            }
-
-            // A process reports its starvation by another way than its replies.
-            await Task.Delay(Sliding / 3);
-            Assert.That(isJudged && !cluster.Starvations.Any(starvation => starvation.To > began), Is.False, fault);
-            TestContext.Out.WriteLine($"Attempt {attempt}, busy machine: {fault}");
-        }
-
-        Assert.Inconclusive($"This machine was too busy for entries that live for {Sliding.TotalSeconds:F0} s, {SlidingAttempts} times.");
-    }
-
-    /// <summary>What was wrong, and whether the uses came so often that it counts.</summary>
-    private static async Task<(string? Fault, bool IsJudged)> SlideAsync(NodeProcess writer, NodeProcess user, string prefix)
-    {
-        string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"{prefix}:{i}")];
+        string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"sliding:{writer}:{i}")];
         string[] unused = [.. keys.Select(key => $"{key}:unused")];
-        var used = Stopwatch.GetTimestamp();
-        await Task.WhenAll(keys.Concat(unused).Select(key => writer.PrepareAsync(key, key, Sliding)));
-        var written = Stopwatch.GetTimestamp();
-        while (Stopwatch.GetElapsedTime(written) < Sliding * 1.5)
+        var sinceUse = Stopwatch.StartNew();
+        await Task.WhenAll(keys.Concat(unused).Select(key => cluster[writer].SetAsync(key, key, Sliding)));
+        for (var sinceWrite = Stopwatch.StartNew(); sinceWrite.Elapsed < Sliding * 1.5; sinceUse.Restart())
         {
             await Task.Delay(Sliding / 20);
-            var now = Stopwatch.GetTimestamp();
-            var values = await Cluster.UntilAnsweredAsync(() => user.GetAsync(keys));
-
-            // A use is told to other owners up to a tenth of the window later.
-            var unusedFor = Stopwatch.GetElapsedTime(used);
-            if (unusedFor > Sliding * 0.8)
-            {
-                return ($"not used for {unusedFor.TotalSeconds:F1} s", IsJudged: false);
-            }
-
-            if (!values.SequenceEqual(keys))
-            {
-                return ($"{values.Count(value => value is null)} of {keys.Length} entries ended while they were used", IsJudged: true);
-            }
-
-            used = now;
+            Assert.That(await cluster[user].GetAsync(keys), Is.EqualTo(keys), $"{sinceUse.Elapsed.TotalSeconds:F1} s after the last use");
         }
 
-        var left = (await Cluster.UntilAnsweredAsync(() => user.GetAsync(unused))).Count(value => value is not null);
-        return (left == 0 ? null : $"{left} of {unused.Length} entries are there longer than their window without a use", IsJudged: true);
+        Assert.That(await cluster[user].GetAsync(unused), Is.All.Null, "Unused entries end with their window.");
     }
 
     /// <summary>The released build's default shows a read that no owner answers as a miss, which looks like a lost write.</summary>

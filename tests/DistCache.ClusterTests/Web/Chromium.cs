@@ -35,15 +35,8 @@ internal sealed class Chromium : IAsyncDisposable
     {
         var program = Environment.GetEnvironmentVariable("CHROMIUM") is { Length: > 0 } named
             ? named
-            : (Environment.GetEnvironmentVariable("PATH") ?? "")
-                .Split(Path.PathSeparator)
-                .SelectMany(static folder => Names.Select(name => Path.Combine(folder, name)))
-                .FirstOrDefault(File.Exists);
-        if (program is null)
-        {
-            Assert.Ignore("There is no Chromium on the PATH, and CHROMIUM names none.");
-        }
-
+            : Names.Select(static name => Programs.Find(name)).FirstOrDefault(static path => path is not null)
+                ?? throw Programs.Missing("chromium", "It is not on the PATH, and CHROMIUM names none.");
         var playwright = await Playwright.CreateAsync();
         return new Chromium(
             playwright,

@@ -10,8 +10,8 @@ using Microsoft.Playwright;
 namespace DistCache.ClusterTests;
 
 /// <summary>The dashboard of three web applications in a real browser.</summary>
-[Platform("Linux,MacOsX")]
-[Parallelizable]
+[Platform(ClusterTest.Unix)]
+[Category("Processes")]
 internal sealed class DashboardPageTests : ClusterTest
 {
     private const string Markup = "<img src=x onerror=alert(1)>";
@@ -20,10 +20,10 @@ internal sealed class DashboardPageTests : ClusterTest
     public async Task Dashboard_NodeIsKilled_ShowsItDead()
     {
         await using var chromium = await Chromium.StartAsync();
-        var cluster = NewCluster(3, NodeHost.WebRole, "--environment=Development");
+        var cluster = NewCluster(3, NodeHost.WebRole, PatientCalls, "--environment=Development");
         await cluster.StartAllAsync();
         await FillAsync(cluster, 300, "key");
-        await cluster[0].PrepareAsync(Markup, "value");
+        await cluster[0].SetAsync(Markup, "value");
 
         await using var context = await chromium.Browser.NewContextAsync(
             new()
@@ -40,15 +40,11 @@ internal sealed class DashboardPageTests : ClusterTest
 
         await page.GotoAsync($"{cluster.UrlOf(0)}/distcache");
         await page.GetByText("3 alive").WaitForAsync();
-        await cluster.WaitUntilAsync(
-            "the page shows that reads hit",
-            async () =>
-            {
-                await Cluster.UntilAnsweredAsync(() => cluster[0].GetAsync([.. Enumerable.Range(0, 300).Select(static i => $"key:{i}")]));
-                return await page.Locator("#ratio").TextContentAsync() == "100 %";
-            },
-            Cluster.AgreeTimeout
-        );
+        await cluster.WaitUntilAsync("the page shows that reads hit", async () =>
+        {
+            await cluster[0].GetAsync([.. Enumerable.Range(0, 300).Select(static i => $"key:{i}")]);
+            return await page.Locator("#ratio").TextContentAsync() == "100 %";
+        });
 
         // Text from outside stays text.
         await page.GetByLabel("Key", new() { Exact = true }).FillAsync(Markup);

@@ -7,6 +7,7 @@ namespace DistCache.ClusterTests;
 /// does not exist. All options of replication are the defaults.
 /// </summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class WebOutageTests : ClusterTest
 {
     /// <summary>The two others own a third of all keys without the asked one: of so many there are always some.</summary>
@@ -40,9 +41,7 @@ internal sealed class WebOutageTests : ClusterTest
         var paths = Enumerable.Range(0, Count).Select(i => $"hybrid/entry-{i}?tag=tag-{i}").ToArray();
         await Task.WhenAll(paths.Select(path => StoreAsync(cluster, path, "invalidated")));
         await Task.WhenAll(
-            Enumerable
-                .Range(0, Count)
-                .Select(i => PrepareAsync(cluster, HttpMethod.Delete, i % 2 == 0 ? $"hybrid/entry-{i}" : $"hybrid-tags/tag-{i}"))
+            Enumerable.Range(0, Count).Select(i => RemoveAsync(cluster, i % 2 == 0 ? $"hybrid/entry-{i}" : $"hybrid-tags/tag-{i}"))
         );
 
         // From here on it has a HybridCache, which asks at its start whether everything was removed.
@@ -89,10 +88,8 @@ internal sealed class WebOutageTests : ClusterTest
         await Task.WhenAll(
             cookies.Select(
                 (cookie, i) =>
-                    cluster.WaitUntilAsync(
-                        $"session {i} has what it had before the pause",
-                        async () => await ReadUserAsync(cluster, cookie) == $"name-{i}",
-                        Cluster.AgreeTimeout
+                    cluster.WaitUntilAsync($"session {i} has what it had before the pause", async () =>
+                        await ReadUserAsync(cluster, cookie) == $"name-{i}"
                     )
             )
         );
@@ -133,14 +130,11 @@ internal sealed class WebOutageTests : ClusterTest
         await action();
         var view = await cluster[Asked].ViewAsync();
         Array.ForEach(others, node => node.Continue());
-        if (
-            view.Members.Length < cluster.Count
-            || view.Members.Any(member => member.State is not (MemberState.Alive or MemberState.Suspect))
-        )
-        {
-            Assert.Inconclusive("This machine was so slow that the paused nodes were declared dead.");
-        }
-
+        Assert.That(
+            view.Members.Count(member => member.State is MemberState.Alive or MemberState.Suspect),
+            Is.EqualTo(cluster.Count),
+            "The requests end before the paused nodes are declared dead."
+        );
         await cluster.WaitUntilAgreedAsync();
     }
 
@@ -149,28 +143,16 @@ internal sealed class WebOutageTests : ClusterTest
     {
         var requests = 0;
         var before = "";
-        await cluster.WaitUntilAsync(
-            $"{path} is stored",
-            async () =>
-            {
-                var last = before;
-                before = await MakeAsync(cluster, path, $"{value} {++requests}", index);
-                return before == last;
-            },
-            Cluster.AgreeTimeout
-        );
+        await cluster.WaitUntilAsync($"{path} is stored", async () =>
+        {
+            var last = before;
+            before = await MakeAsync(cluster, path, $"{value} {++requests}", index);
+            return before == last;
+        });
     }
 
-    private Task PrepareAsync(Cluster cluster, HttpMethod method, string path) =>
-        cluster.WaitUntilAsync(
-            $"{method} {path} is acknowledged",
-            async () =>
-            {
-                using var response = await SendAsync(cluster, method, path, index: 0);
-                return response.IsSuccessStatusCode;
-            },
-            Cluster.AgreeTimeout
-        );
+    private async Task RemoveAsync(Cluster cluster, string path) =>
+        await ReadAsync(await SendAsync(cluster, HttpMethod.Delete, path, index: 0));
 
     /// <summary>What the cache has there, or else <paramref name="value"/>.</summary>
     private async Task<string> MakeAsync(Cluster cluster, string path, string value, int index = Asked) =>
@@ -179,18 +161,10 @@ internal sealed class WebOutageTests : ClusterTest
     /// <summary>The cookie of a new session that is stored.</summary>
     private async Task<string> BeginSessionAsync(Cluster cluster, string name)
     {
-        string? cookie = null;
-        await cluster.WaitUntilAsync(
-            $"the session of {name} is stored",
-            async () =>
-            {
-                using var response = await SendAsync(cluster, HttpMethod.Put, $"loaded-session/user/{name}", CookieHeader(cookie));
-                cookie ??= response.Headers.TryGetValues("Set-Cookie", out var cookies) ? cookies.Single().Split(';')[0] : null;
-                return cookie is not null && await ReadUserAsync(cluster, cookie) == name;
-            },
-            Cluster.AgreeTimeout
-        );
-        return cookie!;
+        using var response = await SendAsync(cluster, HttpMethod.Put, $"loaded-session/user/{name}");
+        var cookie = response.EnsureSuccessStatusCode().Headers.GetValues("Set-Cookie").Single().Split(';')[0];
+        Assert.That(await ReadUserAsync(cluster, cookie), Is.EqualTo(name));
+        return cookie;
     }
 
     /// <summary>The name in the session; null if the session could not be read.</summary>
@@ -200,7 +174,7 @@ internal sealed class WebOutageTests : ClusterTest
         return response.IsSuccessStatusCode ? await response.Content.ReadAsStringAsync() : null;
     }
 
-    private static (string Name, string Value)? CookieHeader(string? cookie) => cookie is null ? null : ("Cookie", cookie);
+    private static (string Name, string Value) CookieHeader(string cookie) => ("Cookie", cookie);
 
     private async Task<HttpResponseMessage> SendAsync(
         Cluster cluster,

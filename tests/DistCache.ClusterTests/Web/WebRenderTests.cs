@@ -4,13 +4,11 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Missing pages of the output cache that several processes are asked for at once.</summary>
 [Platform(Unix)]
+[Category("Processes")]
 internal sealed class WebRenderTests : ClusterTest
 {
     /// <summary>Longer than a test: a claim ends only with its render, or when the members declare its node dead.</summary>
     private const string EndlessWait = "--DistCache:Hybrid:MaximumWait=01:00:00";
-
-    /// <summary>On a busy machine a claim that got no answer in time would cost a further render.</summary>
-    private const string PatientTimeout = "--DistCache:Replication:Timeout=00:00:10";
 
     private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = Cluster.AgreeTimeout };
 
@@ -20,7 +18,7 @@ internal sealed class WebRenderTests : ClusterTest
     [Test]
     public async Task Page_WhoseRendererIsKilled_IsRenderedByTheWaitingProcess()
     {
-        var cluster = NewCluster(3, NodeHost.WebRole, EndlessWait, PatientTimeout);
+        var cluster = NewCluster(3, NodeHost.WebRole, EndlessWait, PatientCalls);
         await cluster.StartAllAsync();
         await ReleaseAsync(cluster, 1);
         var lost = GetPageAsync(cluster, 0, "page");
@@ -39,10 +37,9 @@ internal sealed class WebRenderTests : ClusterTest
     public async Task Pages_WithANodeOfRelease02InTheCluster_AreRenderedOnce()
     {
         const int Pages = 30;
-        using var released = new ReleasedNode("0.2");
-        await released.BuildAsync();
-        var cluster = NewCluster(3, NodeHost.WebRole, EndlessWait, PatientTimeout);
-        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1), cluster.StartAsync(2, released.Program));
+        var released = await ReleasedNode.GetProgramAsync("0.2");
+        var cluster = NewCluster(3, NodeHost.WebRole, EndlessWait, PatientCalls);
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1), cluster.StartAsync(2, released));
         await cluster.WaitUntilAgreedAsync();
 
         var first = Task.WhenAll(Enumerable.Range(0, Pages).Select(page => GetPageAsync(cluster, 0, $"{page}")));
@@ -69,11 +66,7 @@ internal sealed class WebRenderTests : ClusterTest
     }
 
     private Task WaitForAsync(Cluster cluster, int index, string counter, int count) =>
-        cluster.WaitUntilAsync(
-            $"{counter} of {Cluster.NameOf(index)} is {count}",
-            async () =>
-                int.Parse(await _client.GetStringAsync(new Uri($"{cluster.UrlOf(index)}/{counter}")), CultureInfo.InvariantCulture)
-                == count,
-            Cluster.AgreeTimeout
+        cluster.WaitUntilAsync($"{counter} of {Cluster.NameOf(index)} is {count}", async () =>
+            int.Parse(await _client.GetStringAsync(new Uri($"{cluster.UrlOf(index)}/{counter}")), CultureInfo.InvariantCulture) == count
         );
 }

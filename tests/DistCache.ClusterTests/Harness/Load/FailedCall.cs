@@ -11,7 +11,7 @@ internal enum Outcome
     /// <summary>A read showed something older than what had been acknowledged when it began, or nothing.</summary>
     Older,
 
-    /// <summary>The process ended, or stood still for so long that nobody waited: no promise of the cache is about that.</summary>
+    /// <summary>The process ended: no promise of the cache is about that.</summary>
     Gone,
 
     /// <summary>The process was told to stop, and its node has done so: it says that it takes nothing more.</summary>

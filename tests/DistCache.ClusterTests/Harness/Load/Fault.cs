@@ -15,40 +15,28 @@ internal enum FaultKind
 
     /// <summary>It stood still for a while.</summary>
     Pause,
-
-    /// <summary>The machine gave it no threads or no processors for a while.</summary>
-    Starved,
 }
 
 /// <summary>What was done to a node: from when to when, and until when all agreed again and had fetched what they own.</summary>
 internal sealed record Fault(FaultKind Kind, int Index, TimeSpan Began, TimeSpan Ended, TimeSpan Healed)
 {
-    /// <summary>
-    /// Why the call failed; null if there is no reason for it. A process that was hurt, or, with one copy beside the primary's, two: what they
-    /// both own nobody can answer.
-    /// </summary>
-    public static Fault? FindReason(IReadOnlyCollection<Fault> faults, FailedCall call)
-    {
-        Fault[] meanwhile = [.. faults.Where(fault => fault.IsMeanwhile(call))];
-        return Array.Find(meanwhile, fault => fault.Explains(call))
-            ?? (call.Outcome == Outcome.Failed && meanwhile.Select(fault => fault.Index).Distinct().Count() > 1 ? meanwhile[0] : null);
-    }
+    /// <summary>A read may return an older value for so long after a pause: see "Reads" in docs/consistency.md.</summary>
+    private static readonly TimeSpan StaleAfterPause = TimeSpan.FromSeconds(1);
 
-    /// <summary>The call was under way through this process at some time of the fault; or the cache promises nothing then.</summary>
+    /// <summary>The fault for which docs/consistency.md allows this outcome; null if there is none.</summary>
+    public static Fault? FindReason(IEnumerable<Fault> faults, FailedCall call) => faults.FirstOrDefault(fault => fault.Explains(call));
+
+    /// <summary>A call may fail only in the process that was hurt. Only a pause allows older values, and on every node.</summary>
     private bool Explains(FailedCall call) =>
         call.Outcome switch
         {
-            Outcome.Gone => !StandsStill && IsUnder(call),
+            Outcome.Gone => Kind != FaultKind.Pause && IsUnder(call),
             Outcome.Stopped => Kind == FaultKind.Stop && IsUnder(call),
-            Outcome.Failed => StandsStill && IsUnder(call),
-            _ => StandsStill,
+            Outcome.Failed => Kind == FaultKind.Pause && IsUnder(call),
+            _ => Kind == FaultKind.Pause && call.Ended >= Began && (call.Began <= Healed || call.Began <= Ended + StaleAfterPause),
         };
 
-    private bool StandsStill => Kind is FaultKind.Pause or FaultKind.Starved;
-
-    private bool IsMeanwhile(FailedCall call) => call.Ended >= Began && call.Began <= Healed;
-
-    private bool IsUnder(FailedCall call) => call.Index == Index && IsMeanwhile(call) && call.Began <= Ended;
+    private bool IsUnder(FailedCall call) => call.Index == Index && call.Ended >= Began && call.Began <= Ended;
 
     public override string ToString() =>
         string.Create(

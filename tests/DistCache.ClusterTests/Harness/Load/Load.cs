@@ -14,9 +14,6 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
 
     private const int KeysPerRead = 500;
 
-    /// <summary>Until an owner that did not answer has got what it missed, and the temporary replica's copy is with its owner.</summary>
-    private static readonly TimeSpan DebtsPaid = TimeSpan.FromSeconds(1);
-
     private const double RemoveRatio = 0.10;
     private const double SetRatio = 0.45;
 
@@ -43,19 +40,6 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
     /// <summary>Every call that failed, and every read that showed something older than what had been acknowledged when it began.</summary>
     public IReadOnlyCollection<FailedCall> Failures => _failures;
 
-    /// <summary>What the machine did to the nodes until now, whichever life of theirs.</summary>
-    public IEnumerable<Fault> Starvations =>
-        from starvation in cluster.Starvations
-        where starvation.To > _started
-        let ended = Stopwatch.GetElapsedTime(_started, starvation.To)
-        select new Fault(
-            FaultKind.Starved,
-            starvation.Index,
-            Stopwatch.GetElapsedTime(_started, starvation.From),
-            ended,
-            ended + DebtsPaid
-        );
-
     public void Start()
     {
         _started = Stopwatch.GetTimestamp();
@@ -71,10 +55,8 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
         Leave(index);
 
         // A caller counts itself before it looks whether the node is away: one that is not seen here sees that.
-        await cluster.WaitUntilAsync(
-            $"what {Cluster.NameOf(index)} was asked is answered",
-            () => Task.FromResult(Interlocked.CompareExchange(ref _underWay[index], 0, 0) == 0),
-            Cluster.AgreeTimeout
+        await cluster.WaitUntilAsync($"what {Cluster.NameOf(index)} was asked is answered", () =>
+            Interlocked.CompareExchange(ref _underWay[index], 0, 0) == 0
         );
     }
 
@@ -94,7 +76,7 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
         {
             foreach (var part in _histories.Chunk(KeysPerRead))
             {
-                var values = await Cluster.UntilAnsweredAsync(() => cluster[index].GetAsync([.. part.Select(history => history.Key)]));
+                var values = await cluster[index].GetAsync([.. part.Select(history => history.Key)]);
                 lost.AddRange(
                     part.Zip(values)
                         .Where(read => read.First.FindFault(read.First.Acknowledged, read.Second) is not null)

@@ -9,17 +9,20 @@ internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Tas
 {
     private const string Tag = "created";
 
+    private readonly TaskCompletionSource _released = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _factories;
+    private int _callers;
 
     public async Task<Reply> DoAsync(Command command, Reply reply)
     {
         switch (command.Verb)
         {
             case Command.Create:
-                var values = await Task.WhenAll(
+                var calls = Task.WhenAll(
                     command.Keys.Select(key => cache.GetOrCreateAsync(key, cancel => MakeAsync(command, cancel), tags: [Tag]).AsTask())
                 );
-                return reply with { Values = values };
+                Interlocked.Add(ref _callers, command.Keys.Length);
+                return reply with { Values = await calls };
             case Command.Replace:
                 var forced = new HybridCacheEntryOptions
                 {
@@ -34,6 +37,11 @@ internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Tas
                 return reply;
             case Command.CountFactories:
                 return reply with { Values = [$"{Volatile.Read(ref _factories)}"] };
+            case Command.CountCallers:
+                return reply with { Values = [$"{Volatile.Read(ref _callers)}"] };
+            case Command.ReleaseFactories:
+                _released.TrySetResult();
+                return reply;
             default:
                 return await others(command, reply);
         }
@@ -42,7 +50,10 @@ internal sealed class HybridCommands(HybridCache cache, Func<Command, Reply, Tas
     private async ValueTask<string> MakeAsync(Command command, CancellationToken cancellationToken)
     {
         Interlocked.Increment(ref _factories);
-        await Task.Delay(command.Sliding!.Value, cancellationToken);
+        var duration = command.Sliding!.Value;
+        await (
+            duration == Timeout.InfiniteTimeSpan ? _released.Task.WaitAsync(cancellationToken) : Task.Delay(duration, cancellationToken)
+        );
         return command.Value!;
     }
 }

@@ -1,16 +1,13 @@
-using System.Diagnostics;
-
-namespace DistCache.ClusterTests;
+namespace DistCache.TestHarness;
 
 /// <summary>
 /// A network namespace for each node, and one more that is the switch between them. Nodes are cut off as at a real switch: their ports move
 /// to another bridge. Each link stays up, no packet arrives, and nobody is told. Nothing of it is seen outside of these namespaces; needs
 /// root and iproute2.
 /// </summary>
-internal sealed class SwitchedNetwork : IDisposable
+public sealed class SwitchedNetwork : IDisposable
 {
     private const string Prefix = "distcache-";
-    private static readonly TimeSpan CommandTimeout = TimeSpan.FromSeconds(10);
 
     private readonly int _count;
 
@@ -56,6 +53,15 @@ internal sealed class SwitchedNetwork : IDisposable
         catch (Exception exception) when (exception is InvalidOperationException or System.ComponentModel.Win32Exception)
         {
             return $"network namespaces cannot be made here: {exception.Message}";
+        }
+    }
+
+    /// <summary>Skips the test where there can be no network.</summary>
+    public static void Require()
+    {
+        if (FindObstacle() is { } obstacle)
+        {
+            throw Programs.Missing("ip netns", obstacle);
         }
     }
 
@@ -137,20 +143,5 @@ internal sealed class SwitchedNetwork : IDisposable
         }
     }
 
-    private static string Ip(params string[] words)
-    {
-        using var process = Process.Start(
-            new ProcessStartInfo("ip", words) { RedirectStandardOutput = true, RedirectStandardError = true }
-        )!;
-        var output = process.StandardOutput.ReadToEndAsync();
-        var error = process.StandardError.ReadToEndAsync();
-        if (!process.WaitForExit(CommandTimeout))
-        {
-            process.Kill();
-        }
-
-        return process.ExitCode == 0
-            ? output.Result
-            : throw new InvalidOperationException($"ip {string.Join(' ', words)}: {error.Result.Trim()}");
-    }
+    private static string Ip(params string[] words) => ChildProcess.RunAsync("ip", words).GetAwaiter().GetResult().EnsureSuccess().Output;
 }
