@@ -69,17 +69,13 @@ internal sealed class ClientTests
         await using var receiver = await ConnectAsync(1);
         var received = new TaskCompletionSource<string>();
         await receiver.GetSubscriber().SubscribeAsync(RedisChannel.Literal("news"), (_, message) => received.TrySetResult(message!));
-        while (!received.Task.IsCompleted)
-        {
-            await sender.GetSubscriber().PublishAsync(RedisChannel.Literal("news"), "hello");
-            await Task.Delay(50, token);
-        }
+        await sender.GetSubscriber().PublishAsync(RedisChannel.Literal("news"), "hello");
 
-        Assert.That(await received.Task, Is.EqualTo("hello"));
+        Assert.That(await received.Task.WaitAsync(token), Is.EqualTo("hello"));
     }
 
     [Test]
-    public async Task StackExchangeRedis_NodeStops_GoesOnWithTheOthers(CancellationToken token)
+    public async Task StackExchangeRedis_NodeStops_GoesOnWithTheOthers()
     {
         await using var client = await ConnectAsync(0);
         var database = client.GetDatabase();
@@ -87,7 +83,7 @@ internal sealed class ClientTests
         await _nodes.StopAsync(2);
         for (var i = 0; i < 100; i++)
         {
-            Assert.That(await UntilAnsweredAsync(() => database.StringGetAsync($"key:{i}"), token), Is.EqualTo((RedisValue)i));
+            Assert.That(await AcrossFailoverAsync(() => database.StringGetAsync($"key:{i}")), Is.EqualTo((RedisValue)i));
         }
     }
 
@@ -124,6 +120,7 @@ internal sealed class ClientTests
     }
 
     [Test]
+    [Category("Processes")]
     public async Task MicrosoftsCache_InVersions8And10_SharesEntries(CancellationToken token)
     {
         await using var services = new ServiceCollection()
@@ -141,16 +138,8 @@ internal sealed class ClientTests
         );
         await ours.SetAsync("ours", "from DistCache"u8.ToArray(), cancellationToken: token);
 
-        var program = Path.Combine(
-            ChildProcess.FindTests(),
-            "RedisCache8",
-            Path.GetRelativePath(Path.Combine(ChildProcess.FindTests(), "DistCache.Redis.Tests"), AppContext.BaseDirectory),
-            "RedisCache8.dll"
-        );
-        Assert.That(
-            await ChildProcess.RunAsync("dotnet", [program, Configure(1).ToString(includePassword: true), "of 10", "ours"], token),
-            Is.EqualTo("version 8\nfrom 10\nfrom DistCache\n")
-        );
+        string[] arguments = [RepositoryRoot.ProgramOf("tests/RedisCache8"), Configure(1).ToString(includePassword: true), "of 10", "ours"];
+        Assert.That(await RunAsync(Programs.DotNet, arguments), Is.EqualTo("version 8\nfrom 10\nfrom DistCache\n"));
         foreach (var (key, minutes) in new[] { ("sliding", 20), ("absolute", 5) })
         {
             Assert.That(await version10.GetStringAsync(key, token), Is.EqualTo("from 8"));
@@ -188,10 +177,7 @@ internal sealed class ClientTests
         Assert.That(await pages.GetAsync("GET/about", token), Is.Not.Null);
 
         await pages.SetAsync("GET/news", "news"u8.ToArray(), ["news"], TimeSpan.FromMilliseconds(100), token);
-        while (await pages.GetAsync("GET/news", token) is not null)
-        {
-            await Task.Delay(20, token);
-        }
+        await Wait.UntilAsync(async () => await pages.GetAsync("GET/news", token) is null, "the page expires");
 
         // What the package does every five minutes: it forgets tags whose pages have all expired. A tag counts as used for a moment longer than its page.
         var collect = pages.GetType().GetMethod("ExecuteGarbageCollectionAsync", BindingFlags.Instance | BindingFlags.NonPublic)!;
@@ -202,27 +188,27 @@ internal sealed class ClientTests
     }
 
     [Test]
-    public async Task Ioredis_InClusterMode_FindsAllNodes(CancellationToken token)
+    [Category("Processes")]
+    public async Task Ioredis_InClusterMode_FindsAllNodes()
     {
-        using var script = ChildProcess.StartScript("cluster.mjs", $"{_nodes.PortOf(0)}", "secret");
-        Assert.That(await script.ReadToEndAsync(token), Is.EqualTo("nodes 3\n"));
+        await using var script = Ioredis.Start("cluster.mjs", $"{_nodes.PortOf(0)}", "secret");
+        Assert.That((await script.WaitForExitAsync()).Log, Is.EqualTo("nodes 3\n"));
     }
 
     [Test]
-    public async Task RedisCliAndRedisBenchmark_InClusterMode_UseAllNodes(CancellationToken token)
+    [Category("Processes")]
+    public async Task RedisCliAndRedisBenchmark_InClusterMode_UseAllNodes()
     {
         string[] server = ["-h", "127.0.0.1", "-p", $"{_nodes.PortOf(0)}", "-a", "secret"];
-        Task<string> CliAsync(params string[] words) =>
-            ChildProcess.RunAsync("redis-cli", [.. server, "--no-auth-warning", .. words], token);
-        await RedisNodes.UntilAsync(async () => (await CliAsync("cluster", "info")).Contains("cluster_size:3", StringComparison.Ordinal));
+        Task<string> CliAsync(params string[] words) => RunAsync(Programs.Require("redis-cli"), [.. server, "--no-auth-warning", .. words]);
+        await Wait.UntilAsync(async () => (await CliAsync("cluster", "info")).Contains("cluster_size:3", StringComparison.Ordinal));
         Assert.That(await CliAsync("-c", "set", "product:42", "tea"), Is.EqualTo("OK\n"));
         Assert.That(await CliAsync("-3", "get", "product:42"), Is.EqualTo("tea\n"));
         Assert.That(await CliAsync("--scan"), Is.EqualTo("product:42\n"));
 
-        var output = await ChildProcess.RunAsync(
-            "redis-benchmark",
-            [.. server, "--cluster", "-n", "300", "-c", "6", "-t", "set,get", "--csv"],
-            token
+        var output = await RunAsync(
+            Programs.Require("redis-benchmark"),
+            [.. server, "--cluster", "-n", "300", "-c", "6", "-t", "set,get", "--csv"]
         );
         Assert.That(
             output,
@@ -230,21 +216,33 @@ internal sealed class ClientTests
         );
     }
 
-    public static async Task<T> UntilAnsweredAsync<T>(Func<Task<T>> ask, CancellationToken token)
+    /// <summary>
+    /// For a command after a node has gone. StackExchange.Redis fails commands until it has the new slot map, as it does with Redis. The
+    /// first answer counts.
+    /// </summary>
+    public static async Task<T> AcrossFailoverAsync<T>(Func<Task<T>> ask)
     {
-        while (true)
+        var (answer, failure) = (default(T), "");
+        await Wait.UntilAsync(IsAnsweredAsync, "the client follows the new slot map", describe: () => Task.FromResult(failure));
+        return answer!;
+
+        async Task<bool> IsAnsweredAsync()
         {
             try
             {
-                return await ask();
+                answer = await ask();
+                return true;
             }
-            catch (RedisException) when (!token.IsCancellationRequested)
+            catch (Exception exception) when (exception is RedisException or RedisTimeoutException)
             {
-                await Task.Delay(50, token);
+                failure = exception.Message;
+                return false;
             }
-            catch (TimeoutException) when (!token.IsCancellationRequested) { }
         }
     }
+
+    private static async Task<string> RunAsync(string program, string[] arguments) =>
+        (await ChildProcess.RunAsync(program, arguments)).EnsureSuccess().Log;
 
     private async Task<ConnectionMultiplexer> ConnectAsync(int node) => await ConnectionMultiplexer.ConnectAsync(Configure(node));
 

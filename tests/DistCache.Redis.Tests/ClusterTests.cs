@@ -22,7 +22,7 @@ internal sealed class ClusterTests
         using var client = await nodes.ConnectAsync();
         var (key, primary, other) = (LedBy(nodes, 0), nodes.NodeOf(0), nodes.NodeOf(1));
         var version = await primary.Items.SetAsync(key, "old"u8.ToArray());
-        await RedisNodes.UntilAsync(async () => await other.Cache.GetStringAsync(key) == "old" && other.NearStatistics!.Value.Hits > 5);
+        await Wait.UntilAsync(async () => await other.Cache.GetStringAsync(key) == "old" && other.NearStatistics!.Value.Hits > 5);
         Assert.That(primary.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
         Assert.That(await client.AskAsync("DEL", key), Does.StartWith(":"));
         Assert.That(await other.Cache.GetStringAsync(key), Is.Null);
@@ -83,22 +83,21 @@ internal sealed class ClusterTests
 
         // While the other node is suspected, this one serves the command.
         var reply = "";
-        await RedisNodes.UntilAsync(async () => (reply = await client.AskAsync("GET", key)) != "$-1");
+        await Wait.UntilAsync(async () => (reply = await client.AskAsync("GET", key)) != "$-1");
         Assert.That(reply, Is.EqualTo($"-MOVED {(await client.AskAsync("CLUSTER", "KEYSLOT", key))[1..]} cache.invalid:7001"));
     }
 
     /// <summary>Two addresses of the loopback network stand for two machines.</summary>
     [Test]
     [Platform("Linux")]
+    [Category("Slow")]
     public async Task Map_OfPortsOnLoopback_HasOnlyThoseOfTheSameMachine()
     {
         await using var nodes = await RedisNodes.StartAsync(2, register: static (i, services) =>
             services.Configure<DistCacheOptions>(options => options.Cluster.Listen = $"127.0.0.{i + 2}:0")
         );
         var other = nodes.NodeOf(1).Engine.Routing.Current.View.Self.Record.Identity;
-        await RedisNodes.UntilAsync(async () =>
-            await nodes.NodeOf(0).Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null
-        );
+        await Wait.UntilAsync(async () => await nodes.NodeOf(0).Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null);
         using var client = await nodes.ConnectAsync();
         Assert.That(await client.AskAsync("CLUSTER", "SLOTS"), Does.StartWith($"*[*[:0, :16383, *[\"127.0.0.1\", :{nodes.PortOf(0)},"));
         Assert.That(await client.AskAsync("GET", LedBy(nodes, 1)), Is.EqualTo("$-1"));
@@ -141,7 +140,7 @@ internal sealed class ClusterTests
         await FillAsync(client);
         var cursor = (await client.AskAsync("SCAN", "0")).Split('"')[1];
         await nodes.StopAsync(1);
-        await RedisNodes.UntilAsync(() => nodes.IsSettled(0, owners: 1));
+        await Wait.UntilAsync(() => nodes.IsSettled(0, owners: 1));
         Assert.That(await client.AskAsync("SCAN", cursor), Does.StartWith("-ERR").And.EndWith("begin the scan again"));
         Assert.That((await client.ScanAsync()).Distinct(), Is.EquivalentTo(Keys));
     }

@@ -51,9 +51,10 @@ internal sealed class ConnectionTests
     }
 
     [Test]
+    [Category("Processes")]
     public async Task Command_ForEachCommand_HasTheArityAndKeysOfRedis()
     {
-        using var server = await RedisServer.StartAsync();
+        await using var server = await RedisServer.StartAsync();
         await using var nodes = await RedisNodes.StartAsync(1);
         using PlainClient ours = await nodes.ConnectAsync(),
             redis = await PlainClient.ConnectAsync(server.Port);
@@ -96,17 +97,19 @@ internal sealed class ConnectionTests
             Assert.That(await second.ReadAsync(), Is.EqualTo("end"));
         }
 
-        using var next = await UntilAcceptedAsync(nodes, "SELECT", "0");
+        await Wait.UntilAsync(() => IsAcceptedAsync(nodes), "the port has noticed the end of the first connection");
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Password_NotSentInTime_EndsOnlyThatConnection()
     {
         await using var nodes = await RedisNodes.StartAsync(1, static options =>
-            (options.Password, options.AuthenticationTimeout) = ("secret", TimeSpan.FromMilliseconds(300))
+            (options.Password, options.AuthenticationTimeout) = ("secret", TimeSpan.FromSeconds(5))
         );
-        using PlainClient known = await UntilAcceptedAsync(nodes, "AUTH", "secret"),
-            silent = await nodes.ConnectAsync();
+        using var known = await nodes.ConnectAsync();
+        Assert.That(await known.AskAsync("AUTH", "secret"), Is.EqualTo("+OK"));
+        using var silent = await nodes.ConnectAsync();
         Assert.That(await silent.ReadAsync(), Is.EqualTo("end"));
         Assert.That(await known.AskAsync("PING"), Is.EqualTo("+PONG"));
     }
@@ -136,7 +139,8 @@ internal sealed class ConnectionTests
 
         Assert.That(log.Lines, Has.Count.InRange(1, 3));
         Assert.That(log.Lines.First(), Does.Contain("127.0.0.1").And.Not.Contain("attempt"));
-        using var known = await UntilAcceptedAsync(nodes, "AUTH", "secret");
+        using var known = await nodes.ConnectAsync();
+        Assert.That(await known.AskAsync("AUTH", "secret"), Is.EqualTo("+OK"));
     }
 
     /// <summary>If the right one were confirmed at once, a guesser would not have to wait for refusals.</summary>
@@ -158,23 +162,17 @@ internal sealed class ConnectionTests
         );
     }
 
-    private static async Task<PlainClient> UntilAcceptedAsync(RedisNodes nodes, params string[] command)
+    private static async Task<bool> IsAcceptedAsync(RedisNodes nodes)
     {
-        PlainClient? client = null;
-        await RedisNodes.UntilAsync(async () =>
+        using var client = await nodes.ConnectAsync();
+        try
         {
-            client?.Dispose();
-            client = await nodes.ConnectAsync();
-            try
-            {
-                return await client.AskAsync(command) == "+OK";
-            }
-            catch (IOException)
-            {
-                return false;
-            }
-        });
-        return client!;
+            return await client.AskAsync("PING") == "+PONG";
+        }
+        catch (IOException)
+        {
+            return false;
+        }
     }
 
     private sealed class PasswordLog : ILoggerProvider, ILogger

@@ -22,7 +22,7 @@ internal sealed class MemoryLimitTests
         }
 
         using var other = await nodes.ConnectAsync();
-        await RedisNodes.UntilAsync(async () => (await other.AskAsync("INFO")).Contains("connected_clients:2", StringComparison.Ordinal));
+        await Wait.UntilAsync(async () => (await other.AskAsync("INFO")).Contains("connected_clients:2", StringComparison.Ordinal));
     }
 
     [Test]

@@ -4,7 +4,8 @@ namespace DistCache.Redis.Tests;
 internal static class NodeProcess
 {
     /// <param name="seed">The node to join; none to stay alone.</param>
-    public static ChildProcess Start(params string[] seed) => new("dotnet", [typeof(NodeProcess).Assembly.Location, .. seed]);
+    public static ChildProcess Start(params string[] seed) =>
+        ChildProcess.Start(Programs.DotNet, [typeof(NodeProcess).Assembly.Location, .. seed]);
 
     private static async Task Main(string[] arguments)
     {

@@ -6,7 +6,7 @@ namespace DistCache.Redis.Tests;
 
 /// <summary>With a node in a process of its own.</summary>
 [CancelAfter(180_000)]
-[Parallelizable]
+[Category("Processes")]
 internal sealed class ProcessTests
 {
     private const int Keys = 30;
@@ -15,18 +15,18 @@ internal sealed class ProcessTests
     public async Task Node_KilledUnderLoad_StackExchangeRedisAndIoredisFollow(CancellationToken token)
     {
         await using var nodes = await RedisNodes.StartAsync(2);
-        using var third = NodeProcess.Start(nodes.Seed);
-        var port = await third.ReadLineAsync(token);
+        await using var third = NodeProcess.Start(nodes.Seed);
+        var port = await third.ReadLineAsync();
         await nodes.UntilNamesAsync(0, ports: 3);
         await nodes.UntilNamesAsync(1, ports: 3);
-        await RedisNodes.UntilAsync(async () => await nodes.NodeOf(0).Cluster.IsSafeToStopAsync(token));
+        await Wait.UntilAsync(async () => await nodes.NodeOf(0).Cluster.IsSafeToStopAsync(token));
 
-        using var script = ChildProcess.StartScript("follow.mjs", $"{nodes.PortOf(0)}");
+        await using var script = Ioredis.Start("follow.mjs", $"{nodes.PortOf(0)}");
         await using var client = await ConnectionMultiplexer.ConnectAsync(
             $"127.0.0.1:{nodes.PortOf(0)},connectTimeout=30000,asyncTimeout=1000,configCheckSeconds=1"
         );
         Assert.That(client.GetEndPoints().Select(static address => $"{address}"), Does.Contain($"127.0.0.1:{port}"));
-        Assert.That(await script.ReadLineAsync(token), Is.EqualTo("nodes 3"));
+        Assert.That(await script.ReadLineAsync(), Is.EqualTo("nodes 3"));
 
         var (database, rounds, last) = (client.GetDatabase(), 0, int.MaxValue);
         var load = Task.Run(
@@ -34,29 +34,29 @@ internal sealed class ProcessTests
             {
                 for (; rounds < Volatile.Read(ref last); Interlocked.Increment(ref rounds))
                 {
-                    await ForRoundAsync(rounds, key => database.StringSetAsync(key, key), token);
+                    await ForRoundAsync(rounds, key => database.StringSetAsync(key, key));
                 }
             },
             token
         );
-        await RedisNodes.UntilAsync(() => Volatile.Read(ref rounds) > 2);
-        third.Kill();
+        await Wait.UntilAsync(() => Volatile.Read(ref rounds) > 2);
+        await third.KillAsync();
         Volatile.Write(ref last, Volatile.Read(ref rounds) + 3);
-        var followed = script.ReadToEndAsync(token);
+        script.CloseInput();
         await load;
         for (var round = 0; round < rounds; round++)
         {
-            Assert.That(await ForRoundAsync(round, async key => await database.StringGetAsync(key) == key, token), Is.All.True);
+            Assert.That(await ForRoundAsync(round, async key => await database.StringGetAsync(key) == key), Is.All.True);
         }
 
-        Assert.That(await followed, Is.EqualTo("nothing lost\n"));
+        Assert.That((await script.WaitForExitAsync()).Log, Is.EqualTo("nodes 3\nnothing lost\n"));
     }
 
     [Test]
     public async Task Connections_TenThousandIdle_AreKeptAndTheNextIsClosed(CancellationToken token)
     {
-        using var node = NodeProcess.Start();
-        var port = int.Parse(await node.ReadLineAsync(token), CultureInfo.InvariantCulture);
+        await using var node = NodeProcess.Start();
+        var port = int.Parse(await node.ReadLineAsync(), CultureInfo.InvariantCulture);
         List<PlainClient> clients = [];
         try
         {
@@ -70,7 +70,7 @@ internal sealed class ProcessTests
                 }
             }
 
-            await RedisNodes.UntilAsync(async () =>
+            await Wait.UntilAsync(async () =>
                 (await clients[0].AskAsync("INFO")).Contains("connected_clients:10000", StringComparison.Ordinal)
             );
             using var next = await PlainClient.ConnectAsync(port);
@@ -79,16 +79,16 @@ internal sealed class ProcessTests
         }
         catch (SocketException exception) when (exception.SocketErrorCode == SocketError.TooManyOpenSockets)
         {
-            Assert.Ignore("A process may not open 10,000 sockets here: raise \"ulimit -n\".");
+            throw Programs.Missing("ulimit -n", "A process may not open 10,000 sockets here.");
         }
         finally
         {
             // The server first: the side that closes keeps its port for a minute.
-            node.Kill();
+            await node.KillAsync();
             clients.ForEach(static client => client.Dispose());
         }
     }
 
-    private static Task<bool[]> ForRoundAsync(int round, Func<string, Task<bool>> ask, CancellationToken token) =>
-        Task.WhenAll(Enumerable.Range(0, Keys).Select(i => ClientTests.UntilAnsweredAsync(() => ask($"net:{round}:{i}"), token)));
+    private static Task<bool[]> ForRoundAsync(int round, Func<string, Task<bool>> ask) =>
+        Task.WhenAll(Enumerable.Range(0, Keys).Select(i => ClientTests.AcrossFailoverAsync(() => ask($"net:{round}:{i}"))));
 }

@@ -8,8 +8,6 @@ namespace DistCache.Redis.Tests;
 /// <summary>Nodes with Redis ports, in this process.</summary>
 internal sealed class RedisNodes : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     private readonly List<IHost> _hosts = [];
 
     public IReadOnlyList<IHost> Hosts => _hosts;
@@ -52,24 +50,16 @@ internal sealed class RedisNodes : IAsyncDisposable
                 );
             }
 
-            await UntilAsync(() => seed is not null || Enumerable.Range(0, count).All(i => nodes.IsSettled(i, count)));
+            await Wait.UntilAsync(
+                () => seed is not null || Enumerable.Range(0, count).All(i => nodes.IsSettled(i, count)),
+                "each node has its slots"
+            );
             return nodes;
         }
         catch
         {
             await nodes.DisposeAsync();
             throw;
-        }
-    }
-
-    public static Task UntilAsync(Func<bool> condition) => UntilAsync(() => Task.FromResult(condition()));
-
-    public static async Task UntilAsync(Func<Task<bool>> condition)
-    {
-        using var timeout = new CancellationTokenSource(Patience);
-        while (!await condition())
-        {
-            await Task.Delay(10, timeout.Token);
         }
     }
 
@@ -81,14 +71,14 @@ internal sealed class RedisNodes : IAsyncDisposable
     public async Task UntilNamesAsync(int index, int ports)
     {
         using var client = await ConnectAsync(index);
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             (await client.AskAsync("CLUSTER", "INFO")).Contains($"cluster_size:{ports}\r", StringComparison.Ordinal)
         );
     }
 
     public async Task StopAsync(int index)
     {
-        using var timeout = new CancellationTokenSource(Patience);
+        using var timeout = new CancellationTokenSource(Wait.DefaultTimeout);
         await _hosts[index].StopAsync(timeout.Token);
     }
 
@@ -102,7 +92,7 @@ internal sealed class RedisNodes : IAsyncDisposable
         );
         foreach (var host in _hosts)
         {
-            using var timeout = new CancellationTokenSource(Patience);
+            using var timeout = new CancellationTokenSource(Wait.DefaultTimeout);
             await host.StopAsync(timeout.Token);
             host.Dispose();
         }
@@ -128,7 +118,7 @@ internal sealed class RedisNodes : IAsyncDisposable
             options.Cluster.Listen = "127.0.0.1:0";
             options.Cluster.Name = "redis-tests";
             options.Cluster.Profile = ClusterProfile.Fast;
-            options.Cluster.JoinTimeout = Patience;
+            options.Cluster.JoinTimeout = Wait.DefaultTimeout;
             options.Replication.Timeout = TimeSpan.FromSeconds(20);
             if (seed is not null)
             {
@@ -142,7 +132,7 @@ internal sealed class RedisNodes : IAsyncDisposable
 
         register?.Invoke(_hosts.Count, builder.Services);
         var host = builder.Build();
-        using var timeout = new CancellationTokenSource(Patience);
+        using var timeout = new CancellationTokenSource(Wait.DefaultTimeout);
         await host.StartAsync(timeout.Token);
         _hosts.Add(host);
     }

@@ -206,9 +206,10 @@ internal sealed partial class SameAsRedisTests
     }
 
     [Test]
+    [Category("Processes")]
     public async Task Commands_FromThreeNodesAtOnce_AreAnsweredAsByRedis([Values(2, 3)] int protocol)
     {
-        using var server = await RedisServer.StartAsync();
+        await using var server = await RedisServer.StartAsync();
         await using var nodes = await RedisNodes.StartAsync(3);
         using var redis = await PlainClient.ConnectAsync(server.Port);
         using var ours = await nodes.ConnectAsync();
