@@ -29,7 +29,7 @@ internal static class MessageCodec
     public static bool IsKnown(MessageKind kind) => kind == MessageKind.AskOnBulk || ByKind.ContainsKey((int)kind);
 
     /// <summary>The kind of the reply to a request that does not fail.</summary>
-    public static MessageKind ReplyTo(PeerRequest request) => FormatOf(request).Reply;
+    public static MessageKind ReplyTo(PeerRequest request) => FormatOf(request).AnsweredBy;
 
     private static MessageFormat FormatOf(object message) =>
         ByType.TryGetValue(message.GetType(), out var format)

@@ -15,27 +15,3 @@ internal readonly record struct MessageHead(MessageKind Kind, uint Id, ulong Clo
     /// </summary>
     public bool IsRequest => ((uint)Kind & 1) == 0;
 }
-
-/// <summary>
-/// The kinds of message that control the channel itself. <see cref="MessageFormat.All"/> has the numbers of all other kinds.
-/// </summary>
-internal enum MessageKind : uint
-{
-    /// <summary>The first message in each direction.</summary>
-    Hello = 1,
-
-    /// <summary>Shows that the sender knows the shared secret.</summary>
-    Proof = 3,
-
-    /// <summary>A part of a message that is too long to be sent in one piece.</summary>
-    Chunk = 5,
-
-    /// <summary>The sender has abandoned the chunked message with this id.</summary>
-    Abandon = 7,
-
-    /// <summary>The request failed; the message carries the reason.</summary>
-    Fault = 9,
-
-    /// <summary>The reply is too long for this channel: ask again on the bulk channel.</summary>
-    AskOnBulk = 11,
-}

@@ -1,0 +1,109 @@
+using DistCache.Protocol;
+using MessagePack;
+
+namespace DistCache.Transport;
+
+/// <summary>The messages of atomic operations.</summary>
+internal static class ChangeFormats
+{
+    public static readonly MessageFormat[] All =
+    [
+        MessageFormat.Request<IncrementRequest>(
+            MessageKind.Increment,
+            answeredBy: MessageKind.ChangeReply,
+            write: (ref writer, request) =>
+                writer
+                    .Write(request.Id)
+                    .Write(request.Key.Span)
+                    .Write(unchecked((ulong)request.By))
+                    .Write(request.WhenCreated)
+                    .Write(request.SlotMapHash)
+                    .Write(request.Deadline),
+            read: (ref reader) =>
+            {
+                var id = reader.ReadVersion();
+                return new(
+                    Key: reader.ReadKey(),
+                    By: unchecked((long)reader.ReadUInt64()),
+                    WhenCreated: reader.ReadRemaining(),
+                    SlotMapHash: reader.ReadUInt64()
+                )
+                {
+                    Id = id,
+                    Deadline = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
+                };
+            }
+        ),
+        MessageFormat.Request<CompareAndSetRequest>(
+            MessageKind.CompareAndSet,
+            answeredBy: MessageKind.ChangeReply,
+            write: (ref writer, request) =>
+                writer
+                    .Write(request.Id)
+                    .Write(request.Key.Span)
+                    .Write((int)request.Condition)
+                    .Write(request.Expected)
+                    .Write(request.Remove)
+                    .Write(request.KeepsExpiration)
+                    .Write(request.Remaining)
+                    .Value(request.Value)
+                    .Write(request.SlotMapHash)
+                    .Write(request.Deadline)
+                    .Write(request.LockId.Span)
+                    .Write(request.IsExpendable),
+            read: (ref reader) =>
+            {
+                var id = reader.ReadVersion();
+                return new(
+                    Key: reader.ReadKey(),
+                    Condition: reader.ReadEnum(last: ChangeCondition.Version),
+                    Expected: reader.ReadVersion(),
+                    Remove: reader.ReadBoolean(),
+                    KeepsExpiration: reader.ReadBoolean(),
+                    Remaining: reader.ReadRemaining(),
+                    Value: reader.ReadValue(),
+                    SlotMapHash: reader.ReadUInt64()
+                )
+                {
+                    Id = id,
+                    Deadline = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
+                    LockId = reader.HasOptional(MessagePackType.Binary) ? reader.ReadKey() : default,
+                    IsExpendable = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                };
+            }
+        ),
+        MessageFormat.Reply<ChangeReply>(
+            MessageKind.ChangeReply,
+            write: (ref writer, reply) =>
+                writer
+                    .Write((int)reply.Outcome)
+                    .Write(reply.SlotMapHash)
+                    .Write(reply.Version)
+                    .Write(unchecked((ulong)reply.Number))
+                    .Write(reply.AreOwnersSilent),
+            read: (ref reader) =>
+                new(
+                    Outcome: reader.ReadEnum(last: ChangeOutcome.NotUpgraded),
+                    SlotMapHash: reader.ReadUInt64(),
+                    Version: reader.ReadVersion(),
+                    Number: unchecked((long)reader.ReadUInt64())
+                )
+                {
+                    AreOwnersSilent = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                }
+        ),
+        MessageFormat.Request<ChangeCopyRequest>(
+            MessageKind.ChangeCopy,
+            answeredBy: MessageKind.ReplicateReply,
+            write: (ref writer, request) =>
+                writer.Write(request.Entry).Write(request.MadeFrom).Write(request.SlotMapHash).Write(request.IsTemporary),
+            read: (ref reader) =>
+                new(
+                    Entry: reader.ReadEntry(),
+                    MadeFrom: reader.ReadVersion(),
+                    SlotMapHash: reader.ReadUInt64(),
+                    IsTemporary: reader.ReadBoolean()
+                )
+        ),
+    ];
+}

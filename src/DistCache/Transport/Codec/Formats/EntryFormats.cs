@@ -1,0 +1,138 @@
+using DistCache.Protocol;
+using MessagePack;
+
+namespace DistCache.Transport;
+
+/// <summary>The messages that read, write, replicate and renew entries.</summary>
+internal static class EntryFormats
+{
+    /// <summary>The maximum length of a trace context; more than the W3C format needs.</summary>
+    private const int TraceBytes = 100;
+
+    public static readonly MessageFormat[] All =
+    [
+        MessageFormat.Request<ReadRequest>(
+            MessageKind.Read,
+            answeredBy: MessageKind.ReadReply,
+            write: (ref writer, request) =>
+            {
+                writer
+                    .Write(request.Key.Span)
+                    .Write(request.SlotMapHash)
+                    .Write(request.Renew)
+                    .Write(request.WithValue)
+                    .Write(request.AsHolder);
+
+                // The last two fields are optional, and omitted if they are not set.
+                if (request.Trace is { } trace)
+                {
+                    writer.Write(request.Holder).Write(trace);
+                }
+                else if (request.Holder != 0)
+                {
+                    writer.Write(request.Holder);
+                }
+            },
+            read: (ref reader) =>
+                new(
+                    Key: reader.ReadKey(),
+                    SlotMapHash: reader.ReadUInt64(),
+                    Renew: reader.ReadBoolean(),
+                    WithValue: reader.ReadBoolean(),
+                    AsHolder: reader.ReadBoolean()
+                )
+                {
+                    Holder = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt32() : 0,
+                    Trace =
+                        reader.HasOptional(MessagePackType.String) && reader.ReadText(TraceBytes) is { Length: > 0 } trace ? trace : null,
+                }
+        ),
+        MessageFormat.Reply<ReadReply>(
+            MessageKind.ReadReply,
+            write: (ref writer, reply) =>
+                writer
+                    .Write((int)reply.Outcome)
+                    .Write((int)reply.Role)
+                    .Write(reply.SlotMapHash)
+                    .Write(reply.Version)
+                    .Write(reply.Remaining)
+                    .Value(reply.Value)
+                    .List(reply.Holders, (ref writer, holder) => writer.Write(holder)),
+            read: (ref reader) =>
+                new(
+                    Outcome: reader.ReadEnum(last: ReadOutcome.NotMine),
+                    Role: reader.ReadEnum(last: SlotRole.Primary),
+                    SlotMapHash: reader.ReadUInt64(),
+                    Version: reader.ReadVersion(),
+                    Remaining: reader.ReadRemaining(),
+                    Value: reader.ReadValue()
+                )
+                {
+                    Holders = reader.ReadList(ElementCodec.ReadAddress, TransportLimits.MemberRecords),
+                }
+        ),
+        MessageFormat.Request<WriteRequest>(
+            MessageKind.Write,
+            answeredBy: MessageKind.WriteReply,
+            write: (ref writer, request) =>
+                writer
+                    .Write(request.Key.Span)
+                    .Write(request.Remove)
+                    .Write(request.Version)
+                    .Write(request.Remaining)
+                    .Value(request.Value)
+                    .Write((int)request.Ack)
+                    .Write(request.SlotMapHash)
+                    .Write(request.SkipsPrimary),
+            read: (ref reader) =>
+                new(
+                    Key: reader.ReadKey(),
+                    Remove: reader.ReadBoolean(),
+                    Version: reader.ReadVersion(),
+                    Remaining: reader.ReadRemaining(),
+                    Value: reader.ReadValue(),
+                    Ack: reader.ReadEnum(last: WriteAck.All),
+                    SlotMapHash: reader.ReadUInt64(),
+                    SkipsPrimary: reader.ReadBoolean()
+                )
+        ),
+        MessageFormat.Reply<WriteReply>(
+            MessageKind.WriteReply,
+            write: (ref writer, reply) =>
+                writer.Write((int)reply.Outcome).Write(reply.SlotMapHash).Write(reply.NeededCopies).Write(reply.Copies),
+            read: (ref reader) =>
+                new(
+                    Outcome: reader.ReadEnum(last: WriteOutcome.TooFewMembers),
+                    SlotMapHash: reader.ReadUInt64(),
+                    NeededCopies: reader.ReadInt32(),
+                    Copies: reader.ReadInt32()
+                )
+        ),
+        MessageFormat.Request<ReplicateRequest>(
+            MessageKind.Replicate,
+            answeredBy: MessageKind.ReplicateReply,
+            write: (ref writer, request) => writer.Write(request.Entry).Write(request.SlotMapHash).Write(request.IsTemporary),
+            read: (ref reader) => new(Entry: reader.ReadEntry(), SlotMapHash: reader.ReadUInt64(), IsTemporary: reader.ReadBoolean())
+        ),
+        MessageFormat.Reply<ReplicateReply>(
+            MessageKind.ReplicateReply,
+            write: (ref writer, reply) => writer.Write((int)reply.Outcome).Write(reply.Held).Write(reply.SlotMapHash),
+            read: (ref reader) =>
+                new(Outcome: reader.ReadEnum(last: ReplicateOutcome.Refused), Held: reader.ReadVersion(), SlotMapHash: reader.ReadUInt64())
+        ),
+        MessageFormat.Request<TouchRequest>(
+            MessageKind.Touch,
+            answeredBy: MessageKind.Ack,
+            write: (ref writer, request) => writer.List(request.Renewals, WriteRenewal),
+            read: (ref reader) => new(Renewals: reader.ReadList(ReadRenewal))
+        ),
+    ];
+
+    private static void WriteRenewal(ref BodyWriter writer, Renewal renewal) =>
+        writer.Array(3).Write(renewal.Key.Span).Write(renewal.Version).Write(renewal.Idle);
+
+    private static Renewal ReadRenewal(ref BodyReader reader) =>
+        reader.ReadArray(
+            static (ref fields) => new Renewal(Key: fields.ReadKey(), Version: fields.ReadVersion(), Idle: fields.ReadInt64())
+        );
+}

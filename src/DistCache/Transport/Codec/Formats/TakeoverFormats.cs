@@ -1,0 +1,137 @@
+using System.Buffers.Binary;
+using System.Runtime.InteropServices;
+using DistCache.Protocol;
+using MessagePack;
+
+namespace DistCache.Transport;
+
+/// <summary>The messages that move slots to their new owners and compare replicas.</summary>
+internal static class TakeoverFormats
+{
+    public static readonly MessageFormat[] All =
+    [
+        MessageFormat.Request<SlotInventoryRequest>(
+            MessageKind.SlotInventory,
+            answeredBy: MessageKind.SlotInventoryReply,
+            write: (ref writer, request) => writer.Write(request.SlotMapHash),
+            read: (ref reader) => new(SlotMapHash: reader.ReadUInt64())
+        ),
+        MessageFormat.Reply<SlotInventoryReply>(
+            MessageKind.SlotInventoryReply,
+            write: (ref writer, reply) =>
+            {
+                writer
+                    .Write(reply.SlotMapHash)
+                    .Write(reply.Held)
+                    .List(reply.Missing, WriteDepartedMember)
+                    .Write(reply.IsWhole)
+                    .Write((long)reply.TombstoneLifetime.TotalMilliseconds);
+
+                // The last field is optional, and omitted if its list is empty.
+                if (reply.Silent.Count > 0)
+                {
+                    writer.List(reply.Silent, WriteSilentOwner);
+                }
+            },
+            read: (ref reader) =>
+                new(
+                    SlotMapHash: reader.ReadUInt64(),
+                    Held: reader.ReadSlots(),
+                    Missing: reader.ReadList(ReadDepartedMember),
+                    IsWhole: reader.ReadBoolean(),
+                    TombstoneLifetime: reader.HasMore ? TimeSpan.FromMilliseconds((double)reader.ReadInt32()) : default
+                )
+                {
+                    Silent = reader.HasOptional(MessagePackType.Array)
+                        ? reader.ReadList(ReadSilentOwner, TransportLimits.MemberRecords)
+                        : [],
+                }
+        ),
+        MessageFormat.Request<TransferRequest>(
+            MessageKind.Transfer,
+            answeredBy: MessageKind.TransferReply,
+            write: (ref writer, request) => writer.Write(request.Slots).Write(request.Cursor).Write(request.MaximumBytes),
+            read: (ref reader) => new(Slots: reader.ReadSlots(), Cursor: reader.ReadUInt64(), MaximumBytes: reader.ReadInt32())
+        ),
+        MessageFormat.Reply<TransferReply>(
+            MessageKind.TransferReply,
+            write: (ref writer, reply) =>
+                writer
+                    .List(reply.Entries, (ref writer, entry) => writer.Write(entry))
+                    .Write(reply.Cursor)
+                    .Write(reply.IsEnd)
+                    .Write(reply.Lookups),
+            read: (ref reader) =>
+                new(
+                    Entries: reader.ReadList(ElementCodec.ReadEntry),
+                    Cursor: reader.ReadUInt64(),
+                    IsEnd: reader.ReadBoolean(),
+                    Lookups: reader.ReadInt64()
+                )
+        ),
+        MessageFormat.Request<CompareRequest>(
+            MessageKind.Compare,
+            answeredBy: MessageKind.CompareReply,
+            write: (ref writer, request) => writer.List(request.Held, WriteKeyVersion).Write(request.SlotMapHash),
+            read: (ref reader) => new(Held: reader.ReadList(ReadKeyVersion), SlotMapHash: reader.ReadUInt64())
+        ),
+        MessageFormat.Reply<CompareReply>(
+            MessageKind.CompareReply,
+            write: (ref writer, reply) => writer.Write(reply.IsOwner).List(reply.Lacking, (ref writer, position) => writer.Write(position)),
+            read: (ref reader) => new(IsOwner: reader.ReadBoolean(), Lacking: reader.ReadList((ref reader) => reader.ReadInt32()))
+        ),
+        MessageFormat.Request<DigestRequest>(
+            MessageKind.Digest,
+            answeredBy: MessageKind.DigestReply,
+            write: (ref writer, request) => writer.Write(request.Slots).Write(DigestBytes(request.Digests)).Write(request.SlotMapHash),
+            read: (ref reader) =>
+            {
+                var slots = reader.ReadSlots();
+                return new(slots, Digests: ReadDigests(ref reader, slots.Count), SlotMapHash: reader.ReadUInt64());
+            }
+        ),
+        MessageFormat.Reply<DigestReply>(
+            MessageKind.DigestReply,
+            write: (ref writer, reply) => writer.Write(reply.IsSameTable).Write(reply.Differing),
+            read: (ref reader) => new(IsSameTable: reader.ReadBoolean(), Differing: reader.ReadSlots())
+        ),
+    ];
+
+    private static void WriteDepartedMember(ref BodyWriter writer, DepartedMember member) =>
+        writer.Array(2).Write(member.Identity).Write(member.Milliseconds);
+
+    private static DepartedMember ReadDepartedMember(ref BodyReader reader) =>
+        reader.ReadArray(static (ref fields) => new DepartedMember(Identity: fields.ReadIdentity(), Milliseconds: fields.ReadInt32()));
+
+    private static void WriteSilentOwner(ref BodyWriter writer, SilentOwner owner) =>
+        writer.Array(5).Write(owner.Identity).Write(owner.Address).Write(owner.Slots).Write(owner.Since).Write(owner.Milliseconds);
+
+    private static SilentOwner ReadSilentOwner(ref BodyReader reader) =>
+        reader.ReadArray(
+            static (ref fields) =>
+                new SilentOwner(
+                    Identity: fields.ReadIdentity(),
+                    Address: fields.ReadAddress(),
+                    Slots: fields.ReadSlots(),
+                    Since: fields.ReadUInt64(),
+                    Milliseconds: fields.ReadInt32()
+                )
+        );
+
+    private static void WriteKeyVersion(ref BodyWriter writer, KeyVersion held) => writer.Array(2).Write(held.Key.Span).Write(held.Version);
+
+    private static KeyVersion ReadKeyVersion(ref BodyReader reader) =>
+        reader.ReadArray(static (ref fields) => new KeyVersion(Key: fields.ReadKey(), Version: fields.ReadVersion()));
+
+    /// <summary>Eight bytes for each digest, lowest byte first.</summary>
+    private static byte[] DigestBytes(IReadOnlyList<long> digests) =>
+        MemoryMarshal.AsBytes<long>([.. digests.Select(LittleEndian)]).ToArray();
+
+    private static long[] ReadDigests(ref BodyReader reader, int count)
+    {
+        var digests = MemoryMarshal.Cast<byte, long>(reader.ReadExactly(count * sizeof(long), "Digests")).ToArray();
+        return Array.ConvertAll(digests, LittleEndian);
+    }
+
+    private static long LittleEndian(long number) => BitConverter.IsLittleEndian ? number : BinaryPrimitives.ReverseEndianness(number);
+}

@@ -1,0 +1,92 @@
+namespace DistCache.Transport;
+
+/// <summary>
+/// The number that begins each message, as listed in docs/wire-protocol.md. A request has an even number; all other messages have odd
+/// numbers. A released number is never changed or reused.
+/// </summary>
+internal enum MessageKind : uint
+{
+    /// <summary>The first message in each direction.</summary>
+    Hello = 1,
+
+    /// <summary>Shows that the sender knows the shared secret.</summary>
+    Proof = 3,
+
+    /// <summary>A part of a message that is too long to be sent in one piece.</summary>
+    Chunk = 5,
+
+    /// <summary>The sender has abandoned the chunked message with this id.</summary>
+    Abandon = 7,
+
+    /// <summary>The request failed; the message carries the reason.</summary>
+    Fault = 9,
+
+    /// <summary>The reply is too long for this channel: ask again on the bulk channel.</summary>
+    AskOnBulk = 11,
+
+    /// <summary>The reply to a request that has no result.</summary>
+    Ack = 23,
+
+    // EntryFormats
+    Read = 16,
+    ReadReply = 17,
+    Write = 18,
+    WriteReply = 19,
+    Replicate = 20,
+    ReplicateReply = 21,
+    Touch = 22,
+
+    // MembershipFormats
+    Probe = 32,
+    ProbeReply = 33,
+    IndirectProbe = 34,
+    IndirectProbeReply = 35,
+    Gossip = 36,
+    Exchange = 38,
+    ExchangeReply = 39,
+
+    // TakeoverFormats
+    SlotInventory = 48,
+    SlotInventoryReply = 49,
+    Transfer = 50,
+    TransferReply = 51,
+    Compare = 52,
+    CompareReply = 53,
+    Digest = 54,
+    DigestReply = 55,
+
+    // ChangeFormats
+    Increment = 64,
+    ChangeReply = 65,
+    CompareAndSet = 66,
+    ChangeCopy = 68,
+
+    // ClearFormats
+    Clear = 72,
+    ClearReply = 73,
+    Cleared = 74,
+    ClearedReply = 75,
+
+    // PublishFormats
+    Publish = 80,
+    KeysChanged = 82,
+    LastNumbers = 84,
+    LastNumbersReply = 85,
+
+    // NearFormats
+    Lease = 88,
+    LeaseReply = 89,
+    Drop = 90,
+    Recall = 92,
+    RecallReply = 93,
+
+    // StartFormats
+    StartState = 96,
+    StartStateReply = 97,
+    Save = 98,
+    SaveReply = 99,
+
+    // StatusFormats
+    Status = 104,
+    StatusReply = 105,
+}
