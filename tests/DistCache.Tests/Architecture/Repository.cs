@@ -7,8 +7,6 @@ internal static class Repository
 
     public static string LibrarySources => Path.Combine(Root, "src", "DistCache");
 
-    public static string ArchitectureTests => Path.Combine(Root, "tests", "DistCache.Tests", "Architecture");
-
     private static string FindRoot()
     {
         for (var directory = new DirectoryInfo(AppContext.BaseDirectory); directory is not null; directory = directory.Parent)
