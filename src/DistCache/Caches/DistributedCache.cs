@@ -247,7 +247,7 @@ internal sealed class DistributedCache(
     {
         if (writes.InFlight.EndOf(key) is { } write)
         {
-            BlockingWait.Wait(write, BlockingWait.Grace + WriteCoordinator.LimitFor(options.Memory.MaximumValueBytes, options.Replication));
+            BlockingWait.Wait(write, BlockingWait.Grace + options.Replication.Timeouts.LongestWrite(options.Memory.MaximumValueBytes));
         }
     }
 
@@ -257,7 +257,7 @@ internal sealed class DistributedCache(
         if (writes.Order.MustWait(key))
         {
             var turn = writes.Order.BeginInTurnAsync(key.ToArray(), static () => Task.FromResult(true));
-            BlockingWait.Wait(turn, BlockingWait.Grace + WriteCoordinator.LimitFor(options.Memory.MaximumValueBytes, options.Replication));
+            BlockingWait.Wait(turn, BlockingWait.Grace + options.Replication.Timeouts.LongestWrite(options.Memory.MaximumValueBytes));
         }
     }
 
@@ -497,7 +497,7 @@ internal sealed class DistributedCache(
         }
 
         var task = write.AsTask();
-        if (!BlockingWait.Wait(task, BlockingWait.Grace + WriteCoordinator.LimitFor(valueLength, options.Replication)))
+        if (!BlockingWait.Wait(task, BlockingWait.Grace + options.Replication.Timeouts.LongestWrite(valueLength)))
         {
             _blockingWait.LogStarved();
             throw new DistCacheUnavailableException("The write was not acknowledged: no thread was free to complete it in time.");

@@ -49,7 +49,7 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
         }
 
         // The work does not belong to the request: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _ = Task.Run(RunAsync);
         }

@@ -60,14 +60,14 @@ internal sealed class CacheEngine
         _departed = new DepartedMembers(time, options.TombstoneLifetime);
         Routing = new RoutingManager(view, _departed, new SilentOwners(clock, time), options.ReplicaCount, logger);
         PeerClient = new PeerClient(transport, time, exchangeMembers);
-        _greetTimeout = 2 * options.Timeout;
+        _greetTimeout = options.Timeouts.Greeting;
         _accesses = new AccessSync(Routing, store, PeerClient, _tasks, time, options);
         _sync = new SlotSync(Routing, store, PeerClient, _departed, _tasks, time, options);
         _splitBrain = new SplitBrainResolver(Routing, _departed, store, _sync, takeNewIncarnation, _tasks, logger);
         _clockCorrection = new ClockCorrection(Routing, _splitBrain, store, clock, isRejectedBySeed, _tasks, logger);
-        _pauseDetector = new PauseDetector(Routing, _departed, time, heartbeatTime, options.Timeout, _tasks);
+        _pauseDetector = new PauseDetector(Routing, _departed, time, heartbeatTime, options.Timeouts, _tasks);
         _hints = new HintedHandoff(Routing, PeerClient, _sync, _tasks, time);
-        NearDirectory = new NearCopyDirectory(Routing, PeerClient, time, options.Timeout, hasNearCopies);
+        NearDirectory = new NearCopyDirectory(Routing, PeerClient, time, options.Timeouts, hasNearCopies);
         ReplicaWrites = new ReplicaWriteHandler(Routing, store, PeerClient, _hints, NearDirectory, RunningWrites, clock, time, options);
         Writes = new WriteCoordinator(Routing, ReplicaWrites, PeerClient, _hints, NearDirectory, RunningWrites, clock, time, options);
         var stable = new StableTimestamp(clock, time, options);

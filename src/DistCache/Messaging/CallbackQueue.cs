@@ -30,7 +30,7 @@ internal sealed class CallbackQueue(TimeProvider time)
         }
 
         // The subscriber's code does not belong to the caller who publishes.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             ThreadPoolHop.Run(time, Run);
         }

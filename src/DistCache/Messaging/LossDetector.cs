@@ -72,7 +72,7 @@ internal sealed class LossDetector(
         }
 
         // It does not belong to the caller who subscribes.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             if (started is not null || isFirstWatch)
             {

@@ -69,7 +69,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
             _isSending = true;
         }
 
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _ = SendAllAsync();
         }

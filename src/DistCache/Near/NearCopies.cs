@@ -236,13 +236,13 @@ internal sealed class NearCopies(
     /// <summary>After a change of the slot map or a pause of this node no earlier lease counts.</summary>
     private Leases LeasesOf(RoutingSnapshot routing)
     {
-        if (_leases is { } leases && ReferenceEquals(leases.Import, routing.Import))
+        if (_leases is { } leases && leases.Epoch == routing.Epoch)
         {
             return leases;
         }
 
         return _leases = new Leases(
-            routing.Import,
+            routing.Epoch,
             NextGeneration(),
             [.. routing.Owners.Select(owner => new PeerLease(owner.Record.Identity, NextGeneration, _longestLife))]
         );
@@ -258,7 +258,7 @@ internal sealed class NearCopies(
         }
 
         // The request does not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _ = RenewAsync(lease, primary, routing);
         }
@@ -291,10 +291,10 @@ internal sealed class NearCopies(
         }
     }
 
-    /// <param name="Import">Tells the time before a change of this node's slots from the time after it.</param>
+    /// <param name="Epoch">The leases are valid only in this routing epoch.</param>
     /// <param name="Generation">That of the entries that this node leads.</param>
     /// <param name="ByOwner">By the primary's index in the slot map.</param>
-    private sealed record Leases(SlotImportState Import, uint Generation, PeerLease[] ByOwner)
+    private sealed record Leases(RoutingEpoch Epoch, uint Generation, PeerLease[] ByOwner)
     {
         public PeerLease? Find(NodeIdentity owner) => Array.Find(ByOwner, lease => lease.Owner == owner);
     }

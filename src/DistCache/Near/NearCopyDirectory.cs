@@ -18,13 +18,13 @@ namespace DistCache.Near;
 /// <param name="routingManager">Knows the members.</param>
 /// <param name="peerClient">Reaches them.</param>
 /// <param name="time">The monotonic clock.</param>
-/// <param name="timeout">The timeout of a write.</param>
+/// <param name="timeouts">Has the length of a lease.</param>
 /// <param name="isOn">Whether this cluster keeps such copies at all. If not, nothing here costs anything.</param>
 internal sealed class NearCopyDirectory(
     RoutingManager routingManager,
     PeerClient peerClient,
     TimeProvider time,
-    TimeSpan timeout,
+    Timeouts timeouts,
     bool isOn
 )
 {
@@ -41,12 +41,9 @@ internal sealed class NearCopyDirectory(
     private int _dropping;
     private ulong _lastSession;
 
-    /// <summary>How long a lease lasts for its holder. With the tenth that the primary adds, a silent holder delays a write by less than a fifth of the timeout.</summary>
-    public TimeSpan Lease { get; } = timeout / 6;
+    public TimeSpan Lease => timeouts.Lease;
 
-    public NearCopyRecall Recall { get; } = new(routingManager, peerClient, time, 1.1 * timeout / 6, timeout);
-
-    private TimeSpan LongestLease => 1.1 * Lease;
+    public NearCopyRecall Recall { get; } = new(routingManager, peerClient, time, timeouts.LeaseAtPrimary, timeouts.LeaseBan);
 
     /// <summary>Tells the members this node's slot map at once, since until all have named the same one there are no leases.</summary>
     public void FollowMembers()
@@ -86,13 +83,13 @@ internal sealed class NearCopyDirectory(
                 return LeaseReply.None;
             }
 
-            if (_holders[number] is not { } known || known.Identity != to || !ReferenceEquals(known.Import, routing.Import))
+            if (_holders[number] is not { } known || known.Identity != to || known.Epoch != routing.Epoch)
             {
                 // The mark of the one before stays, which costs at most a message in vain.
-                _holders[number] = known = new Holder(to, member.Address, routing.Import, ++_lastSession);
+                _holders[number] = known = new Holder(to, member.Address, routing.Epoch, ++_lastSession);
             }
 
-            known.LeaseEnd = now + Ticks(LongestLease);
+            known.LeaseEnd = now + Ticks(timeouts.LeaseAtPrimary);
             return new LeaseReply((uint)number + 1, known.Session, known.Drops, (int)Lease.TotalMilliseconds);
         }
     }
@@ -224,8 +221,8 @@ internal sealed class NearCopyDirectory(
 
     private long Ticks(TimeSpan span) => (long)(span.TotalSeconds * time.TimestampFrequency);
 
-    /// <summary>A member with a lease. Its import tells the time before a change of the slot map or a pause of this node from the time after it.</summary>
-    private sealed record Holder(NodeIdentity Identity, PeerAddress Address, SlotImportState Import, ulong Session)
+    /// <summary>A member with a lease. The lease is valid only in this routing epoch.</summary>
+    private sealed record Holder(NodeIdentity Identity, PeerAddress Address, RoutingEpoch Epoch, ulong Session)
     {
         public ulong Drops { get; set; }
 

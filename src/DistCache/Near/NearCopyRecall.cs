@@ -144,7 +144,7 @@ internal sealed class NearCopyRecall(
 
     private Announcement CurrentAnnouncement()
     {
-        if (_announcement is { } claim && ReferenceEquals(claim.Import, routingManager.Current.Import))
+        if (_announcement is { } claim && claim.Epoch == routingManager.Current.Epoch)
         {
             return claim;
         }
@@ -155,7 +155,7 @@ internal sealed class NearCopyRecall(
         {
             // Read again under the lock: claims are numbered in the order of the slot maps.
             var routing = routingManager.Current;
-            if (_announcement is { } other && ReferenceEquals(other.Import, routing.Import))
+            if (_announcement is { } other && other.Epoch == routing.Epoch)
             {
                 return other;
             }
@@ -163,7 +163,7 @@ internal sealed class NearCopyRecall(
             others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member))];
             var request = new RecallRequest(++_lastNumber, routing.SlotMap.Hash, routing.View.Self.Record.Identity);
             _announcement = claim = new Announcement(
-                routing.Import,
+                routing.Epoch,
                 request,
                 done.Task,
                 [.. others.Select(static member => member.Record.Identity)]
@@ -201,9 +201,9 @@ internal sealed class NearCopyRecall(
         } while (isNeeded() && routingManager.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
     }
 
-    /// <param name="Import">Tells the time before a change of this node's slots from the time after it.</param>
+    /// <param name="Epoch">Each routing epoch has an announcement of its own.</param>
     /// <param name="Request">What the members are told.</param>
     /// <param name="Done">Completes when no earlier copy is used.</param>
     /// <param name="Told">The members that have been told, or will be.</param>
-    private sealed record Announcement(SlotImportState Import, RecallRequest Request, Task Done, HashSet<NodeIdentity> Told);
+    private sealed record Announcement(RoutingEpoch Epoch, RecallRequest Request, Task Done, HashSet<NodeIdentity> Told);
 }

@@ -16,7 +16,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
     private readonly ConcurrentDictionary<NodeIdentity, long> _askedAt = new();
 
     /// <summary>As long as the lease of near copies.</summary>
-    private readonly TimeSpan _lease = options.Timeout / 6;
+    private readonly TimeSpan _lease = options.Timeouts.Lease;
 
     private Task _asking = Task.CompletedTask;
 
@@ -94,9 +94,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
             try
             {
                 if (
-                    await peerClient
-                        .SendAsync(member.Address, new TouchRequest([]), options.Timeout / 4, CancellationToken.None)
-                        .ConfigureAwait(false)
+                    await peerClient.PingAsync(member.Address, options.Timeouts.ReplicaReply, CancellationToken.None).ConfigureAwait(false)
                     is not PeerFault
                 )
                 {

@@ -36,7 +36,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     /// </summary>
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt)
     {
-        using var flow = ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow();
+        using var flow = ExecutionContext.SuppressFlow();
         _ = RetryAsync(part, within, attempt);
     }
 

@@ -13,20 +13,17 @@ namespace DistCache.Routing;
 /// <param name="departed">Measures the time for which this node runs.</param>
 /// <param name="time">The monotonic clock, and the timer of the heartbeat.</param>
 /// <param name="wallTime">The wall clock, and the timer of activity.</param>
-/// <param name="timeout">The timeout of a read or a write.</param>
+/// <param name="timeouts">Says which gaps count as a pause.</param>
 /// <param name="tasks">Runs the timers.</param>
 internal sealed class PauseDetector(
     RoutingManager routingManager,
     DepartedMembers departed,
     TimeProvider time,
     TimeProvider wallTime,
-    TimeSpan timeout,
+    Timeouts timeouts,
     BackgroundTasks tasks
 )
 {
-    /// <summary>With a shorter limit, a brief delay would count as a pause.</summary>
-    private static readonly TimeSpan SmallestLimit = TimeSpan.FromMilliseconds(200);
-
     /// <summary>
     /// The heartbeat comes at least this often, whatever the limit, since <see cref="DepartedMembers"/> measures time with it.
     /// </summary>
@@ -35,30 +32,21 @@ internal sealed class PauseDetector(
     /// <summary>How often a timer ticks within its limit.</summary>
     private const int TicksPerLimit = 4;
 
-    /// <summary>
-    /// The longest gap between heartbeats. Other owners coordinate the writes of a primary that has been silent for half of the timeout.
-    /// </summary>
-    private readonly TimeSpan _heartbeatLimit = timeout > SmallestLimit ? timeout : SmallestLimit;
-
-    /// <summary>
-    /// The longest gap without activity. Other nodes stop waiting for a copy after a quarter of the timeout, and skip this node.
-    /// Revalidations are not limited in number: until a node has revalidated its slots, each read of them must ask other members too.
-    /// </summary>
-    private readonly TimeSpan _activityLimit = timeout / 4 > SmallestLimit ? timeout / 4 : SmallestLimit;
-
+    private readonly TimeSpan _heartbeatGap = timeouts.HeartbeatGap;
+    private readonly TimeSpan _activityGap = timeouts.ActivityGap;
     private readonly Lock _lock = new();
     private volatile bool _isRunning;
     private long _lastActivity;
     private long _lastHeartbeat;
     private long _lastHeartbeatAt;
 
-    private TimeSpan ActivityInterval => IntervalFor(_activityLimit);
+    private TimeSpan ActivityInterval => IntervalFor(_activityGap);
 
     public void Start()
     {
         Note(time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
         _isRunning = true;
-        tasks.Tick(nameof(PauseDetector), IntervalFor(_heartbeatLimit), Heartbeat, time);
+        tasks.Tick(nameof(PauseDetector), IntervalFor(_heartbeatGap), Heartbeat, time);
         tasks.Tick(nameof(PauseDetector), ActivityInterval, CheckForPause, wallTime);
     }
 
@@ -131,8 +119,8 @@ internal sealed class PauseDetector(
     }
 
     private bool IsLate(long now) =>
-        time.GetElapsedTime(Volatile.Read(ref _lastActivity), now) > _activityLimit
-        || time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now) > _heartbeatLimit;
+        time.GetElapsedTime(Volatile.Read(ref _lastActivity), now) > _activityGap
+        || time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now) > _heartbeatGap;
 
     /// <summary>
     /// The length of the pause; null if there was none. The monotonic clock stops while a virtual machine is suspended, the wall clock does
@@ -143,7 +131,7 @@ internal sealed class PauseDetector(
     {
         var since = time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now);
         var sinceAtWall = TimeSpan.FromTicks(wall - Volatile.Read(ref _lastHeartbeatAt));
-        return IsLate(now) || sinceAtWall > _heartbeatLimit
+        return IsLate(now) || sinceAtWall > _heartbeatGap
             ? since > sinceAtWall
                 ? since
                 : sinceAtWall

@@ -165,8 +165,7 @@ internal sealed class PeerClient(
                 .LiveMembers.Where(member => !routing.IsSelf(member) && _greeted.TryAdd(member.Record.Identity, 0))
                 .Select(async member =>
                 {
-                    var reply = await SendAsync(member.Address, new TouchRequest([]) { IsGreeting = true }, timeout, CancellationToken.None)
-                        .ConfigureAwait(false);
+                    var reply = await PingAsync(member.Address, timeout, CancellationToken.None, isGreeting: true).ConfigureAwait(false);
                     if (reply is PeerFault)
                     {
                         _greeted.TryRemove(member.Record.Identity, out _);
@@ -196,6 +195,18 @@ internal sealed class PeerClient(
             return Stopped;
         }
     }
+
+    /// <summary>Asks whether the node at an address answers, without a circuit breaker. Every release answers an empty touch.</summary>
+    /// <param name="to">The node's address.</param>
+    /// <param name="timeout">How long the reply is awaited.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <param name="isGreeting">Try to connect also during the back-off after a failed attempt.</param>
+    public ValueTask<PeerReply> PingAsync(PeerAddress to, TimeSpan timeout, CancellationToken cancellationToken, bool isGreeting = false) =>
+        SendAsync(to, new TouchRequest([]) { IsGreeting = isGreeting }, timeout, cancellationToken);
+
+    /// <summary>Asks whether a member answers. Silence opens its circuit breaker.</summary>
+    public ValueTask<PeerReply> PingAsync(Member to, RoutingSnapshot routing, TimeSpan timeout) =>
+        SendAsync(to, new TouchRequest([]), routing, timeout, CancellationToken.None);
 
     private bool IsOpen(NodeIdentity identity) =>
         _failedAt is { IsEmpty: false } all

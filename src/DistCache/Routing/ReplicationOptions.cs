@@ -1,3 +1,5 @@
+using DistCache.Routing;
+
 namespace DistCache;
 
 /// <summary>How many copies of an entry exist, and how many of them a read or a write waits for.</summary>
@@ -30,6 +32,9 @@ public sealed class ReplicationOptions
 
     /// <summary>The longest time that a read or a write takes, 10 ms to 1 minute; the default is 1 s.</summary>
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(1);
+
+    // The limits that derive from Timeout.
+    internal Timeouts Timeouts => new(Timeout);
 
     /// <summary>
     /// How long a deleted key is remembered (tombstone), 10 minutes to 7 days; the default is 1 hour. If nodes are configured differently,

@@ -131,7 +131,7 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// <summary>Runs outside of the lock. Two calls may overlap, so subscribers read <see cref="Current"/>.</summary>
     private void Announce(RoutingSnapshot old, RoutingSnapshot routing)
     {
-        if (!ReferenceEquals(old.Import, routing.Import))
+        if (old.Epoch != routing.Epoch)
         {
             // Start the import before logging: a logger that throws must not prevent it.
             var pending = routing.Import.PendingSlots().Count;

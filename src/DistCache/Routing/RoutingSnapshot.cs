@@ -22,6 +22,7 @@ internal sealed class RoutingSnapshot
         View = view;
         SlotMap = slotMap;
         Import = import;
+        Epoch = import.Epoch;
         IsDataPossiblyStale = isPossiblyStale;
         SelfIndex = slotMap.IndexOf(view.Self.Name);
         Origin = view.Self.Record.Identity.Origin;
@@ -46,6 +47,8 @@ internal sealed class RoutingSnapshot
 
     /// <summary>What this node must still import of the slots that it owns.</summary>
     public SlotImportState Import { get; }
+
+    public RoutingEpoch Epoch { get; }
 
     /// <summary>
     /// This node was paused for so long that others may have deleted its entries and dropped the tombstones. Until it has revalidated its

@@ -34,7 +34,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     private volatile bool _hasAbsences;
 
     /// <summary>The import for which all other members have told this node what they know.</summary>
-    private volatile SlotImportState? _informed;
+    private volatile RoutingEpoch? _informed;
 
     /// <summary>The members that are waited for.</summary>
     public IReadOnlyList<SilentOwner> Report()
@@ -50,7 +50,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     {
         // An import may have ended only because its source has died. And one that has just begun has not heard the other members yet.
         var isUninformed =
-            routing.HasDeadOwners || (routing.Import.IsPending(slot) && routing.Import != _informed && routing.View.Members.Any(IsDead));
+            routing.HasDeadOwners || (routing.Import.IsPending(slot) && routing.Epoch != _informed && routing.View.Members.Any(IsDead));
         if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
         {
             return null;
@@ -82,7 +82,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             var hasNewDeath = next.View.Members.Any(member =>
                 member.State == MemberState.Dead && old.View.Find(member.Name)?.State != MemberState.Dead
             );
-            if (hasNewDeath || old.Import != next.Import)
+            if (hasNewDeath || old.Epoch != next.Epoch)
             {
                 _imported = ImportedLocked(old, next);
                 RememberLocked(old, next);
@@ -111,7 +111,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     }
 
     /// <summary>All other members have answered under the slot map of this routing.</summary>
-    public void HasHeardAll(RoutingSnapshot routing) => _informed = routing.Import;
+    public void HasHeardAll(RoutingSnapshot routing) => _informed = routing.Epoch;
 
     /// <summary>The member's address refuses connections, so its process has ended and its entries are gone.</summary>
     public void HasEnded(NodeIdentity identity)

@@ -27,6 +27,9 @@ internal sealed class SlotImportState
     /// <summary>An import that is complete from the start.</summary>
     public static SlotImportState Nothing() => new([]);
 
+    /// <summary>The epoch that begins with this import.</summary>
+    public RoutingEpoch Epoch { get; } = new();
+
     /// <summary>All slots are imported.</summary>
     public bool IsComplete => _pending is null;
 

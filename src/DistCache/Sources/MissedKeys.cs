@@ -39,7 +39,7 @@ internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> re
         }
 
         // The loads do not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _ = Task.Run(LoadWaitingAsync);
         }

@@ -108,7 +108,13 @@ internal sealed class EmittedMetricsTests
         var (a, b) = (cluster.Nodes[0], cluster.Nodes[1]);
         cluster.Features = PeerFeatures.NearCopies;
         var key = InMemoryCluster.KeyLedBy(a, a);
-        var nearDirectory = new NearCopyDirectory(a.Engine.Routing, a.Engine.PeerClient, cluster.Time, cluster.Options.Timeout, isOn: true);
+        var nearDirectory = new NearCopyDirectory(
+            a.Engine.Routing,
+            a.Engine.PeerClient,
+            cluster.Time,
+            cluster.Options.Timeouts,
+            isOn: true
+        );
         nearDirectory.Mark(key, nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Routing.Current.SlotMap.Hash)).Holder);
         cluster.Silent.Add(b);
         var dropped = nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false);

@@ -143,7 +143,7 @@ public sealed class PauseDetectorTests : IDisposable
             new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
             time,
             heartbeatTime,
-            Timeout,
+            new Timeouts(Timeout),
             new BackgroundTasks(time, _logger)
         );
         pulse.Start();

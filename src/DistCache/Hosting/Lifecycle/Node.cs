@@ -11,7 +11,6 @@ using DistCache.Messaging;
 using DistCache.Near;
 using DistCache.Persistence;
 using DistCache.Protocol;
-using DistCache.Replication;
 using DistCache.Restart;
 using DistCache.Sources;
 using DistCache.Storage;
@@ -461,9 +460,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private async Task DrainAsync(TimeSpan limit)
     {
         var started = _time.GetTimestamp();
-        var longestWrite = WriteCoordinator.LimitFor(_options.Memory.MaximumValueBytes, _options.Replication);
-        var longestRead = _options.Replication.Timeout + PeerLimits.TimeForLargeReply;
-        var longest = longestWrite > longestRead ? longestWrite : longestRead;
+        var longest = _options.Replication.Timeouts.LongestOperation(_options.Memory.MaximumValueBytes);
         while (!_engine.IsIdle && _time.GetElapsedTime(started) < (longest < limit ? longest : limit))
         {
             await Task.Delay(DrainPoll, _time).ConfigureAwait(false);

@@ -338,7 +338,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// </summary>
     private Task Begin(Func<Task> step)
     {
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _step = Task.Run(step)
                 .ContinueWith(

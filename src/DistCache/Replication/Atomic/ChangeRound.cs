@@ -91,7 +91,7 @@ internal sealed class ChangeRound(
                 return;
             }
 
-            _isGivenUp |= time.GetElapsedTime(_startedAt) > options.Timeout / 2;
+            _isGivenUp |= time.GetElapsedTime(_startedAt) > options.Timeouts.ChangeAttempts;
             var next = Compute(routing);
             var spare = NewVersion(routing);
             if (!IsAnyInTime(spare))
@@ -157,10 +157,7 @@ internal sealed class ChangeRound(
             routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack)
         );
         return Math.Min(
-            WriteCoordinator.CopiesNeeded(
-                options.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority,
-                routing.SlotMap.ReplicaCount
-            ),
+            Quorum.CopiesNeeded(options.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority, routing.SlotMap.ReplicaCount),
             alive
         );
     }
@@ -203,7 +200,7 @@ internal sealed class ChangeRound(
 
         // As with a read that the primary did not answer: one of these owners has each acknowledged write.
         var complete = 1 + answered.Count(static answer => answer.Role is SlotRole.Primary or SlotRole.Replica);
-        var copies = Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
+        var copies = Math.Min(Quorum.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
         return position == 0 || complete + copies > owners.Length;
     }
 
@@ -219,7 +216,7 @@ internal sealed class ChangeRound(
         var request = new ReadRequest(_key, routing.SlotMap.Hash, Renew: false, WithValue: true, AsHolder: true);
         var replies = await Task.WhenAll(
                 members.Select(member =>
-                    peerClient.SendAsync(member, request, routing, options.Timeout / 4, CancellationToken.None).AsTask()
+                    peerClient.SendAsync(member, request, routing, options.Timeouts.ReplicaReply, CancellationToken.None).AsTask()
                 )
             )
             .ConfigureAwait(false);
@@ -367,7 +364,7 @@ internal sealed class ChangeRound(
         var isAlone = routing.IsAlone && routing.Owners.Length == 1;
         var now = Now;
         var entry = RecordOf(next, now, out var expiration);
-        using var copies = replicaWrites.WriterOf(entry, _held.Version, routing, WriteCoordinator.LimitFor(entry.Value.Length, options));
+        using var copies = replicaWrites.WriterOf(entry, _held.Version, routing, options.Timeouts.LongestWrite(entry.Value.Length));
         if (_first is not null)
         {
             copies.SendToHolder(_first);

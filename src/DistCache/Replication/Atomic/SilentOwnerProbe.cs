@@ -40,7 +40,7 @@ internal sealed class SilentOwnerProbe(
         var unheard = routing.Others.ToArray();
         tasks.Retry(nameof(SilentOwnerProbe), SilentOwners.Limit, async () =>
         {
-            if (routing.Import.IsComplete || routingManager.Current.Import != routing.Import)
+            if (routing.Import.IsComplete || routingManager.Current.Epoch != routing.Epoch)
             {
                 return true;
             }
@@ -54,7 +54,7 @@ internal sealed class SilentOwnerProbe(
                         && DepartedMembers.IsPresent(member.Record.Identity, routingManager.Current.View)
                 ),
             ];
-            if (unheard.Length == 0 && routingManager.Current.Import == routing.Import)
+            if (unheard.Length == 0 && routingManager.Current.Epoch == routing.Epoch)
             {
                 _silent.HasHeardAll(routing);
             }
@@ -65,9 +65,7 @@ internal sealed class SilentOwnerProbe(
 
     private async Task ProbeAsync(SilentOwner owner)
     {
-        var reply = await peerClient
-            .SendAsync(owner.Address, new TouchRequest([]) { IsGreeting = true }, Interval / 2, tasks.Stopping)
-            .ConfigureAwait(false);
+        var reply = await peerClient.PingAsync(owner.Address, Interval / 2, tasks.Stopping, isGreeting: true).ConfigureAwait(false);
         if (reply is PeerFault { Kind: FaultKind.NotListening or FaultKind.Self })
         {
             _silent.HasEnded(owner.Identity);

@@ -104,7 +104,7 @@ internal sealed class QuorumRead(
         options.Timeout + (pending.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero) - time.GetElapsedTime(_startedAt);
 
     /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
-    private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeout / 2 ? left : options.Timeout / 2;
+    private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeouts.PrimaryReply ? left : options.Timeouts.PrimaryReply;
 
     /// <summary>
     /// No read takes much more than its time, unless the process was paused in the middle of it. Then the other nodes had no time to answer,
@@ -112,7 +112,7 @@ internal sealed class QuorumRead(
     /// </summary>
     private bool RestartAfterPause()
     {
-        if (_hasRestarted || TimeLeft >= -options.Timeout / 4)
+        if (_hasRestarted || TimeLeft >= -options.Timeouts.ReadOverrun)
         {
             return false;
         }
@@ -242,7 +242,7 @@ internal sealed class QuorumRead(
     /// slow.
     /// </remarks>
     private bool HasMetEveryAcknowledgedWrite =>
-        _heard.Count + Math.Min(WriteCoordinator.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount)
+        _heard.Count + Math.Min(Quorum.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), routing.SlotMap.OwnerCount)
         > routing.SlotMap.OwnerCount;
 
     /// <summary>

@@ -166,7 +166,7 @@ internal sealed class ReadCoordinator(
             if (options.ReadFrom != ReadFrom.Majority && !routing.IsSelf(primary) && peerClient.IsUsable(primary))
             {
                 read.Ticket = read.Request.WithValue && Near is { } near ? near.Begin(read.Request.Key.Span, read.Slot, routing) : default;
-                var reply = await read.AskAsync(primary, routing.SlotMap.Hash, peerClient, options.Timeout / 2, cancellationToken)
+                var reply = await read.AskAsync(primary, routing.SlotMap.Hash, peerClient, options.Timeouts.PrimaryReply, cancellationToken)
                     .ConfigureAwait(false);
                 if (reply is not null && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, options))
                 {
@@ -218,7 +218,7 @@ internal sealed class ReadCoordinator(
             routing,
             read.IsFollowing ? PeerChannel.Bulk : PeerChannel.Data,
             read.StartedAt,
-            options.Timeout / 2,
+            options.Timeouts.PrimaryReply,
             cancellationToken
         );
     }

@@ -136,7 +136,7 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
     private ITimer CreateTimer()
     {
         // The timer does not belong to the caller that happened to be the first: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             return time.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }

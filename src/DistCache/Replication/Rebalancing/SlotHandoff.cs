@@ -39,13 +39,13 @@ internal sealed class SlotHandoff(
     /// For a temporary replica: the clock up to which the owners have its entries, and the import that was current then. It changes with an
     /// owner's incarnation.
     /// </summary>
-    private (SlotImportState? Under, ulong UpTo) _offered;
+    private (RoutingEpoch? Epoch, ulong UpTo) _offered;
 
     /// <summary>Whether this node owns all slots of which it has entries.</summary>
     public bool IsDone => Foreign(routingManager.Current).IsEmpty;
 
     /// <summary>Whether the last round found all entries that this node does not own at each of their present owners.</summary>
-    public bool AreOwnersUpToDate => ReferenceEquals(_offered.Under, routingManager.Current.Import);
+    public bool AreOwnersUpToDate => _offered.Epoch == routingManager.Current.Epoch;
 
     /// <summary>How many entries this node has dropped since its start, because all their owners have them.</summary>
     public long Released => Volatile.Read(ref _released);
@@ -80,7 +80,7 @@ internal sealed class SlotHandoff(
     private async Task ReleaseAllAsync(RoutingSnapshot routing)
     {
         var (limit, areAllHeld) = (stable.Limit, true);
-        var offered = routing.IsTemporaryReplica && ReferenceEquals(_offered.Under, routing.Import) ? _offered.UpTo : 0;
+        var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
         var releasedBefore = Released;
         var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => routingManager.IsCurrent(routing)))
@@ -101,7 +101,7 @@ internal sealed class SlotHandoff(
             }
         }
 
-        _offered = areAllHeld ? (routing.Import, limit) : default;
+        _offered = areAllHeld ? (routing.Epoch, limit) : default;
 
         if (Released > releasedBefore)
         {

@@ -65,9 +65,6 @@ internal sealed class SlotRebalancer(
     /// <summary>A batch that took long because the other node was paused must not lead to a pause many times as long.</summary>
     private static readonly TimeSpan LongestRest = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The timeout of a batch, as a multiple of the timeout of a single entry.</summary>
-    private const int TimeoutFactor = 5;
-
     private long _served;
 
     /// <summary>How many entries other nodes have imported from this node since its start.</summary>
@@ -185,7 +182,7 @@ internal sealed class SlotRebalancer(
             var isLeaving = routingManager.Current.View.Find(source.Name) is { State: MemberState.Leaving };
             var request = new TransferRequest(slots, cursor, isLeaving ? LeavingBatchBytes : BatchBytes);
             if (
-                await peerClient.SendAsync(source, request, routing, options.Timeout * TimeoutFactor, tasks.Stopping).ConfigureAwait(false)
+                await peerClient.SendAsync(source, request, routing, options.Timeouts.Transfer, tasks.Stopping).ConfigureAwait(false)
                 is not TransferReply batch
             )
             {
@@ -241,7 +238,7 @@ internal sealed class SlotRebalancer(
 
     /// <summary>This node runs, and no newer import has replaced this one.</summary>
     private bool IsCurrent(RoutingSnapshot routing) =>
-        !tasks.Stopping.IsCancellationRequested && routingManager.Current.Import == routing.Import;
+        !tasks.Stopping.IsCancellationRequested && routingManager.Current.Epoch == routing.Epoch;
 
     /// <summary>The import is current, and the source is still a member with the same incarnation.</summary>
     private bool IsWanted(RoutingSnapshot routing, Member source) =>

@@ -140,7 +140,7 @@ internal sealed class HintedHandoff(
         if (
             RoutingManager.CanHoldData(owner)
             && !peerClient.IsUsable(owner)
-            && await peerClient.SendAsync(owner.Address, new TouchRequest([]), Interval, tasks.Stopping).ConfigureAwait(false) is Ack reply
+            && await peerClient.PingAsync(owner.Address, Interval, tasks.Stopping).ConfigureAwait(false) is Ack reply
         )
         {
             await peerClient

@@ -1,5 +1,4 @@
 using DistCache.Entries;
-using DistCache.Protocol;
 
 namespace DistCache.Replication;
 
@@ -10,7 +9,8 @@ namespace DistCache.Replication;
 /// </summary>
 internal sealed class StableTimestamp(HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
-    private readonly TimeSpan _minimum = LongestWrite(options) > AntiEntropy.MinimumAge ? LongestWrite(options) : AntiEntropy.MinimumAge;
+    private readonly TimeSpan _minimum =
+        options.Timeouts.LongestInFlight > AntiEntropy.MinimumAge ? options.Timeouts.LongestInFlight : AntiEntropy.MinimumAge;
     private volatile Reading? _last;
 
     /// <summary>No write with a version up to this clock value is in flight.</summary>
@@ -42,16 +42,6 @@ internal sealed class StableTimestamp(HybridClock clock, TimeProvider time, Repl
             // A new version: no later one is below it, even if the wall clock is set back.
             _last = new Reading(time.GetTimestamp(), clock.Next(), _last?.Clock ?? 0);
         }
-    }
-
-    /// <summary>
-    /// The time of the writer and of a coordinator that the writer no longer waits for, with the largest value that a node may send or with one that waits in a queue.
-    /// </summary>
-    private static TimeSpan LongestWrite(ReplicationOptions options)
-    {
-        var largest = (2 * options.Timeout) + WriteCoordinator.ExtraTimeFor(PeerLimits.MaximumValueBytes);
-        var inQueue = 2 * WriteCoordinator.ShortestLimitOfLarge;
-        return largest > inQueue ? largest : inQueue;
     }
 
     private bool IsOld(Reading reading) => time.GetElapsedTime(reading.At) >= _minimum;

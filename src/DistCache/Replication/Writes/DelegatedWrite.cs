@@ -64,7 +64,7 @@ internal sealed class DelegatedWrite(
             SkipsPrimary: false
         );
         var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
-        var total = WriteCoordinator.TimeoutFor(entry.Value.Length, options);
+        var total = options.Timeouts.ForValue(entry.Value.Length).Operation;
         if (write.Lost is var (primary, fault))
         {
             _selector.GiveUp(primary, fault);
@@ -104,7 +104,7 @@ internal sealed class DelegatedWrite(
 
             if (target is null)
             {
-                var needed = WriteCoordinator.CopiesNeeded(request.Ack, routing.SlotMap.ReplicaCount);
+                var needed = Quorum.CopiesNeeded(request.Ack, routing.SlotMap.ReplicaCount);
                 return _acknowledged
                     ?? (_incomplete ?? new WriteReply(WriteOutcome.Unavailable, routing.SlotMap.Hash, needed, 0)) with
                     {

@@ -40,7 +40,7 @@ internal sealed class ReplicaWriteHandler(
         var slot = Slot.Of(request.Key.Span);
         return routing.RoleOf(slot) == SlotRole.NonOwner
             ? new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, 0, 0)
-            : await LeadAsync(routing, slot, request, WriteCoordinator.TimeoutFor(request.Value.Length, options) + request.ExtraTime)
+            : await LeadAsync(routing, slot, request, options.Timeouts.ForValue(request.Value.Length).Operation + request.ExtraTime)
                 .ConfigureAwait(false);
     }
 
@@ -90,7 +90,7 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>Whether the caller of this write may still wait for it.</summary>
     private bool IsUnderWay(EntryRecord entry) =>
         (clock.Current - entry.Version.Clock) >> HybridClock.CounterBits
-        < WriteCoordinator.TimeoutFor(entry.Value.Length, options).TotalMilliseconds;
+        < options.Timeouts.ForValue(entry.Value.Length).Operation.TotalMilliseconds;
 
     /// <summary>The refusal of a copy that this node must not store; null if it may.</summary>
     private ReplicateReply? Refuse(EntryRecord entry, bool isTemporary)
@@ -248,7 +248,7 @@ internal sealed class ReplicaWriteHandler(
             routingManager.Current.SlotMap is var slotMap
             && (
                 !ReferenceEquals(slotMap, routing.SlotMap)
-                || (runningWrites.IsClosed && stored < WriteCoordinator.CopiesNeeded(request.Ack, slotMap.ReplicaCount))
+                || (runningWrites.IsClosed && stored < Quorum.CopiesNeeded(request.Ack, slotMap.ReplicaCount))
             )
         )
         {
@@ -298,6 +298,6 @@ internal sealed class ReplicaWriteHandler(
     private int Needed(RoutingSnapshot routing, WriteAck ack)
     {
         var reachable = routing.Owners.Concat(routing.Waiting).Count(member => peerClient.IsReachable(member, routing));
-        return Math.Min(WriteCoordinator.CopiesNeeded(ack, routing.SlotMap.ReplicaCount), Math.Max(1, reachable));
+        return Math.Min(Quorum.CopiesNeeded(ack, routing.SlotMap.ReplicaCount), Math.Max(1, reachable));
     }
 }

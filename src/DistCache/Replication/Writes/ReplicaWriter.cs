@@ -206,10 +206,9 @@ internal sealed class ReplicaWriter(
             ? new ChangeCopyRequest(entry, copy.Replaces ?? source, routing.SlotMap.Hash, copy.IsTemporary)
             : new ReplicateRequest(entry, routing.SlotMap.Hash, copy.IsTemporary);
 
-        // The node that asked this one to coordinate waits for half of the timeout. A temporary replica must have answered by then too.
-        var quarter = WriteCoordinator.TimeoutFor(entry.Value.Length, options) / 4;
+        var timeout = options.Timeouts.ForValue(entry.Value.Length).ReplicaReply;
         var sending = peerClient
-            .SendAsync(copy.To, request, routing, TimeLeft < quarter ? TimeLeft : quarter, CancellationToken.None)
+            .SendAsync(copy.To, request, routing, TimeLeft < timeout ? TimeLeft : timeout, CancellationToken.None)
             .AsTask();
         _sending.Add((copy, sending));
         if (entry.Value.Length > PeerLimits.InlineBytes)
@@ -225,15 +224,12 @@ internal sealed class ReplicaWriter(
     /// </summary>
     private async Task AskMeanwhileAsync(Member member, Task copy)
     {
-        var timeout = options.Timeout / 4;
+        var timeout = options.Timeouts.ReplicaReply;
         var interval = timeout < PeerClient.BreakerOpenTime / 2 ? timeout : PeerClient.BreakerOpenTime / 2;
         while (!copy.IsCompleted)
         {
             var rest = Task.Delay(interval, time);
-            if (
-                await peerClient.SendAsync(member, new TouchRequest([]), routing, timeout, CancellationToken.None).ConfigureAwait(false)
-                is not PeerFault
-            )
+            if (await peerClient.PingAsync(member, routing, timeout).ConfigureAwait(false) is not PeerFault)
             {
                 return;
             }

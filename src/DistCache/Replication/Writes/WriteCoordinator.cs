@@ -32,38 +32,7 @@ internal sealed class WriteCoordinator(
     ReplicationOptions options
 )
 {
-    /// <summary>The least that a large value may take in all.</summary>
-    public static readonly TimeSpan ShortestLimitOfLarge = TimeSpan.FromSeconds(5);
-
     private volatile bool _hasSaved;
-
-    /// <summary>The copies that an acknowledgement needs, while all members are reachable.</summary>
-    public static int CopiesNeeded(WriteAck ack, int replicaCount) =>
-        ack switch
-        {
-            WriteAck.Primary => 1,
-            WriteAck.All => replicaCount + 1,
-            _ => ((replicaCount + 1) / 2) + 1,
-        };
-
-    /// <summary>
-    /// The time that the write of a large value may take beyond the timeout. The value goes to the primary, and from there to a replica or
-    /// a temporary one; if the primary is silent, all of that happens again with the next owner.
-    /// </summary>
-    public static TimeSpan ExtraTimeFor(int valueLength) => 4 * PeerLimits.TimeFor(valueLength);
-
-    /// <summary>
-    /// The timeout of a write, without <see cref="ExtraTimeFor"/>. Large values come in bursts, and wait for each other on a busy machine. So with the extra time they
-    /// may take five seconds, as long as the usual client of Redis waits.
-    /// </summary>
-    public static TimeSpan TimeoutFor(int valueLength, ReplicationOptions options) =>
-        valueLength > PeerLimits.InlineBytes && ShortestLimitOfLarge - ExtraTimeFor(valueLength) is var timeout && timeout > options.Timeout
-            ? timeout
-            : options.Timeout;
-
-    /// <summary>The longest time that a write takes.</summary>
-    public static TimeSpan LimitFor(int valueLength, ReplicationOptions options) =>
-        TimeoutFor(valueLength, options) + ExtraTimeFor(valueLength);
 
     /// <summary>A write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
     public event Action<ReadOnlySpan<byte>, bool>? Written;
@@ -171,7 +140,7 @@ internal sealed class WriteCoordinator(
         var entry = isDirect
             ? CopyOf(key, value, version, remaining, flags, rented)
             : new EntryRecord(key.ToArray(), version, remaining, flags, isLarge && value.IsSingleSegment ? value.First : value.ToArray());
-        var needed = Math.Min(CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
+        var needed = Math.Min(Quorum.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
         var write = new PendingWrite(this, entry, routing, needed, cancellationToken) { StartedAt = startedAt, Rented = rented };
 
         // If this node is an owner, it stores the entry before the others do.
@@ -248,7 +217,7 @@ internal sealed class WriteCoordinator(
 
     public bool IsCurrent(RoutingSnapshot routing) => routingManager.IsCurrent(routing);
 
-    private TimeSpan TimeoutOfCopy(bool isPrimary) => options.Timeout / (isPrimary ? 2 : 4);
+    private TimeSpan TimeoutOfCopy(bool isPrimary) => isPrimary ? options.Timeouts.PrimaryReply : options.Timeouts.ReplicaReply;
 
     /// <summary>Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored.</summary>
     private async Task<WriteReply> DelegateAsync(PendingWrite write, CancellationToken cancellationToken)

@@ -26,7 +26,7 @@ internal sealed class KeyReminders(Func<string, Task<bool>> remind, TimeSpan fir
                 }
 
                 // The calls do not belong to the caller: do not pass on its execution context.
-                using var flow = ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow();
+                using var flow = ExecutionContext.SuppressFlow();
                 _reminders[key] = reminder = new(time.CreateTimer(_ => _ = RemindAsync(key), null, firstDelay, Timeout.InfiniteTimeSpan));
             }
             else if (reminder.IsInLongDelay)

@@ -67,7 +67,7 @@ internal sealed class UnfinishedWrites(
         Metrics.PendingWritesChanged(name, 1);
 
         // The work does not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _ = RunAsync(key, finish);
         }

@@ -1,4 +1,4 @@
-using DistCache.Replication;
+using DistCache.Routing;
 
 namespace DistCache.Simulation.Replication;
 
@@ -120,7 +120,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     /// <summary>One node at a time, where there are copies beside its own; else only now and then, and what was written before may be gone.</summary>
     private bool IsAllowedToLose()
     {
-        var copies = Math.Min(cluster.Nodes.Count, WriteCoordinator.CopiesNeeded(cluster.Options.WriteAck, cluster.Options.ReplicaCount));
+        var copies = Math.Min(cluster.Nodes.Count, Quorum.CopiesNeeded(cluster.Options.WriteAck, cluster.Options.ReplicaCount));
         if (IsCalm && copies > 1)
         {
             return true;

@@ -58,8 +58,8 @@ public sealed class CoordinatorSelectorTests
 
         var length = isLarge ? PeerLimits.InlineBytes + 1 : 1;
         cluster.Time.Advance(
-            (DistCache.Replication.WriteCoordinator.TimeoutFor(length, cluster.Options) / 2)
-                + DistCache.Replication.WriteCoordinator.ExtraTimeFor(length)
+            (DistCache.Replication.cluster.Options.Timeouts.ForValue(length).Operation / 2)
+                + DistCache.Replication.Timeouts.TransferTimeOf(length)
         );
 
         Assert.That(write.IsCompleted);
@@ -316,7 +316,7 @@ public sealed class CoordinatorSelectorTests
     /// <summary>Lets as much time pass as the write may take, if its value is not much longer than a small one.</summary>
     private static void Pass(InMemoryCluster cluster, Task write)
     {
-        var longest = DistCache.Replication.WriteCoordinator.LimitFor(PeerLimits.InlineBytes + 1, cluster.Options);
+        var longest = DistCache.Replication.cluster.Options.Timeouts.LongestWrite(PeerLimits.InlineBytes + 1);
         for (var passed = TimeSpan.Zero; passed <= longest && !write.IsCompleted; passed += Step)
         {
             cluster.Time.Advance(Step);

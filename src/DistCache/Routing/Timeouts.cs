@@ -1,0 +1,91 @@
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// All time limits that derive from <see cref="ReplicationOptions.Timeout"/>. They depend on each other, so they stand together. With the
+/// default of 1 s a write whose primary is silent spends its time like this:
+/// <code>
+/// 0                        500 ms                      750 ms                  1 s
+/// ├─ the primary is silent ─┼─ the next owner coordinates ─┼─ a temporary replica ─┤
+///        PrimaryReply               ReplicaReply               ReplicaReply
+/// </code>
+/// </summary>
+/// <param name="Operation">The whole time of a read, a write or a change. Also the limit of one request of background work.</param>
+internal readonly record struct Timeouts(TimeSpan Operation)
+{
+    /// <summary>A large value gets at least this long in all, which is how long the usual Redis client waits.</summary>
+    private static readonly TimeSpan ShortestLargeWrite = TimeSpan.FromSeconds(5);
+
+    /// <summary>With a shorter limit an ordinary scheduling delay would count as a pause.</summary>
+    private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>How long a caller waits for the primary. The other half of the time is for the next owner.</summary>
+    public TimeSpan PrimaryReply => Operation / 2;
+
+    /// <summary>
+    /// How long a coordinator waits for another owner, or for a ping. Two such waits fit into <see cref="PrimaryReply"/>, so a temporary
+    /// replica can still answer before the caller gives the coordinator up.
+    /// </summary>
+    public TimeSpan ReplicaReply => Operation / 4;
+
+    /// <summary>A leader begins no further attempt at a change after this time. The rest is for replacing what earlier attempts stored.</summary>
+    public TimeSpan ChangeAttempts => Operation / 2;
+
+    /// <summary>A read that notices its own time-out this much too late was paused, and starts again once.</summary>
+    public TimeSpan ReadOverrun => Operation / 4;
+
+    /// <summary>How long a lease for near copies lasts for its holder, and how long an answer counts for <c>MinimumMembers</c>.</summary>
+    public TimeSpan Lease => Operation / 6;
+
+    /// <summary>
+    /// How long the primary counts a lease: a tenth more than its holder, because clocks drift. It is shorter than
+    /// <see cref="ReplicaReply"/>, so waiting for a silent holder does not make a write fail.
+    /// </summary>
+    public TimeSpan LeaseAtPrimary => 1.1 * Lease;
+
+    /// <summary>After a write has skipped a silent primary, the members take no lease from that primary for this long.</summary>
+    public TimeSpan LeaseBan => Operation;
+
+    /// <summary>A process that did nothing for this long was paused: after <see cref="ReplicaReply"/> other nodes skip it.</summary>
+    public TimeSpan ActivityGap => Longer(ReplicaReply, ShortestPause);
+
+    /// <summary>A process whose thread-pool timers are this late was paused: other owners have coordinated its writes meanwhile.</summary>
+    public TimeSpan HeartbeatGap => Longer(Operation, ShortestPause);
+
+    /// <summary>The first request to a member, which also connects and authenticates.</summary>
+    public TimeSpan Greeting => 2 * Operation;
+
+    /// <summary>One batch of an import. It is large, and no caller waits for it.</summary>
+    public TimeSpan Transfer => 5 * Operation;
+
+    /// <summary>The longest time that a read takes, with a large value.</summary>
+    public TimeSpan LongestRead => Operation + PeerLimits.TimeForLargeReply;
+
+    /// <summary>
+    /// No write is in flight for longer: the time of its writer, and that of a coordinator for which the writer no longer waits. The value
+    /// may be the largest one, or a large one that waits in a queue.
+    /// </summary>
+    public TimeSpan LongestInFlight => Longer((2 * Operation) + TransferTimeOf(PeerLimits.MaximumValueBytes), 2 * ShortestLargeWrite);
+
+    /// <summary>
+    /// The extra time for moving a large value. The value goes to the primary, and from there to a replica. If the primary is silent, both
+    /// steps happen again with the next owner.
+    /// </summary>
+    public static TimeSpan TransferTimeOf(int valueLength) => 4 * PeerLimits.TimeFor(valueLength);
+
+    /// <summary>
+    /// The limits for writing a value, without <see cref="TransferTimeOf"/>. Large values come in bursts and wait for each other on a busy
+    /// machine, so they get longer limits.
+    /// </summary>
+    public Timeouts ForValue(int valueLength) =>
+        valueLength > PeerLimits.InlineBytes ? new(Longer(Operation, ShortestLargeWrite - TransferTimeOf(valueLength))) : this;
+
+    /// <summary>The longest time that the write of a value takes.</summary>
+    public TimeSpan LongestWrite(int valueLength) => ForValue(valueLength).Operation + TransferTimeOf(valueLength);
+
+    /// <summary>The longest time that any operation takes, if values have at most this length.</summary>
+    public TimeSpan LongestOperation(int maximumValueBytes) => Longer(LongestWrite(maximumValueBytes), LongestRead);
+
+    private static TimeSpan Longer(TimeSpan first, TimeSpan second) => first > second ? first : second;
+}
