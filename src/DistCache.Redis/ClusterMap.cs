@@ -3,11 +3,10 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Entries;
-using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Protocol;
-using DistCache.Routing;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Redis;
@@ -18,7 +17,7 @@ internal sealed record RedisNode(string Id, string Host, int Port, bool IsSelf, 
 /// <summary>
 /// Knows the Redis ports of the other nodes. Each node tells its own in an entry of the cache, which it renews.
 /// </summary>
-internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposable
+internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncDisposable
 {
     private const string Prefix = "redis-port:";
 
@@ -30,7 +29,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     /// <summary>A node that stops without a word is forgotten by the others when the membership declares it dead, and its entry after this time.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(30);
 
-    private readonly VersionedCache _ports = node.Items.NoticesWithPrefix(Prefix);
+    private readonly IDistCache _ports = node.NoticesWithPrefix(Prefix);
     private readonly CancellationTokenSource _stopping = new();
     private volatile Dictionary<NodeIdentity, (string Host, int Port)> _known = [];
     private volatile Rendered? _rendered;
@@ -44,9 +43,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     public void Start(string? advertised, IPAddress bound, int port)
     {
         var host =
-            bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any)
-                ? node.Engine.Routing.Current.View.Self.Address.Host
-                : bound.ToString();
+            bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any) ? node.Topology.Current.Self.Address.Host : bound.ToString();
         _address = advertised ?? string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
         _isLocal = advertised is null && IPAddress.IsLoopback(bound);
         _loop = Task.Run(RunAsync);
@@ -55,42 +52,37 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     /// <summary>Another node that leads the slot, answers and has a Redis port; null if this node should serve the command.</summary>
     public RedisNode? FindOther(Slot slot)
     {
-        var routing = node.Engine.Routing.Current;
-        var primary = routing[routing.SlotMap.Owners(slot)[0]];
-        return
-            routing.IsSelf(primary)
-            || !node.Engine.PeerClient.IsUsable(primary)
-            || !_known.TryGetValue(primary.Record.Identity, out var address)
+        var view = node.Topology.Current;
+        var primary = view.PrimaryOf(slot);
+        return view.IsSelf(primary) || !node.Topology.IsReachable(primary) || !_known.TryGetValue(primary.Record.Identity, out var address)
             ? null
             : new RedisNode("", address.Host, address.Port, IsSelf: false, []);
     }
 
     /// <summary>The owners whose keys this node shows to a client that scans each port. The first node with a port also shows those of the members without one.</summary>
-    public int[] ScannedHere(RoutingSnapshot routing)
+    public Member[] ScannedHere(TopologyView view)
     {
         var known = _known;
-        var hasPort = Enumerable
-            .Range(0, routing.Owners.Length)
-            .ToLookup(index => index == routing.SelfIndex || known.ContainsKey(routing.Owners[index].Record.Identity));
-        var isFirst = hasPort[true].FirstOrDefault(routing.SelfIndex) == routing.SelfIndex;
-        return [.. hasPort[true].Where(index => index == routing.SelfIndex), .. isFirst ? hasPort[false] : []];
+        var hasPort = view.Owners.ToLookup(owner => view.IsSelf(owner) || known.ContainsKey(owner.Record.Identity));
+        var isFirst = view.IsSelf(hasPort[true].FirstOrDefault(view.Self));
+        return [.. hasPort[true].Where(view.IsSelf), .. isFirst ? hasPort[false] : []];
     }
 
     /// <summary>All nodes with a Redis port. The slots of those without one belong to this node: it serves them.</summary>
     public async ValueTask<IReadOnlyList<RedisNode>> ReadAsync()
     {
         await LearnAsync().ConfigureAwait(false);
-        var (routing, known) = (node.Engine.Routing.Current, _known);
-        if (_rendered is { } rendered && rendered.Routing == routing && rendered.Known == known)
+        var (view, known) = (node.Topology.Current, _known);
+        if (_rendered is { } rendered && rendered.View == view && rendered.Known == known)
         {
             return rendered.Nodes;
         }
 
         var ranges = new Dictionary<Member, List<(int First, int Last)>>();
-        var self = routing.View.Self;
+        var self = view.Self;
         for (var number = 0; number < Slot.Count; number++)
         {
-            var primary = routing[routing.SlotMap.Owners(new Slot(number))[0]];
+            var primary = view.PrimaryOf(new Slot(number));
             var led = ranges.TryGetValue(known.ContainsKey(primary.Record.Identity) ? primary : self, out var list)
                 ? list
                 : ranges[known.ContainsKey(primary.Record.Identity) ? primary : self] = [];
@@ -108,7 +100,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
         IReadOnlyList<RedisNode> nodes =
         [
             .. ranges.Select(pair =>
-                routing.IsSelf(pair.Key)
+                view.IsSelf(pair.Key)
                     ? new RedisNode(IdOf(pair.Key), own.Host, own.Port, IsSelf: true, pair.Value)
                     : new RedisNode(
                         IdOf(pair.Key),
@@ -119,7 +111,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
                     )
             ),
         ];
-        _rendered = new Rendered(routing, known, nodes);
+        _rendered = new Rendered(view, known, nodes);
         return nodes;
     }
 
@@ -131,9 +123,9 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
         await _loop.ConfigureAwait(false);
         try
         {
-            if (await _ports.GetAsync(KeyOf(node.Engine.Routing.Current.View.Self)).ConfigureAwait(false) is { } item)
+            if (await _ports.GetAsync(KeyOf(node.Topology.Current.Self)).ConfigureAwait(false) is { } item)
             {
-                await _ports.TryRemoveAsync(KeyOf(node.Engine.Routing.Current.View.Self), item.Version).ConfigureAwait(false);
+                await _ports.TryRemoveAsync(KeyOf(node.Topology.Current.Self), item.Version).ConfigureAwait(false);
                 await Task.Delay(hasClients ? 2 * Interval : TimeSpan.Zero, time).ConfigureAwait(false);
             }
         }
@@ -167,7 +159,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
                     var lifetime = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = Lifetime };
                     await _ports
                         .SetAsync(
-                            KeyOf(node.Engine.Routing.Current.View.Self),
+                            KeyOf(node.Topology.Current.Self),
                             Encoding.UTF8.GetBytes(_isLocal ? LocalMark + _address : _address),
                             lifetime
                         )
@@ -188,15 +180,15 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     /// <summary>Reads all addresses again: near copies make that cheap.</summary>
     private async Task LearnAsync()
     {
-        var routing = node.Engine.Routing.Current;
+        var view = node.Topology.Current;
         var next = new Dictionary<NodeIdentity, (string Host, int Port)>();
-        foreach (var member in routing.LiveMembers.Where(member => !routing.IsSelf(member)))
+        foreach (var member in view.Others)
         {
             if (await _ports.GetAsync(KeyOf(member)).ConfigureAwait(false) is { } item)
             {
                 var told = Encoding.UTF8.GetString(item.Value.Span);
                 var isLocal = told.StartsWith(LocalMark, StringComparison.Ordinal);
-                if (!isLocal || (_isLocal && member.Address.Host == routing.View.Self.Address.Host))
+                if (!isLocal || (_isLocal && member.Address.Host == view.Self.Address.Host))
                 {
                     next[member.Record.Identity] = Split(isLocal ? told[LocalMark.Length..] : told);
                 }
@@ -213,7 +205,7 @@ internal sealed class ClusterMap(Node node, TimeProvider time) : IAsyncDisposabl
     private static string KeyOf(Member member) => member.Record.Identity.ToString();
 
     private sealed record Rendered(
-        RoutingSnapshot Routing,
+        TopologyView View,
         Dictionary<NodeIdentity, (string Host, int Port)> Known,
         IReadOnlyList<RedisNode> Nodes
     );

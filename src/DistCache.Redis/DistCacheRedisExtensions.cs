@@ -1,4 +1,5 @@
 using DistCache;
+using DistCache.Caches;
 using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Redis;
@@ -52,8 +53,7 @@ public static class DistCacheRedisExtensions
         }
 
         return services.AddSingleton<IHostedService>(provider => new RedisPortService(
-            provider.GetRequiredService<NodeLife>(),
-            provider.GetRequiredService<Node>(),
+            provider.GetRequiredService<NodeEntrance>(),
             provider.GetRequiredService<TimeProvider>(),
             address,
             options

@@ -1,11 +1,11 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Entries;
-using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
-using DistCache.Storage;
 
 namespace DistCache.Redis;
 
@@ -15,8 +15,11 @@ namespace DistCache.Redis;
 /// <param name="node">This node.</param>
 /// <param name="time">The clock of expirations.</param>
 /// <param name="watched">The versions that a transaction expects of its keys when it first writes them.</param>
-internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? watched = null)
-    : RedisStore(time)
+internal sealed class NodeStore(
+    NodeEntrance node,
+    TimeProvider time,
+    ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? watched = null
+) : RedisStore(time)
 {
     /// <summary>Shorter values are not counted: the number of commands that run at once bounds them.</summary>
     private const int LargeValueBytes = 4 << 10;
@@ -24,10 +27,8 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     /// <summary>Four of the longest values.</summary>
     private const long MaximumUnsentBytes = 256 << 20;
 
-    [ThreadStatic]
-    private static byte[]? _room;
-
     private long _unsentBytes;
+    private Action<int>? _countUnsent;
 
     private static RedisException Unanswered => new("ERR nothing was changed: the nodes that have the key did not answer in time");
 
@@ -39,7 +40,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     /// <summary>No word that makes a client repeat the command.</summary>
     private static RedisException Unknown => new("ERR whether the command took effect is unknown: a node did not answer in time");
 
-    public Node Node => node;
+    public NodeEntrance Node => node;
 
     public int MaximumValueBytes => node.Options.Memory.MaximumValueBytes;
 
@@ -138,7 +139,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     /// <summary>Replicas and near copies outlive an entry that its primary has evicted. Not for a watched key: another transaction may just have written it.</summary>
     public override async ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key)
     {
-        if (node.Engine.Routing.Current is not { IsAlone: true, Owners.Length: 1 } && !TryGetWatched(key, out _))
+        if (node.Topology.Current is not { IsAlone: true, Owners.Length: 1 } && !TryGetWatched(key, out _))
         {
             await TryWriteAsync(key, ChangeCondition.Always, default, value: null, remaining: null).ConfigureAwait(false);
         }
@@ -181,7 +182,7 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
             var held = await ReadAsync(key, isUse, withValue, isForChange: true).ConfigureAwait(false);
             if (
                 held.Exists
-                || !node.Engine.Changes.HasSilentOwners(key.Span)
+                || !node.Entries.HasSilentOwners(key.Span)
                 || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed
             )
             {
@@ -200,86 +201,44 @@ internal sealed class NodeStore(Node node, TimeProvider time, ConcurrentDictiona
     private async ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, bool isForChange)
     {
         Check(key.Span);
-        if (!await node.Cache.Gate.WaitToReadAsync(CancellationToken.None).ConfigureAwait(false))
+        var mode = new ReadMode
         {
-            return isForChange ? throw Unanswered : default;
+            IsUse = isUse,
+            WithValue = withValue,
+            Admit = isForChange ? null : _countUnsent ??= CountUnsent,
+        };
+        var read = await node.Entries.ReadAsync(key, mode, CancellationToken.None).ConfigureAwait(false);
+        node.Entries.ReadFailures.Apply(read.Failure);
+        if (read.Failure is not null && isForChange)
+        {
+            throw Unanswered;
         }
 
-        var reads = node.Engine.Reads;
-        if (reads.CanReadLocally(key.Span, out var slot))
-        {
-            return ReadLocal(key.Span, isUse, withValue, isForChange);
-        }
-
-        var reply = await reads.ReadAsync(key.Span, slot, isUse, withValue, CancellationToken.None).ConfigureAwait(false);
-        try
-        {
-            if (reply?.Outcome != ReadOutcome.Hit)
-            {
-                return reply is null && isForChange ? throw Unanswered : default;
-            }
-
-            CountUnsent(reply.Value.Length, isForChange);
-            return new RedisEntry(withValue ? RedisValue.Read(reply.Value.ToArray()) : null, reply.Version, reply.Remaining);
-        }
-        finally
-        {
-            reply?.Release();
-        }
+        return read.IsHit ? new RedisEntry(withValue ? RedisValue.Read(read.Value) : null, read.Version, read.Remaining) : default;
     }
 
-    private void CountUnsent(int length, bool isForChange)
+    private void CountUnsent(int length)
     {
-        if (length > LargeValueBytes && !isForChange && Interlocked.Add(ref _unsentBytes, length) > MaximumUnsentBytes)
+        if (length > LargeValueBytes && Interlocked.Add(ref _unsentBytes, length) > MaximumUnsentBytes)
         {
             throw new RedisException("ERR the values that this connection reads at once exceed 256 MiB: ask for fewer at a time");
         }
-    }
-
-    private RedisEntry ReadLocal(ReadOnlySpan<byte> key, bool isUse, bool withValue, bool isForChange)
-    {
-        // Most values fit, and need one look-up.
-        Span<byte> room = withValue ? _room ??= new byte[LargeValueBytes] : [];
-        var outcome = node.Engine.Reads.ReadLocal(key, room, isUse, out var info, out var length);
-        var value = outcome == LookupOutcome.Hit ? room[..length].ToArray() : [];
-        while (outcome == LookupOutcome.TooSmall && withValue)
-        {
-            CountUnsent(length, isForChange);
-            value = GC.AllocateUninitializedArray<byte>(length);
-            outcome = node.Engine.Reads.ReadLocal(key, value, isUse, out info, out length);
-        }
-
-        return outcome is LookupOutcome.Hit or LookupOutcome.TooSmall
-            ? new RedisEntry(withValue ? RedisValue.Read(value.AsMemory(0, length)) : null, info.Version, info.ToRemaining(Now))
-            : default;
     }
 
     /// <summary>
     /// Writes without waiting for the changes of the key, which is faster. On a node that is alone this is atomic, because there is one copy. With several copies such a write could
     /// be repeated after a change that it has met, and undo it.
     /// </summary>
-    private bool TryWriteAlone(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, RemainingTime remaining)
-    {
-        try
-        {
-            return node.Engine.Routing.Current.Owners.Length == 1
-                && node.Cache.TryWriteLocal(
-                    key,
-                    new ReadOnlySequence<byte>(value),
-                    remaining == RemainingTime.Unlimited ? Expiration.None : remaining.ToExpiration(Now)
-                );
-        }
-        catch (Exception exception) when (exception is ArgumentException or DistCacheUnavailableException)
-        {
-            // Nothing was stored. The change is refused too, and says why in the words of Redis.
-            return false;
-        }
-    }
+    private bool TryWriteAlone(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, RemainingTime remaining) =>
+        node.Entries.TryWriteAlone(
+            key,
+            new ReadOnlySequence<byte>(value),
+            remaining == RemainingTime.Unlimited ? Expiration.None : remaining.ToExpiration(Now)
+        );
 
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
-        await node.Cache.Gate.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
-        var reply = await node.Engine.Changes.ChangeAsync(request, CancellationToken.None).ConfigureAwait(false);
+        var reply = await node.Entries.ChangeAsync(request, CancellationToken.None, continuesInline: true).ConfigureAwait(false);
         return reply.Outcome switch
         {
             ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,

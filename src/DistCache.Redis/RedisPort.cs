@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
-using DistCache.Hosting;
+using DistCache.Caches;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -22,7 +22,7 @@ internal sealed class RedisPort : IAsyncDisposable
     private ListenOptions? _listener;
     private long _lastId;
 
-    private RedisPort(Node node, IPEndPoint endPoint, RedisPortOptions options, TimeProvider applicationTime)
+    private RedisPort(NodeEntrance node, IPEndPoint endPoint, RedisPortOptions options, TimeProvider applicationTime)
     {
         Options = options;
         Store = new NodeStore(node, applicationTime);
@@ -67,7 +67,7 @@ internal sealed class RedisPort : IAsyncDisposable
 
     /// <exception cref="IOException">The port cannot be opened.</exception>
     public static async Task<RedisPort> StartAsync(
-        Node node,
+        NodeEntrance node,
         IPEndPoint endPoint,
         RedisPortOptions options,
         TimeProvider applicationTime,
@@ -92,7 +92,12 @@ internal sealed class RedisPort : IAsyncDisposable
     }
 
     /// <summary>Apart from the caller's context: tools that look for the application's host builder would find this one.</summary>
-    private static Task<RedisPort> CreateAsync(Node node, IPEndPoint endPoint, RedisPortOptions options, TimeProvider applicationTime)
+    private static Task<RedisPort> CreateAsync(
+        NodeEntrance node,
+        IPEndPoint endPoint,
+        RedisPortOptions options,
+        TimeProvider applicationTime
+    )
     {
         using (ExecutionContext.SuppressFlow())
         {

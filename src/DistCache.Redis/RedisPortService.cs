@@ -1,12 +1,12 @@
 using System.Net;
-using DistCache.Hosting;
+using DistCache.Caches;
 using DistCache.Protocol;
 using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Redis;
 
 /// <summary>Opens the port when the node has joined, and closes it before the node leaves.</summary>
-internal sealed class RedisPortService(NodeLife life, Node node, TimeProvider applicationTime, PeerAddress listen, RedisPortOptions options)
+internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicationTime, PeerAddress listen, RedisPortOptions options)
     : IHostedLifecycleService,
         IAsyncDisposable
 {
@@ -19,7 +19,7 @@ internal sealed class RedisPortService(NodeLife life, Node node, TimeProvider ap
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        life.Use();
+        node.MarkUsed();
         var endPoint = new IPEndPoint(
             IPAddress.TryParse(listen.Host, out var address)
                 ? address

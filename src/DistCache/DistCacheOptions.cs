@@ -10,7 +10,7 @@ public sealed class DistCacheOptions
     public MemoryOptions Memory { get; } = new();
 
     /// <summary>The number of copies of each entry, and what reads and writes wait for.</summary>
-    public ReplicationOptions Replication { get; } = new();
+    public ReplicationOptions Replication { get; internal init; } = new();
 
     /// <summary>Whether the entries survive a restart of the whole cluster.</summary>
     public PersistenceOptions Persistence { get; } = new();

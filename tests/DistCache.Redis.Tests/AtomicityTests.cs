@@ -100,7 +100,7 @@ internal sealed class AtomicityTests
             Assert.That(await client.ReadAsync(), Does.StartWith("+"));
         }
 
-        clock.AtTimeCommand = () => nodes.NodeOf(0).Cache.Set("a", "other"u8.ToArray(), new());
+        clock.AtTimeCommand = () => nodes.NodeOf(0).Caches.Strict.Set("a", "other"u8.ToArray(), new());
         Assert.That(await client.AskAsync("EXEC"), Does.StartWith(reply));
         Assert.That(await client.AskAsync("MGET", "a", "b"), Is.EqualTo($"*[\"other\", {b}]"));
     }

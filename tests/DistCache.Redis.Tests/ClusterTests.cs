@@ -21,11 +21,13 @@ internal sealed class ClusterTests
         await using var nodes = await RedisNodes.StartAsync(2);
         using var client = await nodes.ConnectAsync();
         var (key, primary, other) = (LedBy(nodes, 0), nodes.NodeOf(0), nodes.NodeOf(1));
-        var version = await primary.Items.SetAsync(key, "old"u8.ToArray());
-        await Wait.UntilAsync(async () => await other.Cache.GetStringAsync(key) == "old" && other.NearStatistics!.Value.Hits > 5);
-        Assert.That(primary.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
+        var version = await primary.Caches.Items.SetAsync(key, "old"u8.ToArray());
+        await Wait.UntilAsync(async () =>
+            await other.Caches.Strict.GetStringAsync(key) == "old" && other.Engine.NearStore!.Statistics.Hits > 5
+        );
+        Assert.That(primary.Engine.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
         Assert.That(await client.AskAsync("DEL", key), Does.StartWith(":"));
-        Assert.That(await other.Cache.GetStringAsync(key), Is.Null);
+        Assert.That(await other.Caches.Strict.GetStringAsync(key), Is.Null);
     }
 
     [Test]
@@ -97,7 +99,9 @@ internal sealed class ClusterTests
             services.Configure<DistCacheOptions>(options => options.Cluster.Listen = $"127.0.0.{i + 2}:0")
         );
         var other = nodes.NodeOf(1).Engine.Routing.Current.View.Self.Record.Identity;
-        await Wait.UntilAsync(async () => await nodes.NodeOf(0).Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null);
+        await Wait.UntilAsync(async () =>
+            await nodes.NodeOf(0).Caches.Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null
+        );
         using var client = await nodes.ConnectAsync();
         Assert.That(await client.AskAsync("CLUSTER", "SLOTS"), Does.StartWith($"*[*[:0, :16383, *[\"127.0.0.1\", :{nodes.PortOf(0)},"));
         Assert.That(await client.AskAsync("GET", LedBy(nodes, 1)), Is.EqualTo("$-1"));

@@ -47,7 +47,7 @@ internal sealed class ExpirationTests
                 InstanceName = "shop:",
             }
         );
-        IDistributedCache ours = nodes.NodeOf(0).Cache;
+        IDistributedCache ours = nodes.NodeOf(0).Caches.Strict;
         var options = new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromSeconds(seconds) };
         await (isTheirs ? theirs.SetStringAsync("session", "cart", options) : ours.SetStringAsync("shop:session", "cart", options));
         for (var i = 0; i < 6; i++)

@@ -17,7 +17,7 @@ internal sealed class MemoryLimitTests
         var message = new byte[Mebibyte.Length];
         for (var i = 0; i < 64; i++)
         {
-            await nodes.NodeOf(0).Cluster.PublishAsync(Subscriptions.Prefix + "news", message);
+            await nodes.NodeOf(0).Caches.Cluster.PublishAsync(Subscriptions.Prefix + "news", message);
             Assert.That((await fast.ReadAsync()).Length, Is.GreaterThan(message.Length));
         }
 

@@ -19,7 +19,7 @@ internal sealed class ProcessTests
         var port = await third.ReadLineAsync();
         await nodes.UntilNamesAsync(0, ports: 3);
         await nodes.UntilNamesAsync(1, ports: 3);
-        await Wait.UntilAsync(async () => await nodes.NodeOf(0).Cluster.IsSafeToStopAsync(token));
+        await Wait.UntilAsync(async () => await nodes.NodeOf(0).Caches.Cluster.IsSafeToStopAsync(token));
 
         await using var script = Ioredis.Start("follow.mjs", $"{nodes.PortOf(0)}");
         await using var client = await ConnectionMultiplexer.ConnectAsync(

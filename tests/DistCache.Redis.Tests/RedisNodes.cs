@@ -19,7 +19,7 @@ internal sealed class RedisNodes : IAsyncDisposable
     public Task<PlainClient> ConnectAsync(int index = 0) => PlainClient.ConnectAsync(PortOf(index));
 
     /// <summary>The address by which other nodes join.</summary>
-    public string Seed => NodeOf(0).Cluster.View.Members.Single(static member => member.IsSelf).Address;
+    public string Seed => NodeOf(0).Caches.Cluster.View.Members.Single(static member => member.IsSelf).Address;
 
     /// <param name="count">How many; one has no port for other nodes.</param>
     /// <param name="configure">Configures the Redis port.</param>

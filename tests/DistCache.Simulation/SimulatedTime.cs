@@ -1,7 +1,9 @@
+using DistCache.Protocol;
+
 namespace DistCache.Simulation;
 
 /// <summary>The clock of one life: monotonic time is the simulation's, without what its machine slept; the wall clock is wrong by what the node's is.</summary>
-internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProvider
+internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProvider, IEventLoop
 {
     private static readonly DateTimeOffset Start = new(2026, 11, 21, 0, 0, 0, TimeSpan.Zero);
 
@@ -10,7 +12,11 @@ internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProv
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-    public override long GetTimestamp() => _uptime + simulation.Now - life.SleptTicks;
+    public override long GetTimestamp()
+    {
+        simulation.CheckThread();
+        return _uptime + simulation.Now - life.SleptTicks;
+    }
 
     public override DateTimeOffset GetUtcNow() => TrueTime(simulation) + life.Node.ClockError;
 
@@ -22,6 +28,19 @@ internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProv
         var timer = new SimulatedTimer(simulation, life, callback, state);
         timer.Change(dueTime, period);
         return timer;
+    }
+
+    /// <summary>The scheduler is hidden, so that those who await the result continue inline and not on the thread pool.</summary>
+    public Task After(Task task) =>
+        task.ContinueWith(static _ => { }, CancellationToken.None, TaskContinuationOptions.HideScheduler, new Scheduler(simulation, life));
+
+    private sealed class Scheduler(Simulation simulation, Life life) : TaskScheduler
+    {
+        protected override void QueueTask(Task task) => simulation.Schedule(TimeSpan.Zero, life, () => TryExecuteTask(task));
+
+        protected override bool TryExecuteTaskInline(Task task, bool taskWasPreviouslyQueued) => false;
+
+        protected override IEnumerable<Task> GetScheduledTasks() => [];
     }
 
     private sealed class SimulatedTimer(Simulation simulation, Life life, TimerCallback callback, object? state) : ITimer

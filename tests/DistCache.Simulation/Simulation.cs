@@ -15,6 +15,7 @@ internal sealed class Simulation : IDisposable
     private readonly SynchronizationContext? _outerContext = SynchronizationContext.Current;
     private readonly int _thread = Environment.CurrentManagedThreadId;
     private readonly List<SimulatedNode> _nodes = [];
+    private volatile string? _escape;
     private long _sequence;
     private long _secondEnd;
     private long _secondSteps;
@@ -50,6 +51,9 @@ internal sealed class Simulation : IDisposable
 
     public long Steps { get; private set; }
 
+    /// <summary>Tells this run from every other one.</summary>
+    public string Fingerprint => $"seed {Seed}: {Steps} steps, {Network.Messages} messages, trace {Trace.Digest:x16}";
+
     public void Add(SimulatedNode node) => _nodes.Add(node);
 
     /// <summary>Does something after a delay, as part of a life: never if that has ended, later if it is paused.</summary>
@@ -59,6 +63,32 @@ internal sealed class Simulation : IDisposable
         var scheduled = new Event(life, action);
         Enqueue(scheduled, Now + Math.Max(0, delay.Ticks));
         return scheduled;
+    }
+
+    /// <summary>The token of a caller: one in four is cancelled at a random moment within this time.</summary>
+    public CancellationToken CancelAtRandom(Life life, TimeSpan within)
+    {
+        var source = new CancellationTokenSource();
+        if (Random.Next(4) == 0)
+        {
+            // Short delays are the most frequent, because most calls take a few milliseconds.
+            Schedule(within * Math.Pow(Random.NextDouble(), 3), life, source.Cancel);
+        }
+
+        return source.Token;
+    }
+
+    /// <summary>Makes the exception of work that no one awaits an error of the run.</summary>
+    public async void Observe(Task work)
+    {
+        try
+        {
+            await work;
+        }
+        catch (Exception exception)
+        {
+            Trace.Errors.Add($"At {Elapsed}: {exception}");
+        }
     }
 
     public void Run(TimeSpan time) => RunUntil(() => false, time);
@@ -110,7 +140,9 @@ internal sealed class Simulation : IDisposable
     {
         if (Environment.CurrentManagedThreadId != _thread)
         {
-            throw new InvalidOperationException("A continuation left the thread of the simulation: see DESIGN §13 for what stays on it.");
+            // The code that gets this exception may swallow it, so the next step of the simulation throws too.
+            _escape ??= $"A continuation left the thread of the simulation: use the methods of EventLoop. {Environment.StackTrace}";
+            throw new InvalidOperationException(_escape);
         }
     }
 
@@ -142,6 +174,11 @@ internal sealed class Simulation : IDisposable
     private void CountStep()
     {
         Steps++;
+        if (_escape is { } escape)
+        {
+            throw new InvalidOperationException(escape);
+        }
+
         if (Now >= _secondEnd)
         {
             _secondEnd = Now + TimeSpan.TicksPerSecond;

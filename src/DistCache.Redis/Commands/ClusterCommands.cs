@@ -27,7 +27,7 @@ internal static class ClusterCommands
 
         if (call.Is(1, "MYID"))
         {
-            return Reply.Of(map.IdOf(call.Node.Engine.Routing.Current.View.Self));
+            return Reply.Of(map.IdOf(call.Node.Topology.Current.Self));
         }
 
         // A local cache advertises no host to other nodes.

@@ -1,7 +1,7 @@
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
-using DistCache.Hosting;
+using DistCache.Caches;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
 
@@ -20,7 +20,7 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
 
     public RedisClient Client => client ?? throw new InvalidOperationException($"The command {Command.Name} needs a client.");
 
-    public Node Node => Client.Port.Store.Node;
+    public NodeEntrance Node => Client.Port.Store.Node;
 
     public bool IsResp3 => client is { IsResp3: true };
 

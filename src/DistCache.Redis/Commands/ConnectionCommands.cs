@@ -130,7 +130,7 @@ internal static class ConnectionCommands
 
     private static string InfoOf(CommandCall call)
     {
-        var node = call.Node.Read();
+        var node = call.Node.Topology.ReadStatistics();
         return string.Create(
                 CultureInfo.InvariantCulture,
                 $"""
@@ -138,7 +138,7 @@ internal static class ConnectionCommands
                 redis_version:{Version}
                 redis_mode:cluster
                 server_name:distcache
-                run_id:{call.Client.Port.Map.IdOf(call.Node.Engine.Routing.Current.View.Self)}
+                run_id:{call.Client.Port.Map.IdOf(call.Node.Topology.Current.Self)}
 
                 # Clients
                 connected_clients:{call.Client.Port.Connections}

@@ -37,7 +37,7 @@ internal static class KeyCommands
         new("expiretime", 2, static call => TimeLeftAsync(call, static (left, now) => (now + left + (Second / 2)) / Second), 1, 1, 1),
         new("pexpiretime", 2, static call => TimeLeftAsync(call, static (left, now) => now + left), 1, 1, 1),
         new("scan", -2, ScanAsync),
-        new("dbsize", 1, static call => new(Reply.Of(KeyScan.CountOwn(call.Node)))),
+        new("dbsize", 1, static call => new(Reply.Of(KeyScan.CountOwn(call.Node.Entries)))),
         new("flushdb", -1, ClearAsync, IsWrite: true),
         new("flushall", -1, ClearAsync, IsWrite: true),
     ];

@@ -190,7 +190,7 @@ internal static class ListCommands
 
         // Two workers would push the same item, and a reader of the target could take both before one of them takes it back.
         var turn = await call
-            .Node.Items.NoticesWithPrefix("redis-move:")
+            .Node.NoticesWithPrefix("redis-move:")
             .TryLockAsync($"{Slot.Of(call[1].Span)}", MoveLease, MoveWait)
             .ConfigureAwait(false)
             ?? throw new RedisException("ERR nothing was changed: too many clients move items of this slot at once");

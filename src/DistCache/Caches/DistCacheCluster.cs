@@ -2,7 +2,6 @@ using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Messaging;
 using DistCache.Restart;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache;
 
@@ -10,21 +9,14 @@ namespace DistCache;
 public sealed class DistCacheCluster
 {
     private readonly CacheEngine _engine;
-    private readonly MessageBus _messages;
-    private readonly Func<CancellationToken, ValueTask> _joined;
-    private readonly ILogger _logger;
 
     // The changes for which no event has ended yet. The first one starts the work item that raises events.
     private int _changes;
 
-    // The function starts the node if necessary, and waits until it has joined.
-    internal DistCacheCluster(CacheEngine engine, MessageBus messages, Func<CancellationToken, ValueTask> joined, ILogger logger)
+    internal DistCacheCluster(CacheEngine engine)
     {
-        _messages = messages;
-        _joined = joined;
         _engine = engine;
-        _logger = logger;
-        _engine.Routing.RoutingChanged += Publish;
+        engine.Topology.Changed += Publish;
     }
 
     /// <summary>
@@ -46,7 +38,8 @@ public sealed class DistCacheCluster
     /// </remarks>
     /// <param name="cancellationToken">Cancels the wait for the other members.</param>
     /// <exception cref="OperationCanceledException">The caller cancelled the check.</exception>
-    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) => _engine.IsSafeToStopAsync(cancellationToken);
+    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) =>
+        _engine.ShutdownCheck.IsSafeAsync(cancellationToken);
 
     /// <summary>
     /// Writes the entries of all nodes to their disks, before a planned stop of the whole cluster. Nodes that stop within the next ten minutes keep their entries there
@@ -58,7 +51,7 @@ public sealed class DistCacheCluster
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task SaveAsync(CancellationToken cancellationToken = default)
     {
-        await _joined(cancellationToken).ConfigureAwait(false);
+        await _engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         var problem = _engine.WarmStart is { } warmStart
             ? await warmStart.SaveAllAsync(cancellationToken).ConfigureAwait(false)
             : WarmStart.NoFolder.Problem;
@@ -84,8 +77,8 @@ public sealed class DistCacheCluster
     public async ValueTask PublishAsync(string channel, ReadOnlyMemory<byte> message, CancellationToken cancellationToken = default)
     {
         MessageBus.Check(channel, message);
-        await _joined(cancellationToken).ConfigureAwait(false);
-        if (!await _messages.PublishAsync(channel, message, cancellationToken).ConfigureAwait(false))
+        await _engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        if (!await _engine.Messages.PublishAsync(channel, message, cancellationToken).ConfigureAwait(false))
         {
             throw new DistCacheUnavailableException("The message was not published: this node has stopped.");
         }
@@ -109,7 +102,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _messages.Subscribe(channel, received, missed);
+        var subscription = _engine.Messages.Subscribe(channel, received, missed);
         _ = JoinAsync();
         return subscription;
     }
@@ -131,7 +124,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(changed);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _messages.Watch(prefix, changed, missed);
+        var subscription = _engine.Messages.Watch(prefix, changed, missed);
         _ = JoinAsync();
         return subscription;
     }
@@ -141,7 +134,7 @@ public sealed class DistCacheCluster
     {
         try
         {
-            await _joined(CancellationToken.None).ConfigureAwait(false);
+            await _engine.Gate.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
         }
         catch (DistCacheUnavailableException)
         {
@@ -168,7 +161,7 @@ public sealed class DistCacheCluster
             }
             catch (Exception exception)
             {
-                Log.ViewHandlerFailed(_logger, exception);
+                Log.ViewHandlerFailed(_engine.Seams.Logger, exception);
             }
         }
     }

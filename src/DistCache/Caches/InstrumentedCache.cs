@@ -1,7 +1,6 @@
 using System.Buffers;
 using DistCache.Diagnostics;
 using DistCache.Engine;
-using DistCache.Entries;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Caches;
@@ -22,8 +21,6 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     /// <summary>The locks that callers on this node hold.</summary>
     public int HeldLocks => Volatile.Read(ref _heldLocks);
-
-    public StartGate Gate => gate;
 
     /// <summary>True for nearly every operation, which then costs no more than this check.</summary>
     private bool IsDirect => gate.IsOpen && !Operation.IsObserved;
@@ -137,10 +134,6 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
             gate.KeepOpen();
         }
     }
-
-    /// <summary>Writes at once if this node has started and is the only member. It does not count as an operation of the application.</summary>
-    public bool TryWriteLocal(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
-        gate.IsOpen && inner.TryWriteLocal(key, value, expiration, EntryFlags.None);
 
     public void CountLocks(int change) => Interlocked.Add(ref _heldLocks, change);
 

@@ -12,23 +12,15 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache.Caches;
 
 /// <summary>The <see cref="IDistCache"/> of a node, or a part of it whose keys begin with a prefix.</summary>
-/// <param name="plain">The same entries as <see cref="IDistributedCache"/>. It also knows whether the node has joined.</param>
+/// <param name="engine">The node.</param>
+/// <param name="plain">The same entries as <see cref="IDistributedCache"/>, for writes without a condition.</param>
 /// <param name="inner">Checks arguments.</param>
-/// <param name="entries">Reads entries.</param>
-/// <param name="changes">Changes entries where their keys live.</param>
-/// <param name="locks">Acquires and releases locks.</param>
-/// <param name="cleaner">Removes entries by prefix.</param>
-/// <param name="time">The clock of expirations and leases.</param>
 /// <param name="prefix">What stands before each key.</param>
 /// <param name="mark">Begins the keys of entries that are neither evicted nor seen by the application's caches; null for the application's own.</param>
 internal sealed class VersionedCache(
+    CacheEngine engine,
     InstrumentedCache plain,
     DistributedCache inner,
-    EntryReader entries,
-    ChangeCoordinator changes,
-    LockCoordinator locks,
-    PrefixCleaner cleaner,
-    TimeProvider time,
     string prefix = "",
     byte[]? mark = null
 ) : IDistCache
@@ -44,20 +36,20 @@ internal sealed class VersionedCache(
     private static readonly TimeSpan LongestLockPoll = TimeSpan.FromMilliseconds(100);
     private static readonly DistributedCacheEntryOptions Default = new();
 
+    private readonly IEntries _entries = engine.Entries;
+    private readonly TimeProvider _time = engine.Seams.LifetimeTime;
+
     /// <summary>How the typed methods store objects.</summary>
     public TypedValues Values { get; private init; } = TypedValues.Default;
 
     /// <summary>The same cache for keys that begin with a prefix, with the serializers of an application.</summary>
-    public VersionedCache WithPrefix(string added, TypedValues values) =>
-        new(plain, inner, entries, changes, locks, cleaner, time, added) { Values = values };
+    public VersionedCache WithPrefix(string added, TypedValues values) => new(engine, plain, inner, added) { Values = values };
 
     /// <summary>The records of unfinished writes whose keys begin with a prefix.</summary>
-    public VersionedCache RecordsWithPrefix(string added) =>
-        new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.RecordMark.ToArray());
+    public VersionedCache RecordsWithPrefix(string added) => new(engine, plain, inner, added, mark: EntryKey.RecordMark.ToArray());
 
     /// <summary>What nodes tell each other about themselves.</summary>
-    public VersionedCache NoticesWithPrefix(string added) =>
-        new(plain, inner, entries, changes, locks, cleaner, time, added, mark: EntryKey.NoticeMark.ToArray());
+    public VersionedCache NoticesWithPrefix(string added) => new(engine, plain, inner, added, mark: EntryKey.NoticeMark.ToArray());
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
@@ -68,18 +60,16 @@ internal sealed class VersionedCache(
         }
 
         using var operation = InstrumentedCache.Observe(Operation.Get);
-        var item = await plain.Gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false)
-            ? ItemOf(await entries.ReadAfterOwnWritesAsync(bytes, cancellationToken).ConfigureAwait(false))
-            : null;
+        var item = await ReadAsync(bytes, ReadMode.Get, cancellationToken).ConfigureAwait(false);
         if (
             item is null
             && CertainRead.IsRunning
-            && changes.HasSilentOwners(bytes)
+            && _entries.HasSilentOwners(bytes)
             && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false)
         )
         {
             // Another caller may just have made the entry.
-            item = ItemOf(await entries.ReadAsync(bytes, cancellationToken).ConfigureAwait(false));
+            item = await ReadAsync(bytes, ReadMode.Get with { WaitsForOwnWrites = false }, cancellationToken).ConfigureAwait(false);
             if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
             {
                 throw new DistCacheUnavailableException(
@@ -187,16 +177,15 @@ internal sealed class VersionedCache(
             );
         }
 
-        var request = locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
-        var began = time.GetTimestamp();
+        var request = engine.Locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
+        var began = _time.GetTimestamp();
         for (var poll = FirstLockPoll; ; poll = 2 * poll < LongestLockPoll ? 2 * poll : LongestLockPoll)
         {
-            var (startedAt, startedOn) = (time.GetTimestamp(), time.GetUtcNow());
+            var (startedAt, startedOn) = (_time.GetTimestamp(), _time.GetUtcNow());
             var reply = await ChangeAsync(
                     Operation.Lock,
-                    () => locks.AcquireAsync(request, cancellationToken),
-                    valueLength: 0,
-                    cancellationToken
+                    () => LockAsync(() => engine.Locks.AcquireAsync(request, cancellationToken), cancellationToken),
+                    valueLength: 0
                 )
                 .ConfigureAwait(false);
             if (reply.Outcome == ChangeOutcome.Changed)
@@ -209,13 +198,13 @@ internal sealed class VersionedCache(
                     lease,
                     startedAt,
                     startedOn,
-                    time,
+                    _time,
                     () => ReleaseAsync(request, reply.Version),
                     () => plain.CountLocks(-counted)
                 );
             }
 
-            var left = waitAtMost - time.GetElapsedTime(began);
+            var left = waitAtMost - _time.GetElapsedTime(began);
             if (left <= TimeSpan.Zero)
             {
                 return null;
@@ -223,7 +212,7 @@ internal sealed class VersionedCache(
 
             // Not all callers at the same moment.
             poll = poll < left ? poll : left;
-            await Task.Delay(poll * (0.5 + (Random.Shared.NextDouble() / 2)), time, cancellationToken).ConfigureAwait(false);
+            await _time.DelayAsync(poll * (0.5 + (engine.Seams.Random.NextDouble() / 2)), cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -269,13 +258,13 @@ internal sealed class VersionedCache(
     {
         var bytes = Encode(prefix);
         using var operation = InstrumentedCache.Observe(Operation.Clear);
-        await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        if (changes.FindOutdatedMember() is not null)
+        await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        if (engine.Changes.FindOutdatedMember() is not null)
         {
             throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.NotUpgraded, 0), valueLength: 0);
         }
 
-        var silent = await cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
+        var silent = await engine.Cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
         if (silent.Count > 0)
         {
             throw new DistCacheUnavailableException(
@@ -319,13 +308,15 @@ internal sealed class VersionedCache(
 
     private RemainingTime RemainingOf(DistributedCacheEntryOptions? options, long valueLength)
     {
-        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        var now = _time.GetUtcNow().ToUnixTimeMilliseconds();
         return inner.ExpirationOf(options ?? Default, valueLength).ToRemaining(now, now);
     }
 
-    private static CacheItem? ItemOf(ReadEntry? found)
+    private async ValueTask<CacheItem?> ReadAsync(byte[] key, ReadMode mode, CancellationToken cancellationToken)
     {
-        if (found is not var (value, version, remaining, _))
+        var read = await _entries.ReadAsync(key, mode, cancellationToken).ConfigureAwait(false);
+        _entries.ReadFailures.Apply(read.Failure);
+        if (read is not (ReadStatus.Hit, var value, var version, var remaining, _))
         {
             return null;
         }
@@ -366,7 +357,11 @@ internal sealed class VersionedCache(
     {
         try
         {
-            await ChangeAsync(Operation.Unlock, () => locks.ReleaseAsync(acquire, version), valueLength: 0, CancellationToken.None)
+            await ChangeAsync(
+                    Operation.Unlock,
+                    () => LockAsync(() => engine.Locks.ReleaseAsync(acquire, version), CancellationToken.None),
+                    valueLength: 0
+                )
                 .ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
@@ -376,27 +371,20 @@ internal sealed class VersionedCache(
     }
 
     private ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken) =>
-        ChangeAsync(name, () => changes.ChangeAsync(request, cancellationToken), valueLength, cancellationToken);
+        ChangeAsync(name, () => _entries.ChangeAsync(request, cancellationToken), valueLength);
+
+    /// <summary>Acquires or releases a lock, and waits as <see cref="IEntries.ChangeAsync"/> does.</summary>
+    private async ValueTask<ChangeReply> LockAsync(Func<Task<ChangeReply>> begin, CancellationToken cancellationToken)
+    {
+        await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        return await EngineEntries.LeaveLeaderAsync(begin(), _time).ConfigureAwait(false);
+    }
 
     /// <summary>Makes a change. Returns a reply that it was made, or that the entry was not the expected one.</summary>
-    private async ValueTask<ChangeReply> ChangeAsync(
-        string name,
-        Func<Task<ChangeReply>> begin,
-        long valueLength,
-        CancellationToken cancellationToken
-    )
+    private async ValueTask<ChangeReply> ChangeAsync(string name, Func<ValueTask<ChangeReply>> begin, long valueLength)
     {
         using var operation = InstrumentedCache.Observe(name);
-        await plain.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        var change = begin();
-        var hasWaited = !change.IsCompleted;
-        var reply = await change.ConfigureAwait(false);
-        if (hasWaited)
-        {
-            // This may be the thread that makes the changes of the key, and the caller's code may block it.
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        }
-
+        var reply = await begin().ConfigureAwait(false);
         if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
         {
             throw FailureOf(name.Replace('_', ' '), reply, valueLength);
@@ -421,7 +409,7 @@ internal sealed class VersionedCache(
             ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"The {operation} was rejected: {changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade."
+                    $"The {operation} was rejected: {engine.Changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade."
                 )
             ),
             ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(

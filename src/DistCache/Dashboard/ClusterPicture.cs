@@ -1,4 +1,4 @@
-using DistCache.Hosting;
+using DistCache.Diagnostics;
 
 namespace DistCache.Dashboard;
 

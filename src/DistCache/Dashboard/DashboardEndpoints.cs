@@ -1,10 +1,9 @@
 using System.Reflection;
 using System.Security.Cryptography;
 using System.Text;
+using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Entries;
-using DistCache.Hosting;
-using DistCache.Protocol;
-using DistCache.Replication;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -12,7 +11,7 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Dashboard;
 
 /// <summary>The page, its stream of pictures, and the look-up of a key. Nothing here changes anything.</summary>
-internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, DashboardOptions options)
+internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, DashboardOptions options)
 {
     private const int LongestValueShown = 1_000;
 
@@ -82,16 +81,17 @@ internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, Dashboar
             return;
         }
 
-        var found = await ReadAsync(bytes).ConfigureAwait(false);
+        var mode = new ReadMode { WithValue = true, IsPassive = true };
+        var read = await node.Entries.ReadAsync(bytes, mode, CancellationToken.None).ConfigureAwait(false);
+        node.Entries.ReadFailures.Apply(read.Failure);
+        var shown = read.Value[..Math.Min(read.Value.Length, LongestValueShown)];
         var entry = new FoundEntry(
             [.. node.Cluster.View.OwnersOf(key)],
             Slot.Of(bytes).Number,
-            found is { } held ? new CacheVersion(held.Version).ToString() : null,
-            found is { } timed ? MillisecondsLeft(timed.Remaining) : null,
-            found?.Value.Length,
-            options.ShowValues && found is { } shown
-                ? Encoding.UTF8.GetString(shown.Value.AsSpan(0, Math.Min(shown.Value.Length, LongestValueShown)))
-                : null
+            read.IsHit ? new CacheVersion(read.Version).ToString() : null,
+            read.IsHit ? MillisecondsLeft(read.Remaining) : null,
+            read.IsHit ? read.Value.Length : null,
+            read.IsHit && options.ShowValues ? Encoding.UTF8.GetString(shown.Span) : null
         );
         await context
             .Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted)
@@ -102,15 +102,6 @@ internal sealed class DashboardEndpoints(Node node, DashboardFeed feed, Dashboar
     {
         var left = remaining.Window > 0 ? Math.Min(remaining.Absolute, Math.Max(0, remaining.Window - remaining.Idle)) : remaining.Absolute;
         return left == Expiration.Never ? null : left;
-    }
-
-    private async ValueTask<(EntryVersion Version, RemainingTime Remaining, byte[] Value)?> ReadAsync(byte[] key)
-    {
-        var reads = node.Engine.Reads;
-        var reply = reads.CanReadLocally(key, out var slot)
-            ? (ReadReply)reads.Handle(new ReadRequest(key, SlotMapHash: 0, Renew: false, WithValue: true, AsHolder: true))
-            : await reads.ReadAsync(key, slot, renew: false, withValue: true, CancellationToken.None).ConfigureAwait(false);
-        return ReadCoordinator.ToArray(reply) is { } value ? (reply!.Version, reply.Remaining, value) : null;
     }
 
     private static byte[] ReadPage()

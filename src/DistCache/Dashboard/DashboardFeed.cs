@@ -1,6 +1,6 @@
 using System.Text.Json;
+using DistCache.Caches;
 using DistCache.Diagnostics;
-using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
@@ -10,7 +10,7 @@ namespace DistCache.Dashboard;
 /// <summary>
 /// Asks all members for their status while a browser looks, once for all viewers, and gives each of them the latest picture. A viewer that reads slowly skips some.
 /// </summary>
-internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger)
+internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogger logger)
 {
     public const int MaximumViewers = 100;
 
@@ -99,8 +99,8 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
     /// <summary>The cluster as this node sees it, and what each member says of itself.</summary>
     private async Task<byte[]> DrawAsync()
     {
-        var routing = node.Engine.Routing.Current;
-        var members = routing.View.Members;
+        var view = node.Topology.Current;
+        var members = view.Members;
         var statuses = await Task.WhenAll(members.Select(AskAsync)).ConfigureAwait(false);
         foreach (var (member, status) in members.Zip(statuses))
         {
@@ -120,8 +120,8 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
 
         var picture = new ClusterPicture(
             node.Options.Cluster.Name,
-            routing.View.Self.Name.ToString(),
-            routing.SlotMap.OwnerCount,
+            view.Self.Name.ToString(),
+            view.OwnersPerSlot,
             [.. members.Zip(statuses, Draw)],
             _events
         );
@@ -130,14 +130,14 @@ internal sealed class DashboardFeed(Node node, TimeProvider time, ILogger logger
         async Task<NodeStatus?> AskAsync(Member member)
         {
             var known = _eventCounts.GetValueOrDefault(member.Record.Identity);
-            return routing.IsSelf(member) ? NodeStatus.Read(node, known)
-                : member.State is MemberState.Dead or MemberState.Left ? null
-                : await NodeStatus.AskAsync(node.Engine.PeerClient, member, known).ConfigureAwait(false);
+            return !view.IsSelf(member) && member.State is MemberState.Dead or MemberState.Left
+                ? null
+                : await node.Topology.AskStatusAsync(member, known).ConfigureAwait(false);
         }
 
         MemberPicture Draw(Member member, NodeStatus? status)
         {
-            var share = routing.SlotMap.IndexOf(member.Name) is >= 0 and var index ? Math.Round(routing.SlotMap.ShareOf(index), 4) : 0;
+            var share = Math.Round(view.ShareOf(member), 4);
             return new MemberPicture(
                 member.Name.ToString(),
                 member.Address.ToString(),

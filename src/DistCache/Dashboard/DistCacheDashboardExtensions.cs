@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache;
+using DistCache.Caches;
 using DistCache.Dashboard;
-using DistCache.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
@@ -29,7 +29,7 @@ public static class DistCacheDashboardExtensions
         ArgumentException.ThrowIfNullOrEmpty(path);
         var options = new DashboardOptions();
         configure?.Invoke(options);
-        var node = endpoints.ServiceProvider.GetService<Node>()
+        var node = endpoints.ServiceProvider.GetService<NodeEntrance>()
             ?? throw new InvalidOperationException("There is no DistCache node to show: call AddDistCache on the application's services.");
         var dashboard = new DashboardEndpoints(node, new DashboardFeed(node, TimeProvider.System, node.Logger), options);
         var group = endpoints.MapGroup(path);

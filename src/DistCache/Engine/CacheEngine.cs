@@ -1,294 +1,249 @@
-using DistCache.Entries;
-using DistCache.Membership;
+using DistCache.Diagnostics;
+using DistCache.Messaging;
 using DistCache.Near;
-using DistCache.Protocol;
+using DistCache.Persistence;
 using DistCache.Replication;
 using DistCache.Restart;
 using DistCache.Routing;
 using DistCache.Storage;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Engine;
 
-/// <summary>Creates the parts of this folder for one node, and passes each request to the part that answers it.</summary>
-internal sealed class CacheEngine
+/// <summary>
+/// Creates all parts of a node and connects them. A real node, the simulation and the unit tests use this one composition, with different
+/// <see cref="EngineSeams"/>. The constructor starts no thread and no timer: until <see cref="Lifecycle"/> starts it, a node is a cluster
+/// of one.
+/// <para>
+/// Features reach the node through <see cref="Entries"/> and <see cref="Topology"/>, other nodes through <see cref="Router"/>.
+/// </para>
+/// </summary>
+internal sealed class CacheEngine : IDisposable
 {
-    private static readonly PeerFault PossiblyStale = new(FaultKind.Failed, "This node was paused and is still validating its data.");
-
-    private static readonly PeerFault StillStarting = new(FaultKind.Failed, "This node is still reading the entries that it saved.");
-
-    private static readonly PeerFault PartitionedForTooLong = new(
-        FaultKind.Failed,
-        "Partitioned for at least 7/8 of TombstoneLifetime: one side must reset and rejoin."
-    );
-
-    private readonly TimeSpan _greetTimeout;
-    private readonly BackgroundTasks _tasks;
-    private readonly PauseDetector _pauseDetector;
-    private readonly AccessSync _accesses;
-    private readonly SlotRebalancer _rebalancer;
-    private readonly SlotSync _sync;
-    private readonly HintedHandoff _hints;
-    private readonly ChangeLeader _leader;
-    private readonly SlotHandoff _handoff;
-    private readonly DepartedMembers _departed;
-    private readonly AntiEntropy _antiEntropy;
-    private readonly SafeShutdownCheck _shutdownCheck;
-    private readonly SplitBrainResolver _splitBrain;
-    private readonly ClockCorrection _clockCorrection;
-    private readonly SilentOwnerProbe _silentOwnerProbe;
-    private volatile bool _isOpen;
-
-    public CacheEngine(
-        MembershipView view,
-        EntryStore store,
-        IPeerTransport transport,
-        HybridClock clock,
-        TimeProvider time,
-        TimeProvider heartbeatTime,
-        Random random,
-        ReplicationOptions options,
-        ILogger logger,
-        Action takeNewIncarnation,
-        Func<bool> isRejectedBySeed,
-        Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers,
-        Func<string, ReadReply?> unanswered,
-        bool hasNearCopies = false
-    )
+    /// <param name="options">The validated options.</param>
+    /// <param name="seams">What the node gets from outside.</param>
+    public CacheEngine(DistCacheOptions options, EngineSeams seams)
     {
-        _tasks = new BackgroundTasks(time, logger);
-        _departed = new DepartedMembers(time, options.TombstoneLifetime);
-        Routing = new RoutingManager(view, _departed, new SilentOwners(clock, time), options.ReplicaCount, logger);
-        PeerClient = new PeerClient(transport, time, exchangeMembers);
-        _greetTimeout = options.Timeouts.Greeting;
-        _accesses = new AccessSync(Routing, store, PeerClient, _tasks, time, options);
-        _sync = new SlotSync(Routing, store, PeerClient, _departed, _tasks, time, options);
-        _splitBrain = new SplitBrainResolver(Routing, _departed, store, _sync, takeNewIncarnation, _tasks, logger);
-        _clockCorrection = new ClockCorrection(Routing, _splitBrain, store, clock, isRejectedBySeed, _tasks, logger);
-        _pauseDetector = new PauseDetector(Routing, _departed, time, heartbeatTime, options.Timeouts, _tasks);
-        _hints = new HintedHandoff(Routing, PeerClient, _sync, _tasks, time);
-        NearDirectory = new NearCopyDirectory(Routing, PeerClient, time, options.Timeouts, hasNearCopies);
-        ReplicaWrites = new ReplicaWriteHandler(Routing, store, PeerClient, _hints, NearDirectory, RunningWrites, clock, time, options);
-        Writes = new WriteCoordinator(Routing, ReplicaWrites, PeerClient, _hints, NearDirectory, RunningWrites, clock, time, options);
-        var stable = new StableTimestamp(clock, time, options);
-        var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, options);
+        (Options, Seams) = (options, seams);
+        var (replication, time, clock, logger) = (options.Replication, seams.LifetimeTime, seams.Clock, seams.Logger);
+
+        // Memory. Without peers nothing can bring a removed entry back, so no tombstones are needed.
+        Budget = MemoryBudget.Of(options, seams.MayHavePeers);
+        var tombstoneLifetime = seams.MayHavePeers ? replication.TombstoneLifetime : TimeSpan.Zero;
+        Store = new EntryStore(Budget.ForEntries, options.Memory.Eviction, time, logger, seams.StoreLayout, tombstoneLifetime);
+        NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
+
+        // Routing.
+        Tasks = new BackgroundTasks(time, logger);
+        Departed = new DepartedMembers(time, replication.TombstoneLifetime);
+        Routing = new RoutingManager(seams.Self, Departed, new SilentOwners(clock, time), replication.ReplicaCount, logger);
+        Membership = new MembershipLink(Routing, seams.Time);
+        PeerClient = new PeerClient(seams.Transport, time, Membership.ExchangeAsync);
+        PauseDetector = new PauseDetector(Routing, Departed, time, seams.HeartbeatTime, replication.Timeouts, Tasks);
+
+        // Near copies.
+        var agreement = new SlotMapAgreement(PeerClient);
+        NearCopies = new NearCopies(Routing, agreement, PeerClient, NearStore, time, replication.Timeouts, options.Near.Expiration);
+        NearRecall = new NearCopyRecall(Routing, agreement, NearCopies, PeerClient, time, replication.Timeouts);
+        NearDirectory = new NearCopyDirectory(Routing, agreement, NearCopies, NearRecall, PeerClient, time, replication.Timeouts);
+
+        // Writes.
+        SlotSync = new SlotSync(Routing, Store, PeerClient, Departed, Tasks, time, replication);
+        var hints = new HintedHandoff(Routing, PeerClient, SlotSync, Tasks, time);
+        ReplicaWrites = new ReplicaWriteHandler(Routing, Store, PeerClient, hints, NearDirectory, RunningWrites, clock, time, replication);
+        Writes = new WriteCoordinator(
+            Routing,
+            ReplicaWrites,
+            PeerClient,
+            NearCopies,
+            NearDirectory,
+            RunningWrites,
+            clock,
+            time,
+            replication
+        );
+        LoneWriter = new LoneWriter(Routing, Store, Writes, hints, NearCopies, clock, time, replication);
+        Cleaner = new PrefixCleaner(Routing, Store, NearCopies, PeerClient, Writes.Order, clock, Tasks, replication);
+
+        // Reads.
+        var stable = new StableTimestamp(clock, time, replication);
+        var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, replication);
+        Accesses = new AccessSync(Routing, Store, PeerClient, Tasks, time, replication);
         Reads = new ReadCoordinator(
             Routing,
-            store,
+            Store,
             PeerClient,
             repair,
-            _accesses,
-            _pauseDetector,
+            Accesses,
+            PauseDetector,
+            NearCopies,
             NearDirectory,
             time,
-            options,
-            unanswered
+            replication
         );
-        Entries = new EntryReader(Routing, Reads, _accesses, _pauseDetector, Writes.InFlight, time);
-        _leader = new ChangeLeader(
-            batch => new ChangeRound(
-                batch,
-                Routing,
-                store,
-                ReplicaWrites,
-                PeerClient,
-                _pauseDetector,
-                NearDirectory,
-                RunningWrites,
-                clock,
-                time,
-                options
-            ),
+        Reader = new EntryReader(Routing, Reads, NearCopies, Accesses, PauseDetector, time);
+
+        // Changes: the atomic operations.
+        Leader = new ChangeLeader(NewRound, Routing, RunningWrites);
+        Changes = new ChangeCoordinator(Routing, Leader, Writes, NearCopies, RunningWrites, PeerClient, clock, time, replication);
+        Locks = new LockCoordinator(Routing, Changes, RunningWrites, Tasks, clock);
+        SilentOwnerProbe = new SilentOwnerProbe(Routing, SlotSync, PeerClient, Tasks, replication, logger);
+
+        // Repair and rebalancing.
+        AntiEntropy = new AntiEntropy(Routing, Store, PeerClient, SlotSync, hints, Departed, stable, Tasks, time, seams.Random, logger);
+        Rebalancer = new SlotRebalancer(
             Routing,
-            RunningWrites
+            Store,
+            ReplicaWrites,
+            PeerClient,
+            SlotSync,
+            Departed,
+            clock,
+            Tasks,
+            time,
+            replication,
+            logger
         );
-        Changes = new ChangeCoordinator(Routing, _leader, Writes, RunningWrites, PeerClient, clock, time, options);
-        Locks = new LockCoordinator(Routing, Changes, RunningWrites, _tasks, clock);
-        _silentOwnerProbe = new SilentOwnerProbe(Routing, _sync, PeerClient, _tasks, options, logger);
-        _rebalancer = new SlotRebalancer(Routing, store, ReplicaWrites, PeerClient, _sync, _departed, clock, _tasks, time, options, logger);
-        _handoff = new SlotHandoff(Routing, store, _sync, stable, _tasks, logger);
-        _antiEntropy = new AntiEntropy(Routing, store, PeerClient, _sync, _hints, _departed, stable, _tasks, time, random, logger);
-        Cleaner = new PrefixCleaner(Routing, store, PeerClient, Writes.Order, clock, _tasks, options);
-        _shutdownCheck = new SafeShutdownCheck(Routing, store, PeerClient, _hints, _handoff, options);
+        Handoff = new SlotHandoff(Routing, Store, SlotSync, stable, Tasks, logger);
+        SplitBrain = new SplitBrainResolver(Routing, Departed, Store, SlotSync, Membership.ResetAndRejoin, Tasks, logger);
+        ClockCorrection = new ClockCorrection(Routing, SplitBrain, Store, clock, () => Membership.IsRejected, Tasks, logger);
+        ShutdownCheck = new SafeShutdownCheck(Routing, Store, PeerClient, hints, Handoff, replication);
+
+        // Restart from disk, and pub/sub.
+        StartBarrier = new StartBarrier(Routing, PeerClient, seams.Time, hasFolder: seams.Disk is not null);
+        DiskLog = seams.Disk is { } disk
+            ? new DiskLog(disk, seams.Time, seams.Random, options.Cluster.Name, seams.Application, () => SnapshotSource.Read(Store), logger)
+            : null;
+        WarmStart = DiskLog is null ? null : new WarmStart(Routing, PeerClient, StartBarrier, DiskLog, Store, clock, seams.Time, logger);
+        Messages = new MessageBus(Routing, PeerClient, Writes, Cleaner, seams.Time, replication.Timeout, logger);
+
+        // The ways in. They come last, because they use the parts above.
+        ReadFailures = new ReadFailurePolicy(replication);
+        Gate = new StartGate(options.Cluster, ReadFailures);
+        Lifecycle = new EngineLifecycle(this);
+        Router = RequestRoutes.Create(this);
+        Entries = new EngineEntries(this);
+        Topology = new EngineTopology(this);
+
+        ChangeRound NewRound(IReadOnlyList<PendingChange> batch) =>
+            new(batch, Routing, Store, ReplicaWrites, PeerClient, PauseDetector, NearDirectory, RunningWrites, clock, time, replication);
     }
+
+    /// <summary>The entries of the cluster, for all features.</summary>
+    public IEntries Entries { get; }
+
+    /// <summary>The members and the slot map, for all features.</summary>
+    public ITopology Topology { get; }
+
+    /// <summary>Answers the requests of other nodes.</summary>
+    public RequestRouter Router { get; }
+
+    /// <summary>Joins, leaves and stops.</summary>
+    public EngineLifecycle Lifecycle { get; }
+
+    public DistCacheOptions Options { get; }
+
+    public EngineSeams Seams { get; }
+
+    public MemoryBudget Budget { get; }
+
+    public EntryStore Store { get; }
+
+    /// <summary>Holds the near copies; null if this node keeps none.</summary>
+    public EntryStore? NearStore { get; }
+
+    public BackgroundTasks Tasks { get; }
+
+    public DepartedMembers Departed { get; }
 
     public RoutingManager Routing { get; }
 
+    public MembershipLink Membership { get; }
+
     public PeerClient PeerClient { get; }
 
-    public ReadCoordinator Reads { get; }
+    public PauseDetector PauseDetector { get; }
+
+    public NearCopies NearCopies { get; }
+
+    public NearCopyRecall NearRecall { get; }
+
+    public NearCopyDirectory NearDirectory { get; }
+
+    public RunningWrites RunningWrites { get; } = new();
+
+    public ReplicaWriteHandler ReplicaWrites { get; }
 
     public WriteCoordinator Writes { get; }
 
-    public RunningWrites RunningWrites { get; } = new();
+    public LoneWriter LoneWriter { get; }
+
+    public PrefixCleaner Cleaner { get; }
+
+    public AccessSync Accesses { get; }
+
+    public ReadCoordinator Reads { get; }
+
+    public EntryReader Reader { get; }
+
+    public ChangeLeader Leader { get; }
 
     public ChangeCoordinator Changes { get; }
 
     public LockCoordinator Locks { get; }
 
-    public BackgroundTasks Tasks => _tasks;
+    public SilentOwnerProbe SilentOwnerProbe { get; }
 
-    public ReplicaWriteHandler ReplicaWrites { get; }
+    public SlotSync SlotSync { get; }
 
-    public PrefixCleaner Cleaner { get; }
+    public AntiEntropy AntiEntropy { get; }
+
+    public SlotRebalancer Rebalancer { get; }
+
+    public SlotHandoff Handoff { get; }
+
+    public SplitBrainResolver SplitBrain { get; }
+
+    public ClockCorrection ClockCorrection { get; }
+
+    public SafeShutdownCheck ShutdownCheck { get; }
+
+    public StartBarrier StartBarrier { get; }
+
+    /// <summary>Writes the entries to disk; null if this node saves nothing.</summary>
+    public DiskLog? DiskLog { get; }
 
     /// <summary>Reads back what this node saved; null if it saves nothing.</summary>
-    public WarmStart? WarmStart { get; set; }
+    public WarmStart? WarmStart { get; }
 
-    /// <summary>Reads entries for callers that keep what they make of them.</summary>
-    public EntryReader Entries { get; }
+    public MessageBus Messages { get; }
 
-    /// <summary>Which members keep copies of this node's entries.</summary>
-    public NearCopyDirectory NearDirectory { get; }
+    public ReadFailurePolicy ReadFailures { get; }
 
-    /// <summary>The copies that this node keeps of other nodes' entries.</summary>
-    public INearCopies? Near
+    public StartGate Gate { get; }
+
+    /// <summary>The current numbers for metrics and health checks.</summary>
+    public NodeStatistics ReadStatistics()
     {
-        get => Reads.Near;
-        set => (Reads.Near, Writes.Near, Cleaner.Near, NearDirectory.Recall.Near) = (value, value, value, value);
+        var entries = Store.Statistics;
+        var nearCopies = NearStore?.Statistics ?? default;
+        var routing = Routing.Current;
+        return new NodeStatistics(
+            routing.View.Self.Name.ToString(),
+            entries.Entries,
+            entries.Tombstones,
+            entries.TombstoneBytes,
+            entries.Bytes + nearCopies.Bytes,
+            Options.Memory.SizeLimit,
+            [.. routing.View.Members.Select(static member => member.State)],
+            routing.Import.PendingSlots().Count,
+            nearCopies.Hits
+        );
     }
 
-    /// <summary>This node holds no entries that only other nodes own, so it can leave.</summary>
-    public bool IsHandedOver => _handoff.IsDone;
-
-    /// <summary>Grows while other nodes take over entries of this node.</summary>
-    public long HandOverProgress => _handoff.Released + _rebalancer.Served;
-
-    /// <summary>Sends the entries that other nodes own to them without delay, because this node is leaving.</summary>
-    public void HandOver() => _handoff.Hurry();
-
-    /// <summary>No read or write of a caller on this node is in progress.</summary>
-    public bool IsIdle => Reads.IsIdle && RunningWrites.IsIdle;
-
-    /// <summary>Whether this node may stop without a hand-off and without losing data.</summary>
-    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken) => _shutdownCheck.IsSafeAsync(cancellationToken);
-
-    public void Start()
+    /// <summary>Frees the memory of the entries. Stop the node first.</summary>
+    public void Dispose()
     {
-        Routing.RoutingChanged += FollowMembers;
-        _pauseDetector.Start();
-        _rebalancer.Start();
-        _handoff.Start();
-        _ = _antiEntropy.RunAsync();
-        _splitBrain.Start();
-        _clockCorrection.Start();
-        _silentOwnerProbe.Start();
-        Cleaner.Start();
-        _accesses.Start();
-    }
-
-    /// <summary>
-    /// Callers on this node get no more answers from other nodes, and their writes are refused. Operations in progress continue.
-    /// </summary>
-    public void Close()
-    {
-        Reads.Close();
-        Near?.Close();
-        RunningWrites.Close();
-    }
-
-    public void Stop()
-    {
-        Routing.RoutingChanged -= FollowMembers;
-        _pauseDetector.Stop();
-        _tasks.Stop();
-    }
-
-    /// <summary>
-    /// From now on this node answers reads and leads changes of the slots that it owns. Before it has joined, its slot map has only itself: it would answer "not
-    /// found" for everything to nodes that remember its earlier incarnation.
-    /// </summary>
-    public void Open()
-    {
-        WarmStart?.Finish();
-        _isOpen = true;
-    }
-
-    /// <summary>Answers a request about entries; null for any other request.</summary>
-    public ValueTask<PeerReply>? Handle(NodeIdentity from, PeerRequest request)
-    {
-        // Check for a pause first: after one, the entries here may be stale.
-        _pauseDetector.CheckForPause();
-        return request switch
-        {
-            ReadRequest
-            or WriteRequest
-            or ReplicateRequest
-            or ChangeRequest
-            or ChangeCopyRequest
-            or TouchRequest
-            or TransferRequest
-            or CompareRequest
-            or DigestRequest
-            or ClearRequest
-            or ClearedRequest when _departed.IsStale(from) => new(PartitionedForTooLong),
-            StartStateRequest => new(
-                WarmStart?.ReportState()
-                    ?? new StartStateReply(_isOpen ? StartPhase.Finished : StartPhase.Empty, Routing.Current.View.Self.Name, 0, [])
-            ),
-            SaveRequest save => new(WarmStart?.Handle(save) ?? WarmStart.NoFolder),
-            ReadRequest { AsHolder: true } when WarmStart is { HasRead: false } => new(StillStarting),
-            SlotInventoryRequest or TransferRequest or CompareRequest or DigestRequest when WarmStart is { IsFinished: false } => new(
-                StillStarting
-            ),
-            ReadRequest { AsHolder: false } when !_isOpen => new(ReadCoordinator.NotMine(Routing.Current)),
-
-            // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed. A map of this
-            // node alone proves nothing: each node begins with one.
-            WriteRequest write
-                when !_isOpen
-                    && (
-                        write.SlotMapHash != Routing.Current.SlotMap.Hash
-                        || Routing.Current.Owners.Length == 1
-                        || WarmStart is { HasRead: false }
-                    ) => new(new WriteReply(WriteOutcome.NotMine, Routing.Current.SlotMap.Hash, 0, 0)),
-            ReadRequest read => new(Reads.Handle(read)),
-            WriteRequest write => ReplicaWrites.HandleAsync(write),
-            ReplicateRequest replicate => ReplicaWrites.AfterDropsAsync(
-                replicate.Entry.Key.Span,
-                ReplicaWrites.Handle(replicate, from.Origin)
-            ),
-            ChangeRequest change => _leader.HandleAsync(change, _isOpen),
-            ChangeCopyRequest copy => ReplicaWrites.AfterDropsAsync(copy.Entry.Key.Span, ReplicaWrites.Handle(copy)),
-            TouchRequest touch => new(_accesses.Handle(touch)),
-            SlotInventoryRequest holdings => new(_sync.Handle(holdings) with { Silent = Routing.Silent.Report() }),
-            TransferRequest when Routing.Current.IsDataPossiblyStale => new(PossiblyStale),
-            TransferRequest transfer => new(_rebalancer.Handle(transfer)),
-            CompareRequest compare => new(_sync.Handle(compare)),
-            DigestRequest digest => new(_sync.Handle(digest)),
-            ClearRequest clear => new(Cleaner.Handle(clear)),
-            ClearedRequest cleared => new(Cleaner.Handle(cleared)),
-            LeaseRequest lease => new(NearDirectory.Grant(from, lease)),
-            DropRequest drop => new(Drop(from, drop)),
-            RecallRequest recall => new(Recall(from, recall)),
-            _ => null,
-        };
-    }
-
-    /// <summary>Runs a round of anti-entropy now.</summary>
-    public Task CompareAsync() => _antiEntropy.CompareWithAllAsync();
-
-    /// <summary>Connects to all members that are known now.</summary>
-    public Task GreetAsync() => PeerClient.GreetAsync(Routing.Current, _greetTimeout);
-
-    private Ack Drop(NodeIdentity from, DropRequest drop)
-    {
-        Near?.Drop(from, drop);
-        return Ack.Instance;
-    }
-
-    private RecallReply Recall(NodeIdentity from, RecallRequest recall)
-    {
-        // First, so that no lease is granted or taken after the copies have gone.
-        var reply = NearDirectory.Recall.Handle(from, recall);
-        Near?.Recall(from, recall);
-        return reply;
-    }
-
-    private void FollowMembers()
-    {
-        _accesses.Follow(Routing.Current.View);
-        NearDirectory.FollowMembers();
-        _ = GreetAsync();
+        Store.Dispose();
+        NearStore?.Dispose();
     }
 }

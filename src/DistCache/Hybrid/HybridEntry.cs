@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using DistCache.Entries;
-using DistCache.Near;
 
 namespace DistCache.Hybrid;
 

@@ -5,39 +5,27 @@ using System.Text;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
-using DistCache.Near;
 using DistCache.Protocol;
-using DistCache.Storage;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Hybrid;
 
 /// <summary>What all <see cref="ClusterHybridCache"/>s of a node share: its entries, the removed tags and the clocks.</summary>
+/// <param name="entries">Reads and changes entries.</param>
+/// <param name="topology">Says whether the holder of a claim is still a member.</param>
 /// <param name="plain">The node's cache, for writes that need no condition.</param>
-/// <param name="engine">Reads and changes entries.</param>
-/// <param name="removed">The removed tags.</param>
-/// <param name="clock">The clock of versions.</param>
-/// <param name="isReady">Waits until the node has joined; false if it cannot start.</param>
 /// <param name="objects">Bounds the objects that the caches keep.</param>
-/// <param name="time">The clock of lifetimes, with the system's timers.</param>
-/// <param name="hasSystemTime">It is the system's clock, so lifetimes can be measured by timestamps.</param>
-/// <param name="maximumKeyBytes">The longest key.</param>
-/// <param name="maximumValueBytes">The longest value.</param>
-/// <param name="options">How the caches work.</param>
+/// <param name="time">The clock of lifetimes.</param>
+/// <param name="options">The node's options.</param>
 /// <param name="logger">The node's log.</param>
 internal sealed class HybridStore(
+    IEntries entries,
+    ITopology topology,
     IBufferDistributedCache plain,
-    CacheEngine engine,
-    RemovedTags removed,
-    HybridClock clock,
-    Func<CancellationToken, ValueTask<bool>> isReady,
     ObjectMemory objects,
     TimeProvider time,
-    bool hasSystemTime,
-    int maximumKeyBytes,
-    int maximumValueBytes,
-    HybridOptions options,
+    DistCacheOptions options,
     ILogger logger
 )
 {
@@ -48,11 +36,12 @@ internal sealed class HybridStore(
 
     private readonly ConcurrentDictionary<Type, LogThrottle> _serializerFailures = new();
 
-    public HybridOptions Options => options;
+    public HybridOptions Options { get; } = options.Hybrid;
 
     public TimeProvider Time => time;
 
-    public bool HasSystemTime => hasSystemTime;
+    /// <summary>The date and the timestamps of <see cref="Time"/> advance together, so lifetimes can be measured by timestamps.</summary>
+    public bool HasSystemTime { get; } = time == TimeProvider.System;
 
     public ObjectMemory Objects => objects;
 
@@ -67,14 +56,14 @@ internal sealed class HybridStore(
     public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);
 
     /// <summary>This node, in the claims that it has.</summary>
-    public uint Self => engine.Routing.Current.Origin;
+    public uint Self => topology.Current.Origin;
 
     /// <summary>One for each type, so that a type that keeps failing does not hide the others.</summary>
     public LogThrottle SerializerFailuresOf(Type type) =>
         _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
 
     /// <summary>A moment that is above each one that this node has heard of.</summary>
-    public ulong NextMoment() => clock.Next();
+    public ulong NextMoment() => entries.Clock.Next();
 
     /// <summary>The key in bytes; null if no entry can have it.</summary>
     public byte[]? TryEncode(string key)
@@ -86,7 +75,7 @@ internal sealed class HybridStore(
 
         try
         {
-            return EntryKey.Encode(key, stackalloc byte[EntryKey.MaximumBytes], maximumKeyBytes).ToArray();
+            return EntryKey.Encode(key, stackalloc byte[EntryKey.MaximumBytes], options.Memory.MaximumKeyBytes).ToArray();
         }
         catch (ArgumentException)
         {
@@ -100,12 +89,13 @@ internal sealed class HybridStore(
         using var operation = Operation.IsObserved ? Operation.Begin(Operation.Get) : null;
         try
         {
-            if (!await isReady(cancellationToken).ConfigureAwait(false))
+            var read = await entries.ReadAsync(key, ReadMode.Get, cancellationToken).ConfigureAwait(false);
+            if (read.Status == ReadStatus.NotStarted || (read.Status == ReadStatus.Unanswered && !entries.ReadFailures.CountsAsMiss))
             {
                 return (false, null);
             }
 
-            HybridEntry? entry = await engine.Entries.ReadAfterOwnWritesAsync(key, cancellationToken).ConfigureAwait(false) is { } read
+            HybridEntry? entry = read.IsHit
                 ? HybridEntry.Read(read.Value, read.Version, read.Remaining.Absolute) with
                 {
                     Ticket = read.Ticket,
@@ -116,7 +106,7 @@ internal sealed class HybridStore(
         }
         catch (Exception) when (!cancellationToken.IsCancellationRequested)
         {
-            // The metrics have counted it.
+            // For example, the node is disposed. The caller goes on without the cluster.
             return (false, null);
         }
     }
@@ -126,7 +116,8 @@ internal sealed class HybridStore(
     {
         try
         {
-            return (await engine.Entries.FindRemovalAsync(key, cancellationToken).ConfigureAwait(false))?.Clock > since;
+            var read = await entries.ReadAsync(key, mode: default, cancellationToken).ConfigureAwait(false);
+            return read.Status == ReadStatus.Removed && read.Version.Clock > since;
         }
         catch (Exception) when (!cancellationToken.IsCancellationRequested)
         {
@@ -136,40 +127,37 @@ internal sealed class HybridStore(
     }
 
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
-    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) =>
-        engine.Entries.IsCurrent(ticket, now, ref reportedRound);
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => entries.IsCurrent(ticket, now, ref reportedRound);
 
     /// <summary>Another number after each removal of a tag.</summary>
-    public int TagRemovals => removed.RemovalCount;
+    public int TagRemovals => entries.TagRemovals;
 
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
     public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything)
     {
-        if (removed.IsEmpty)
+        if (entries.TagRemovals == 0)
         {
             return false;
         }
 
         for (; tags.Length > 0; tags = tags[sizeof(ulong)..])
         {
-            if (removed.IsRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
+            if (entries.IsTagRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
             {
                 return true;
             }
         }
 
-        return removed.IsRemovedSince(everything, startedAt);
+        return entries.IsTagRemovedSince(everything, startedAt);
     }
 
     /// <summary>Whether the node that has the claim still is a member, and has renewed it lately.</summary>
     public bool IsClaimed(in HybridEntry entry, TimeSpan lease)
     {
-        var claimant = entry.Claimant;
+        var (claimant, now) = (entry.Claimant, entries.Clock.Current >> HybridClock.CounterBits);
         return entry.Claim != 0
-            && (clock.Current >> HybridClock.CounterBits)
-                - Math.Min(clock.Current >> HybridClock.CounterBits, entry.Version.Clock >> HybridClock.CounterBits)
-                < lease.TotalMilliseconds
-            && engine.Routing.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
+            && now - Math.Min(now, entry.Version.Clock >> HybridClock.CounterBits) < lease.TotalMilliseconds
+            && topology.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
     }
 
     /// <summary>Stores or removes an entry if the present one has the expected version; default for none.</summary>
@@ -179,11 +167,11 @@ internal sealed class HybridStore(
     /// <param name="milliseconds">How long the new entry lives.</param>
     public async ValueTask<ChangeReply> ChangeAsync(byte[] key, EntryVersion expected, ReadOnlyMemory<byte>? value, long milliseconds)
     {
-        if (value?.Length > maximumValueBytes)
+        if (value?.Length > options.Memory.MaximumValueBytes)
         {
             if (LargeObjects.TryPass())
             {
-                Log.ObjectTooLarge(logger, value.Value.Length, maximumValueBytes);
+                Log.ObjectTooLarge(logger, value.Value.Length, options.Memory.MaximumValueBytes);
             }
 
             return new ChangeReply(ChangeOutcome.TooLarge, 0);
@@ -203,20 +191,19 @@ internal sealed class HybridStore(
         {
             IsExpendable = true,
         };
-        var change = engine.Changes.ChangeAsync(request, CancellationToken.None);
-        var hasWaited = !change.IsCompleted;
-        var reply = await change.ConfigureAwait(false);
-        if (hasWaited)
+        try
         {
-            // This may be the thread that makes the changes of the key, and the caller's code may block it.
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            return await entries.ChangeAsync(request, CancellationToken.None).ConfigureAwait(false);
         }
-
-        return reply;
+        catch (DistCacheUnavailableException)
+        {
+            // The node cannot start. The caller goes on without the cluster.
+            return new ChangeReply(ChangeOutcome.Refused, 0);
+        }
     }
 
     /// <summary>Repeats an attempt in the background until it returns true, or the time is over.</summary>
-    public void Retry(TimeSpan within, Func<Task<bool>> attempt) => engine.Tasks.Retry(nameof(Claim), within, attempt);
+    public void Retry(TimeSpan within, Func<Task<bool>> attempt) => entries.Retry(nameof(Claim), within, attempt);
 
     public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken)
     {
@@ -246,20 +233,15 @@ internal sealed class HybridStore(
     public Task RemoveAsync(string key, CancellationToken cancellationToken) => plain.RemoveAsync(key, cancellationToken);
 
     /// <summary>Makes all objects with the tags stale, on each member that answers.</summary>
-    public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
-    {
-        await isReady(cancellationToken).ConfigureAwait(false);
-        await engine
-            .Cleaner.ClearAsync(tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag))), cancellationToken)
-            .ConfigureAwait(false);
-    }
+    public Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken) =>
+        entries.RemoveTagsAsync(tags, cancellationToken);
 
     /// <summary>The number of a tag, which differs between the caches of a node.</summary>
     public static ulong TagOf(string scope, string tag)
     {
         ArgumentNullException.ThrowIfNull(tag);
         var hash = StableHash.Compute(Encoding.UTF8.GetBytes(tag), StableHash.Compute(scope));
-        return tag == Everything ? RemovedTags.ToEverything(hash) : RemovedTags.ToTag(hash);
+        return tag == Everything ? TagNumber.OfWildcard(hash) : TagNumber.Of(hash);
     }
 
     /// <summary>The numbers of tags as entries store them, and as <see cref="IsRemoved"/> reads them.</summary>

@@ -29,7 +29,7 @@ internal sealed class Lookup<T>(
 
     private readonly HybridStore _store = scope.Store;
 
-    private FactoryRequest<T> Demand => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
+    private FactoryRequest<T> Request => field ??= new FactoryRequest<T>(scope, key, entryKey, serializer, scope.Encode(tags), settings);
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
     {
@@ -124,7 +124,7 @@ internal sealed class Lookup<T>(
     /// <summary>Makes the object again while callers get the old one.</summary>
     private void Refresh(in HybridEntry held)
     {
-        var flight = new Flight<T>(Demand, factory, CancellationToken.None) { IsRefresh = true };
+        var flight = new Flight<T>(Request, factory, CancellationToken.None) { IsRefresh = true };
         if (scope.Flights.TryAdd(flight))
         {
             _ = flight.RunAsync(held, isKnown: true);
@@ -160,7 +160,7 @@ internal sealed class Lookup<T>(
                 continue;
             }
 
-            var first = new Flight<T>(Demand, factory, cancellationToken);
+            var first = new Flight<T>(Request, factory, cancellationToken);
             if (!scope.Flights.TryAdd(first))
             {
                 continue;
@@ -180,7 +180,7 @@ internal sealed class Lookup<T>(
             _ = first.RunAsync(held, isKnown);
             try
             {
-                return (true, (await first.WaitAsync(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false)).Value);
+                return (true, (await first.WaitAsync(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false))!.Value);
             }
             catch (Exception) when (first.IsVoid)
             {
@@ -191,7 +191,7 @@ internal sealed class Lookup<T>(
 
     private async ValueTask<(bool IsDone, T Value)> JoinAsync(Flight<T> flight, CancellationToken cancellationToken)
     {
-        Made<T> made;
+        Made<T>? made;
         try
         {
             // Two factories may wait for each other.
@@ -199,7 +199,12 @@ internal sealed class Lookup<T>(
                 .WaitAsync(FactoryRun.IsInside ? _store.Options.MaximumWait : Timeout.InfiniteTimeSpan, cancellationToken)
                 .ConfigureAwait(false);
         }
-        catch (Exception exception) when (flight.IsVoid || (exception is TimeoutException && FactoryRun.IsInside && !flight.IsCompleted))
+        catch (Exception) when (flight.IsVoid)
+        {
+            made = null;
+        }
+
+        if (made is null)
         {
             flight.Close();
             return default;

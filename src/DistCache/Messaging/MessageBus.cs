@@ -1,7 +1,7 @@
 using System.Text;
-using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Routing;
 using Microsoft.Extensions.Logging;
 
@@ -33,9 +33,17 @@ internal sealed class MessageBus
     private long _published;
     private bool _isStopped;
 
-    public MessageBus(CacheEngine engine, TimeProvider time, TimeSpan timeout, ILogger logger)
+    public MessageBus(
+        RoutingManager routingManager,
+        PeerClient peerClient,
+        WriteCoordinator writes,
+        PrefixCleaner cleaner,
+        TimeProvider time,
+        TimeSpan timeout,
+        ILogger logger
+    )
     {
-        (_routingManager, _peerClient, _time, _timeout, _logger) = (engine.Routing, engine.PeerClient, time, timeout, logger);
+        (_routingManager, _peerClient, _time, _timeout, _logger) = (routingManager, peerClient, time, timeout, logger);
         _callbacks = new CallbackQueue(time);
         _feed = new WrittenKeyFeed(_routingManager, _peerClient, time);
         _losses = new LossDetector(
@@ -47,8 +55,8 @@ internal sealed class MessageBus
             time,
             logger
         );
-        engine.Writes.Written += ReportWrite;
-        engine.Cleaner.Cleared += ReportClear;
+        writes.Written += ReportWrite;
+        cleaner.Cleared += ReportClear;
     }
 
     /// <summary>Checks the arguments of <see cref="PublishAsync"/>.</summary>
@@ -115,44 +123,41 @@ internal sealed class MessageBus
         return Add(_watches, prefix, new Subscription<string>(changed, missed, _callbacks, _logger), isFirstWatch: _watches.IsEmpty);
     }
 
-    /// <summary>Answers a request about messages; null for any other request.</summary>
-    public PeerReply? Handle(PeerRequest request)
+    public Ack Handle(PublishRequest publish)
     {
-        switch (request)
+        if (!_channels.IsEmpty && _losses.TakeMessage(publish.Sender, publish.Number))
         {
-            case PublishRequest publish:
-                if (!_channels.IsEmpty && _losses.TakeMessage(publish.Sender, publish.Number))
-                {
-                    // The request's memory is valid until the reply.
-                    Deliver(Encoding.UTF8.GetString(publish.ChannelName.Span), publish.Message, isBorrowed: true);
-                }
-
-                return Ack.Instance;
-            case KeysChangedRequest changed:
-                if (!_watches.IsEmpty && _losses.TakeChanges(changed.Sender, changed.Number))
-                {
-                    foreach (var key in changed.Keys)
-                    {
-                        DeliverChange(key.Span);
-                    }
-
-                    foreach (var prefix in changed.Prefixes)
-                    {
-                        DeliverClear(prefix.Span);
-                    }
-                }
-
-                return Ack.Instance;
-            case LastNumbersRequest last:
-                return new LastNumbersReply(
-                    _routingManager.Current.View.Self.Record.Identity,
-                    Volatile.Read(ref _published),
-                    _feed.LastNumberFor(last.Sender, last.Watches)
-                );
-            default:
-                return null;
+            // The request's memory is valid until the reply.
+            Deliver(Encoding.UTF8.GetString(publish.ChannelName.Span), publish.Message, isBorrowed: true);
         }
+
+        return Ack.Instance;
     }
+
+    public Ack Handle(KeysChangedRequest changed)
+    {
+        if (!_watches.IsEmpty && _losses.TakeChanges(changed.Sender, changed.Number))
+        {
+            foreach (var key in changed.Keys)
+            {
+                DeliverChange(key.Span);
+            }
+
+            foreach (var prefix in changed.Prefixes)
+            {
+                DeliverClear(prefix.Span);
+            }
+        }
+
+        return Ack.Instance;
+    }
+
+    public LastNumbersReply Handle(LastNumbersRequest last) =>
+        new(
+            _routingManager.Current.View.Self.Record.Identity,
+            Volatile.Read(ref _published),
+            _feed.LastNumberFor(last.Sender, last.Watches)
+        );
 
     /// <summary>The node stops. Subscribers hear nothing from now on, and so a last time that they miss something.</summary>
     public void Stop()

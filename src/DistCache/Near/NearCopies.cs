@@ -19,19 +19,21 @@ namespace DistCache.Near;
 /// <see cref="NearCopyDirectory"/> is the other side.
 /// </summary>
 /// <param name="routingManager">Knows the primaries.</param>
-/// <param name="nearDirectory">What this node knows of the copies elsewhere.</param>
+/// <param name="agreement">Says whether there may be leases.</param>
 /// <param name="peerClient">Reaches the primaries.</param>
 /// <param name="store">Holds the copies; null if this node keeps none.</param>
 /// <param name="time">The clock.</param>
+/// <param name="timeouts">Has the length of a lease.</param>
 /// <param name="longestLife">How long a copy is used at most.</param>
 internal sealed class NearCopies(
     RoutingManager routingManager,
-    NearCopyDirectory nearDirectory,
+    SlotMapAgreement agreement,
     PeerClient peerClient,
     EntryStore? store,
     TimeProvider time,
+    Timeouts timeouts,
     TimeSpan longestLife
-) : INearCopies
+)
 {
     private const int NumberBytes = 2 * sizeof(uint);
 
@@ -39,14 +41,14 @@ internal sealed class NearCopies(
     private const int RetriesPerLease = 8;
 
     private readonly uint[] _bucketStamps = new uint[KeyBucket.Count];
-    private readonly long _lease = (long)(nearDirectory.Lease.TotalSeconds * time.TimestampFrequency);
+    private readonly long _lease = (long)(timeouts.Lease.TotalSeconds * time.TimestampFrequency);
     private readonly long _longestLife = (long)Math.Min(longestLife.TotalSeconds * time.TimestampFrequency, long.MaxValue / 4);
     private volatile Leases? _leases;
     private volatile bool _isClosed;
     private uint _lastGeneration;
     private uint _clears;
 
-    /// <inheritdoc/>
+    /// <summary>Reads a near copy. A miss if there is none, or if it may be out of date.</summary>
     public LookupOutcome Read(
         ReadOnlySpan<byte> key,
         Slot slot,
@@ -81,7 +83,7 @@ internal sealed class NearCopies(
         return store.Read(numbered, destination, renew: true, out info, out valueLength);
     }
 
-    /// <inheritdoc/>
+    /// <summary>Called before a read is sent to the primary. A write from here on ends the ticket.</summary>
     public NearTicket Begin(ReadOnlySpan<byte> key, Slot slot, RoutingSnapshot routing)
     {
         var primary = routing.SlotMap.Owners(slot)[0];
@@ -105,7 +107,7 @@ internal sealed class NearCopies(
         return new NearTicket(term.Holder, term.Generation, Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]));
     }
 
-    /// <inheritdoc/>
+    /// <summary>Keeps the primary's answer, unless the ticket has ended. <paramref name="age"/> is the time since the request.</summary>
     public void Keep(in NearTicket ticket, ReadOnlySpan<byte> key, ReadReply reply, TimeSpan age)
     {
         if (
@@ -130,7 +132,7 @@ internal sealed class NearCopies(
         store.Apply(numbered, info, new ReadOnlySequence<byte>(reply.Value), out _);
     }
 
-    /// <inheritdoc/>
+    /// <summary>Called before this node reads an entry of which it is the primary. The ticket ends when the entry is written.</summary>
     public EntryTicket BeginLocal(ReadOnlySpan<byte> key)
     {
         // In this order: a change of the slots after the role was seen ends the generation.
@@ -141,7 +143,7 @@ internal sealed class NearCopies(
             : default;
     }
 
-    /// <inheritdoc/>
+    /// <summary>Whether the entry that was read under this ticket is still the current one, at the timestamp <paramref name="now"/>.</summary>
     public bool IsCurrent(in EntryTicket ticket, long now)
     {
         if (
@@ -172,25 +174,24 @@ internal sealed class NearCopies(
         return true;
     }
 
-    /// <inheritdoc/>
+    /// <summary>Invalidates the key's near copy and tickets: this node has stored another version, or begins to write one.</summary>
     public void Forget(ReadOnlySpan<byte> key) => Interlocked.Increment(ref _bucketStamps[KeyBucket.Of(key)]);
 
-    /// <inheritdoc/>
     public void Clear(in PrefixClear clear)
     {
         store?.Clear(clear);
         Interlocked.Increment(ref _clears);
     }
 
-    /// <inheritdoc/>
-    public void Drop(NodeIdentity from, DropRequest drop)
+    public Ack Handle(NodeIdentity from, DropRequest drop)
     {
         // The copies go first: the number says that they have gone.
         Interlocked.Increment(ref _bucketStamps[drop.Bucket % KeyBucket.Count]);
         _leases?.Find(from)?.Hear(drop);
+        return Ack.Instance;
     }
 
-    /// <inheritdoc/>
+    /// <summary>Ends the leases that a recall names.</summary>
     public void Recall(NodeIdentity from, RecallRequest recall)
     {
         var routing = routingManager.Current;
@@ -198,7 +199,7 @@ internal sealed class NearCopies(
         {
             LeasesOf(routing)
                 .Find(recall.Skipped)
-                ?.Block(time.GetTimestamp() + (long)(nearDirectory.Recall.SkipTime.TotalSeconds * time.TimestampFrequency));
+                ?.Block(time.GetTimestamp() + (long)(timeouts.LeaseBan.TotalSeconds * time.TimestampFrequency));
         }
         else if (recall.SlotMapHash == routing.SlotMap.Hash)
         {
@@ -211,7 +212,7 @@ internal sealed class NearCopies(
         }
     }
 
-    /// <inheritdoc/>
+    /// <summary>This node stops, and hears of no more writes.</summary>
     public void Close() => _isClosed = true;
 
     private EntryTicket TicketOf(ReadOnlySpan<byte> key, ushort primary, uint generation)
@@ -270,9 +271,9 @@ internal sealed class NearCopies(
         try
         {
             if (
-                nearDirectory.AllowsCopies(routing)
+                agreement.AllowsLeases(routing)
                 && await peerClient
-                    .SendAsync(primary.Address, new LeaseRequest(routing.SlotMap.Hash), nearDirectory.Lease, CancellationToken.None)
+                    .SendAsync(primary.Address, new LeaseRequest(routing.SlotMap.Hash), timeouts.Lease, CancellationToken.None)
                     .ConfigureAwait(false)
                     is LeaseReply reply
             )

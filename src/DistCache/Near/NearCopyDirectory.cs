@@ -15,17 +15,14 @@ namespace DistCache.Near;
 /// <item>A node that begins to lead asks first: see <see cref="NearCopyRecall"/>.</item>
 /// </list>
 /// </summary>
-/// <param name="routingManager">Knows the members.</param>
-/// <param name="peerClient">Reaches them.</param>
-/// <param name="time">The monotonic clock.</param>
-/// <param name="timeouts">Has the length of a lease.</param>
-/// <param name="isOn">Whether this cluster keeps such copies at all. If not, nothing here costs anything.</param>
 internal sealed class NearCopyDirectory(
     RoutingManager routingManager,
+    SlotMapAgreement agreement,
+    NearCopies nearCopies,
+    NearCopyRecall recall,
     PeerClient peerClient,
     TimeProvider time,
-    Timeouts timeouts,
-    bool isOn
+    Timeouts timeouts
 )
 {
     /// <summary>One bit of a mark for each.</summary>
@@ -41,32 +38,18 @@ internal sealed class NearCopyDirectory(
     private int _dropping;
     private ulong _lastSession;
 
-    public TimeSpan Lease => timeouts.Lease;
-
-    public NearCopyRecall Recall { get; } = new(routingManager, peerClient, time, timeouts.LeaseAtPrimary, timeouts.LeaseBan);
-
-    /// <summary>Tells the members this node's slot map at once, since until all have named the same one there are no leases.</summary>
-    public void FollowMembers()
-    {
-        if (isOn)
-        {
-            Recall.FollowMembers();
-        }
-    }
-
     /// <summary>Gives a member a lease, or none.</summary>
     public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
     {
         var routing = routingManager.Current;
         if (
-            !isOn
-            || routing.SelfIndex < 0
+            routing.SelfIndex < 0
             || routing.IsDataPossiblyStale
             || !routing.Import.IsComplete
             || request.SlotMapHash != routing.SlotMap.Hash
             || routing.LiveMembers.FirstOrDefault(member => member.Record.Identity == to) is not { } member
-            || !Recall.AnnounceAsync().IsCompleted
-            || !AllowsCopies(routing)
+            || !recall.AnnounceAsync().IsCompleted
+            || !agreement.AllowsLeases(routing)
         )
         {
             return LeaseReply.None;
@@ -90,13 +73,9 @@ internal sealed class NearCopyDirectory(
             }
 
             known.LeaseEnd = now + Ticks(timeouts.LeaseAtPrimary);
-            return new LeaseReply((uint)number + 1, known.Session, known.Drops, (int)Lease.TotalMilliseconds);
+            return new LeaseReply((uint)number + 1, known.Session, known.Drops, (int)timeouts.Lease.TotalMilliseconds);
         }
     }
-
-    /// <summary>All members understand leases, no node of an earlier release is among them, and none has named another slot map.</summary>
-    public bool AllowsCopies(RoutingSnapshot routing) =>
-        isOn && Recall.IsAgreed(routing) && peerClient.AllUnderstand(PeerFeatures.NearCopies, routing);
 
     /// <summary>Called before the entry is read for a member that may keep it: a write that comes later finds the mark.</summary>
     public void Mark(ReadOnlySpan<byte> key, uint holder)
@@ -121,8 +100,8 @@ internal sealed class NearCopyDirectory(
     public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading)
     {
         // Whoever reads the entry here from now on finds the new version, so what was made from an earlier one ends.
-        Recall.Near?.Forget(key);
-        if (!isOn || routingManager.Current is not { LiveMembers.Length: > 1, SelfIndex: >= 0 } routing)
+        nearCopies.Forget(key);
+        if (routingManager.Current is not { LiveMembers.Length: > 1, SelfIndex: >= 0 } routing)
         {
             return Task.CompletedTask;
         }
@@ -130,8 +109,8 @@ internal sealed class NearCopyDirectory(
         var dropped = DropAsync(key);
         var position = routing.SlotMap.Owners(slot).IndexOf((ushort)routing.SelfIndex);
         var recalled =
-            position == 0 ? Recall.AnnounceAsync()
-            : isLeading ? Recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
+            position == 0 ? recall.AnnounceAsync()
+            : isLeading ? recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
             : Task.CompletedTask;
         return dropped.IsCompleted && recalled.IsCompleted ? Task.CompletedTask : Task.WhenAll(dropped, recalled);
     }

@@ -7,36 +7,26 @@ namespace DistCache.Near;
 /// <summary>
 /// A node that begins to lead slots does not know which members have copies from the node before it. So it tells all of them to drop those, and acknowledges no write
 /// before they have answered or every earlier lease has ended.
-/// <para>
-/// With this claim goes the hash of the node's slot map, and with the answer that of the other one. Only while all members have named the same one are there leases:
-/// otherwise two nodes may lead the same slot, and a write at one does not end the copies from the other.
-/// </para>
+/// <para>This announcement and its reply each carry the hash of a slot map, for <see cref="SlotMapAgreement"/>.</para>
 /// </summary>
 internal sealed class NearCopyRecall(
     RoutingManager routingManager,
+    SlotMapAgreement agreement,
+    NearCopies nearCopies,
     PeerClient peerClient,
     TimeProvider time,
-    TimeSpan longestLease,
-    TimeSpan timeout
+    Timeouts timeouts
 )
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeIdentity, (long At, Task Done)> _skipped = [];
 
-    /// <summary>The slot map in the last claim of each member.</summary>
-    private readonly Dictionary<NodeIdentity, (ulong Number, ulong SlotMapHash)> _maps = [];
-
     private volatile Announcement? _announcement;
-    private volatile RoutingSnapshot? _agreed;
+
     private ulong _lastNumber;
 
-    /// <summary>
-    /// After <see cref="SkipAsync"/> the members take no lease from that primary for this long. The sender counts on it for half of that, from sending on.
-    /// </summary>
-    public TimeSpan SkipTime => timeout;
-
-    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
-    public INearCopies? Near { get; set; }
+    /// <summary>This node relies on a ban of leases for half of its time, counted from sending it.</summary>
+    private TimeSpan BanRenewal => timeouts.LeaseBan / 2;
 
     /// <summary>Completes when no member uses copies that it got by an earlier slot map, or before this node was paused.</summary>
     public Task AnnounceAsync() => CurrentAnnouncement().Done;
@@ -44,24 +34,26 @@ internal sealed class NearCopyRecall(
     /// <summary>Tells members that are new what the others know already, and forgets those that are gone.</summary>
     public void FollowMembers()
     {
-        var claim = CurrentAnnouncement();
+        var announcement = CurrentAnnouncement();
         var routing = routingManager.Current;
         Member[] others;
         lock (_lock)
         {
-            others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && claim.Told.Add(member.Record.Identity))];
+            others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && announcement.Told.Add(member.Record.Identity))];
             foreach (
-                var gone in claim.Told.Where(identity => !routing.LiveMembers.Any(member => member.Record.Identity == identity)).ToArray()
+                var gone in announcement
+                    .Told.Where(identity => !routing.LiveMembers.Any(member => member.Record.Identity == identity))
+                    .ToArray()
             )
             {
-                claim.Told.Remove(gone);
-                _maps.Remove(gone);
+                announcement.Told.Remove(gone);
+                agreement.Forget(gone);
             }
         }
 
         foreach (var member in others)
         {
-            _ = TellAsync(member, claim.Request, () => claim == _announcement);
+            _ = TellAsync(member, announcement.Request, () => announcement == _announcement);
         }
     }
 
@@ -72,7 +64,7 @@ internal sealed class NearCopyRecall(
         var identity = primary.Record.Identity;
         lock (_lock)
         {
-            if (_skipped.TryGetValue(identity, out var last) && time.GetElapsedTime(last.At) < SkipTime / 2)
+            if (_skipped.TryGetValue(identity, out var last) && time.GetElapsedTime(last.At) < BanRenewal)
             {
                 return last.Done;
             }
@@ -84,76 +76,40 @@ internal sealed class NearCopyRecall(
         // This node may have copies from that primary too.
         var startedAt = time.GetTimestamp();
         var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
-        Near?.Recall(routing.View.Self.Record.Identity, recall);
+        nearCopies.Recall(routing.View.Self.Record.Identity, recall);
         _ = EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () =>
-            time.GetElapsedTime(startedAt) < SkipTime / 2
+            time.GetElapsedTime(startedAt) < BanRenewal
         );
         return done.Task;
     }
 
-    /// <summary>Answers another member's claim with this node's own.</summary>
+    /// <summary>Answers another member's announcement with this node's own.</summary>
     public RecallReply Handle(NodeIdentity from, RecallRequest request)
     {
         if (request.Skipped == from)
         {
-            Learn(from, request.Number, request.SlotMapHash);
+            agreement.Record(from, request.Number, request.SlotMapHash);
         }
 
-        var claim = CurrentAnnouncement();
-        return new RecallReply(claim.Request.Number, claim.Request.SlotMapHash);
-    }
+        var announcement = CurrentAnnouncement();
 
-    /// <summary>All live members have named this slot map.</summary>
-    public bool IsAgreed(RoutingSnapshot routing)
-    {
-        if (ReferenceEquals(_agreed, routing))
-        {
-            return true;
-        }
-
-        lock (_lock)
-        {
-            foreach (var member in routing.LiveMembers)
-            {
-                if (
-                    !routing.IsSelf(member)
-                    && (!_maps.TryGetValue(member.Record.Identity, out var map) || map.SlotMapHash != routing.SlotMap.Hash)
-                )
-                {
-                    return false;
-                }
-            }
-
-            _agreed = routing;
-            return true;
-        }
-    }
-
-    private void Learn(NodeIdentity from, ulong number, ulong slotMapHash)
-    {
-        lock (_lock)
-        {
-            // A late message must not name an earlier slot map after a later one.
-            if (!_maps.TryGetValue(from, out var last) || last.Number < number)
-            {
-                _maps[from] = (number, slotMapHash);
-                _agreed = null;
-            }
-        }
+        // Last, so that no lease is granted or taken after the near copies are gone.
+        nearCopies.Recall(from, request);
+        return new RecallReply(announcement.Request.Number, announcement.Request.SlotMapHash);
     }
 
     private Announcement CurrentAnnouncement()
     {
-        if (_announcement is { } claim && claim.Epoch == routingManager.Current.Epoch)
+        if (_announcement is { } announcement && announcement.Epoch == routingManager.Current.Epoch)
         {
-            return claim;
+            return announcement;
         }
 
         var done = new TaskCompletionSource();
         Member[] others;
         lock (_lock)
         {
-            // Read again under the lock: claims are numbered in the order of the slot maps.
+            // Read again under the lock: announcements are numbered in the order of the slot maps.
             var routing = routingManager.Current;
             if (_announcement is { } other && other.Epoch == routing.Epoch)
             {
@@ -162,7 +118,7 @@ internal sealed class NearCopyRecall(
 
             others = [.. routing.LiveMembers.Where(member => !routing.IsSelf(member))];
             var request = new RecallRequest(++_lastNumber, routing.SlotMap.Hash, routing.View.Self.Record.Identity);
-            _announcement = claim = new Announcement(
+            _announcement = announcement = new Announcement(
                 routing.Epoch,
                 request,
                 done.Task,
@@ -170,13 +126,16 @@ internal sealed class NearCopyRecall(
             );
         }
 
-        _ = EndAsync(done, others, claim.Request, () => claim == _announcement);
-        return claim;
+        _ = EndAsync(done, others, announcement.Request, () => announcement == _announcement);
+        return announcement;
     }
 
     private async Task EndAsync(TaskCompletionSource done, Member[] others, RecallRequest request, Func<bool> isNeeded)
     {
-        await Task.WhenAny(Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))), Task.Delay(longestLease, time))
+        await Task.WhenAny(
+                Task.WhenAll(others.Select(member => TellAsync(member, request, isNeeded))),
+                Task.Delay(timeouts.LeaseAtPrimary, time)
+            )
             .ConfigureAwait(false);
         done.SetResult();
     }
@@ -186,11 +145,13 @@ internal sealed class NearCopyRecall(
     {
         do
         {
-            var rest = Task.Delay(longestLease / 4, time);
-            switch (await peerClient.SendAsync(member.Address, request, longestLease, CancellationToken.None).ConfigureAwait(false))
+            var rest = Task.Delay(timeouts.LeaseAtPrimary / 4, time);
+            switch (
+                await peerClient.SendAsync(member.Address, request, timeouts.LeaseAtPrimary, CancellationToken.None).ConfigureAwait(false)
+            )
             {
                 case RecallReply reply:
-                    Learn(member.Record.Identity, reply.Number, reply.SlotMapHash);
+                    agreement.Record(member.Record.Identity, reply.Number, reply.SlotMapHash);
                     return;
                 case PeerFault { Kind: FaultKind.Unsupported }:
                     return;

@@ -18,6 +18,7 @@ namespace DistCache.Replication;
 internal sealed class PrefixCleaner(
     RoutingManager routingManager,
     EntryStore store,
+    NearCopies nearCopies,
     PeerClient peerClient,
     WriteOrder order,
     HybridClock clock,
@@ -38,9 +39,6 @@ internal sealed class PrefixCleaner(
 
     /// <summary>Raised for each prefix that this node has cleared, for a caller or because another member said so.</summary>
     public event Action<ReadOnlySpan<byte>>? Cleared;
-
-    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
-    public INearCopies? Near { get; set; }
 
     public void Start() => _ = tasks.RepeatAsync(nameof(PrefixCleaner), Interval, TellAllAsync);
 
@@ -118,7 +116,7 @@ internal sealed class PrefixCleaner(
         var isNews = store.Clear(clear);
 
         // Later: until then what is read may be an entry that goes. And also if it is no news, since another thread may be between both.
-        Near?.Clear(clear);
+        nearCopies.Clear(clear);
         if (isNews)
         {
             Cleared?.Invoke(clear.Prefix.Span);

@@ -1,4 +1,3 @@
-using DistCache.Engine;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -9,7 +8,7 @@ namespace DistCache.Restart;
 /// Keeps a node from answering while others still read the entries that they saved: "not found" would be wrong until then, and callers would write over entries that are
 /// still on their way.
 /// </summary>
-internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
+internal sealed class StartBarrier(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, bool hasFolder)
 {
     /// <summary>How often the other members are asked.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
@@ -57,7 +56,7 @@ internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
             {
                 haveAllReadAt ??= time.GetTimestamp();
                 var isAnythingRead = hasRead || others.Any(static other => other.State?.Phase == StartPhase.Read);
-                if (!isAnythingRead || HasAll(engine.Routing.Current) || time.GetElapsedTime(haveAllReadAt.Value) > MapTimeout)
+                if (!isAnythingRead || HasAll(routingManager.Current) || time.GetElapsedTime(haveAllReadAt.Value) > MapTimeout)
                 {
                     return;
                 }
@@ -73,14 +72,14 @@ internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        var routing = engine.Routing.Current;
+        var routing = routingManager.Current;
         var replies = await Task.WhenAll(
                 routing
                     .Others.Where(member => member.State != MemberState.Leaving && isAsked(member))
                     .Select(async member =>
                     {
-                        var reply = await engine
-                            .PeerClient.SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken)
+                        var reply = await peerClient
+                            .SendAsync(member.Address, StartStateRequest.Instance, ReplyTimeout, cancellationToken)
                             .ConfigureAwait(false);
                         return (
                             member.Name,
@@ -102,12 +101,10 @@ internal sealed class StartBarrier(CacheEngine engine, TimeProvider time)
 
     /// <summary>Without one there is nothing to wait for, and silent members do not hold up a start.</summary>
     private bool IsAnyFolderKnown() =>
-        engine.WarmStart is not null
-        || engine.Routing.Current.LiveMembers.Any(member =>
-            engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true
-        );
+        hasFolder
+        || routingManager.Current.LiveMembers.Any(member => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true);
 
-    private bool MayHaveFolder(Member member) => engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) != false;
+    private bool MayHaveFolder(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) != false;
 
     private static bool HasAll(RoutingSnapshot routing) =>
         routing.LiveMembers.All(member =>

@@ -1,6 +1,5 @@
 using System.Buffers;
 using DistCache.Diagnostics;
-using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Persistence;
 using DistCache.Protocol;
@@ -18,7 +17,16 @@ namespace DistCache.Restart;
 /// Deciding → Empty → Finished             they do not
 /// </code>
 /// </summary>
-internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore store, HybridClock clock, TimeProvider time, ILogger logger)
+internal sealed class WarmStart(
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    StartBarrier barrier,
+    DiskLog log,
+    EntryStore store,
+    HybridClock clock,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>How long a stopping node waits for its disk.</summary>
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(5);
@@ -37,7 +45,6 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
 
     public static readonly SaveReply NoFolder = new(IsDone: false, "Persistence.Folder is not set.");
 
-    private readonly StartBarrier _barrier = new(engine, time);
     private readonly HashSet<NodeName> _withoutFolder = [];
     private readonly Lock _saveLock = new();
     private readonly BackgroundTasks _tasks = new(time, logger);
@@ -70,12 +77,6 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
             _ => "waits until the other members have read their saved entries",
         };
 
-    /// <summary>Why nothing is written any more; null while all is well.</summary>
-    public string? DiskProblem => log.Problem;
-
-    /// <summary>Says that the disk hangs, while it does.</summary>
-    public string? DiskStall => log.Stall;
-
     /// <summary>Begins to record changes, and to check the files. The node joins meanwhile: the others wait for a member, but not for a node that they cannot see.</summary>
     public void Open()
     {
@@ -90,7 +91,7 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     {
         for (var startedAt = time.GetTimestamp(); _phase == StartPhase.Deciding; )
         {
-            var others = await _barrier.AskAsync(static _ => true, cancellationToken).ConfigureAwait(false);
+            var others = await barrier.AskAsync(static _ => true, cancellationToken).ConfigureAwait(false);
             var isChecked = _check!.IsCompleted;
             await (isChecked ? _check : Task.CompletedTask).ConfigureAwait(false);
             var decision = Decide(others, isChecked, isTimeUp: time.GetElapsedTime(startedAt) >= patience);
@@ -118,7 +119,7 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
             }
         }
 
-        await _barrier.WaitAsync(hasRead: _phase == StartPhase.Read, cancellationToken).ConfigureAwait(false);
+        await barrier.WaitAsync(hasRead: _phase == StartPhase.Read, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>This node answers reads now. From here on its files count for a later start.</summary>
@@ -128,7 +129,7 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
 
         // Before the first round on the disk: this node may be about to leave.
         _lastAlive = LiveNames();
-        log.Begin(() => (engine.Routing.Members.Self.Name.ToString(), Alive()));
+        log.Begin(() => (routingManager.Members.Self.Name.ToString(), Alive()));
         _tasks.Repeat(nameof(WarmStart), FolderCheckInterval, WarnOfMissingFolders);
     }
 
@@ -182,13 +183,13 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
 
     private async Task<SaveReply[]> SendToAllAsync(SaveRequest request, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        var routing = engine.Routing.Current;
+        var routing = routingManager.Current;
         return await Task.WhenAll(
                 routing.LiveMembers.Select(async member =>
                 {
                     var reply = routing.IsSelf(member)
                         ? Handle(request)
-                        : await engine.PeerClient.SendAsync(member.Address, request, timeout, cancellationToken).ConfigureAwait(false);
+                        : await peerClient.SendAsync(member.Address, request, timeout, cancellationToken).ConfigureAwait(false);
                     return reply switch
                     {
                         SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.TakenBack => failed with
@@ -241,7 +242,7 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     public Task CloseAsync(bool isHandedOver)
     {
         _tasks.Stop();
-        var members = engine.Routing.Members;
+        var members = routingManager.Members;
         var hasHeir = isHandedOver && members.Members.Any(member => member.Name != members.Self.Name && member.State == MemberState.Alive);
         return log.CloseAsync(IsFinished && hasHeir, CloseTimeout);
     }
@@ -255,7 +256,7 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
                 Math.Max(0, Now - saved.EndsAt),
                 [.. saved.Members.Select(NodeName.Parse)]
             )
-            : new StartStateReply(_phase, engine.Routing.Current.View.Self.Name, 0, []);
+            : new StartStateReply(_phase, routingManager.Current.View.Self.Name, 0, []);
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -287,8 +288,8 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
         }
 
         // A member that has not told yet what its files say is not missing: they may be the latest, or make the majority.
-        var isAnyAwaited = !isRunning && (_barrier.IsReplyAwaited || others.Any(static other => other.State is { IsChecking: true }));
-        var decision = RestartRule.Decide(engine.Routing.Current.View.Self.Name, ReportState(), others, isTimeUp && !isAnyAwaited);
+        var isAnyAwaited = !isRunning && (barrier.IsReplyAwaited || others.Any(static other => other.State is { IsChecking: true }));
+        var decision = RestartRule.Decide(routingManager.Current.View.Self.Name, ReportState(), others, isTimeUp && !isAnyAwaited);
         return isAnyAwaited && decision.Counts == false ? default : decision;
     }
 
@@ -310,16 +311,16 @@ internal sealed class WarmStart(CacheEngine engine, DiskLog log, EntryStore stor
     }
 
     private string[] LiveNames() =>
-        [.. engine.Routing.Members.Members.Where(RoutingManager.CanHoldData).Select(static member => member.Name.ToString())];
+        [.. routingManager.Members.Members.Where(RoutingManager.CanHoldData).Select(static member => member.Name.ToString())];
 
     /// <summary>Names each member once.</summary>
     private void WarnOfMissingFolders()
     {
         string[] names =
         [
-            .. engine
-                .Routing.Current.Others.Where(member =>
-                    engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == false && _withoutFolder.Add(member.Name)
+            .. routingManager
+                .Current.Others.Where(member =>
+                    peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == false && _withoutFolder.Add(member.Name)
                 )
                 .Select(static member => member.Name.ToString()),
         ];

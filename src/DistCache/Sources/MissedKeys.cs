@@ -1,3 +1,5 @@
+using DistCache.Protocol;
+
 namespace DistCache.Sources;
 
 /// <summary>
@@ -41,7 +43,7 @@ internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> re
         // The loads do not belong to the caller: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
-            _ = Task.Run(LoadWaitingAsync);
+            _ = time.RunAsync(LoadWaitingAsync);
         }
     }
 

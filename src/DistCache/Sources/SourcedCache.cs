@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Collections.Frozen;
 using System.Transactions;
 using DistCache.Entries;
+using DistCache.Protocol;
 using DistCache.Serialization;
 using DistCache.Sources;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -34,6 +35,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     private readonly FrozenSet<string> _mayBeLost;
     private readonly HybridCacheEntryOptions _entryOptions;
     private readonly SourceWriter _writer;
+    private readonly TimeProvider _time;
     private readonly Func<Transaction, TransactionWrites> _makeWrites;
     private readonly ConcurrentDictionary<Transaction, TransactionWrites> _transactions = new();
 
@@ -56,6 +58,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         (_name, _cache, _rows, _serializer, _calls, _write) = (name, cache, rows, serializer, calls, options.Write);
         _mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         _entryOptions = new HybridCacheEntryOptions { Expiration = options.Expiration };
+        _time = time;
         _writer = makeWriter(SaveRecordAsync, ForgetCachedAsync);
         var missedKeys = new MissedKeys(FillAsync, options.SaveTimeout, time);
         _makeWrites = transaction => new(transaction, name, _writer, ForgetCachedAsync, missedKeys, options.SaveTimeout, time, logger);
@@ -254,7 +257,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             catch (Exception)
             {
                 // If the caller of a failed factory is cancelled, the callers who have joined it run their own.
-                await withdrawal.CancelAsync().ConfigureAwait(false);
+                await _time.CancelAsync(withdrawal).ConfigureAwait(false);
                 throw;
             }
         }
@@ -321,7 +324,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
         // On another thread, since the application's code may block it. The caller may be in a completed scope without a transaction.
         Task WriteOutside(CacheVersion version, CancellationToken token) =>
-            Task.Run(
+            _time.RunAsync(
                 () =>
                     AmbientTransaction
                         .RunOutsideAsync(async () =>
@@ -418,7 +421,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
     // Writes what this node or another one has recorded. On another thread, since the application's code may block it.
     private Task SaveRecordAsync(string text, ReadOnlyMemory<byte>? bytes, CacheVersion version, CancellationToken cancellationToken) =>
-        Task.Run(
+        _time.RunAsync(
             () =>
             {
                 var value = bytes is null

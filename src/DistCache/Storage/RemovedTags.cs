@@ -28,32 +28,23 @@ internal sealed class RemovedTags
 
     private const int RecordBytes = 1 + sizeof(ulong);
 
-    /// <summary>This bit is set in the hash of a wildcard tag, and clear in the hashes of all other tags.</summary>
-    private const ulong EverythingBit = 1UL << 63;
-
     /// <summary>The prefix that stands for all tags except the wildcard tags.</summary>
     private static readonly byte[] AnyTag = [Mark];
 
     private readonly ConcurrentDictionary<ulong, Removal> _removals = new();
     private Removal _any;
     private ulong _anyClock;
-    private int _changes;
+    private int _removalCount;
 
     public bool IsEmpty => RemovalCount == 0;
 
     /// <summary>
     /// A counter that grows with each removal. While it is unchanged, an object that was checked need not be checked again.
     /// </summary>
-    public int RemovalCount => Volatile.Read(ref _changes);
+    public int RemovalCount => Volatile.Read(ref _removalCount);
 
     /// <summary>The number of tags that are remembered individually. The dictionary's own <c>Count</c> would take all its locks.</summary>
     public int Count { get; private set; }
-
-    /// <summary>Turns a hash into the identifier of an ordinary tag.</summary>
-    public static ulong ToTag(ulong hash) => hash & ~EverythingBit;
-
-    /// <summary>Turns a hash into the identifier of a wildcard tag, which every object of a cache has.</summary>
-    public static ulong ToEverything(ulong hash) => hash | EverythingBit;
 
     /// <summary>The form of a tag in a <see cref="PrefixClear"/>.</summary>
     public static byte[] ToRecord(ulong tag)
@@ -70,7 +61,7 @@ internal sealed class RemovedTags
     /// <summary>Whether the tag was removed after <paramref name="clock"/>.</summary>
     public bool IsRemovedSince(ulong tag, ulong clock) =>
         (_removals.TryGetValue(tag, out var removal) && removal.Version.Clock > clock)
-        || (!IsEverything(tag) && Volatile.Read(ref _anyClock) > clock);
+        || (!TagNumber.IsWildcard(tag) && Volatile.Read(ref _anyClock) > clock);
 
     /// <summary>Remembers a removal. Returns false if the same or a later removal is known.</summary>
     public bool Add(in PrefixClear clear, long number)
@@ -83,7 +74,7 @@ internal sealed class RemovedTags
 
         var tag = BinaryPrimitives.ReadUInt64LittleEndian(clear.Prefix.Span[1..]);
         if (
-            (clear.Version <= _any.Version && !IsEverything(tag))
+            (clear.Version <= _any.Version && !TagNumber.IsWildcard(tag))
             || (_removals.TryGetValue(tag, out var known) && known.Version >= clear.Version)
         )
         {
@@ -95,14 +86,14 @@ internal sealed class RemovedTags
         if (Count > Maximum)
         {
             var last = _removals
-                .Where(static removal => !IsEverything(removal.Key))
+                .Where(static removal => !TagNumber.IsWildcard(removal.Key))
                 .Select(static removal => removal.Value.Version)
                 .Order()
                 .ElementAt(ReplacedAtOnce - 1);
             TryReplaceOldest(new Removal(last, number));
         }
 
-        Interlocked.Increment(ref _changes);
+        Interlocked.Increment(ref _removalCount);
         return true;
     }
 
@@ -114,8 +105,6 @@ internal sealed class RemovedTags
             .Select(static removal => (removal.Value.Number, new PrefixClear(ToRecord(removal.Key), removal.Value.Version)));
         return _any.Number > number ? removals.Append((_any.Number, new PrefixClear(AnyTag, _any.Version))) : removals;
     }
-
-    private static bool IsEverything(ulong tag) => (tag & EverythingBit) != 0;
 
     /// <summary>Merges all removals of ordinary tags up to a version into one removal that applies to every ordinary tag.</summary>
     private bool TryReplaceOldest(in Removal removal)
@@ -130,13 +119,13 @@ internal sealed class RemovedTags
         Volatile.Write(ref _anyClock, removal.Version.Clock);
         foreach (var (tag, old) in _removals)
         {
-            if (old.Version <= removal.Version && !IsEverything(tag))
+            if (old.Version <= removal.Version && !TagNumber.IsWildcard(tag))
             {
                 Count -= _removals.TryRemove(tag, out _) ? 1 : 0;
             }
         }
 
-        Interlocked.Increment(ref _changes);
+        Interlocked.Increment(ref _removalCount);
         return true;
     }
 

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Text.Json;
 using DistCache.Dashboard;
 using DistCache.Diagnostics;
-using DistCache.Hosting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Playwright;

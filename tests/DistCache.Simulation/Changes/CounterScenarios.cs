@@ -13,6 +13,7 @@ public sealed class CounterScenarios
     /// beyond that a plain set may be replaced by what it did not see, as it always could.
     /// </summary>
     [Test]
+    [Category("Slow")]
     public void Increments_BesidePlainSets_LoseNeither([Range(1, 10)] int seed)
     {
         using var cluster = new CacheCluster(3, seed).Form();
@@ -30,6 +31,7 @@ public sealed class CounterScenarios
 
     /// <summary>For less than it takes to suspect a member, so nothing else tells the nodes of it.</summary>
     [Test]
+    [Category("Slow")]
     public void Increments_WhileTwoOwnersCannotReachEachOther_AreAllThere([Range(1, 4)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();

@@ -1,5 +1,4 @@
 using DistCache.Protocol;
-using DistCache.Simulation.Membership;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Changes;
@@ -10,7 +9,6 @@ namespace DistCache.Simulation.Changes;
 /// </summary>
 public sealed class CounterSwarm
 {
-    private const int Batches = 8;
     private const int Keys = 3;
 
     private static readonly TimeSpan War = TimeSpan.FromSeconds(30);
@@ -19,9 +17,8 @@ public sealed class CounterSwarm
     /// <summary>After so long callers change other keys, so that each history stays short enough to be judged.</summary>
     private static readonly TimeSpan Era = TimeSpan.FromSeconds(4);
 
-    [Test]
-    public void Changes_UnderFaultsOfEveryKindButCuts_AreLinearizable([Range(0, Batches - 1)] int batch) =>
-        Swarm.RunSeeds(batch, Batches, static seed => Run(seed), seedsUnlessSet: 40);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Changes_UnderFaultsOfEveryKindButCuts_AreLinearizable(int batch) => Seeds.Run(batch, Run, unlessSet: 40);
 
     internal static string Run(int seed)
     {
@@ -40,8 +37,15 @@ public sealed class CounterSwarm
 
         faults.EndAll();
         cluster.Settle();
-        cluster.Simulation.Run(2 * Era);
+        cluster.Simulation.Run(Era);
+
+        // A cluster that refuses everything would be linearizable too.
+        var (made, failed) = (callers.Made, callers.Failed);
+        Assert.That(made, Is.Positive, cluster.Simulation.Describe);
+        cluster.Simulation.Run(Era);
         callers.Stop();
+        Assert.That(callers.Failed, Is.EqualTo(failed), () => $"A change failed without a fault. {cluster.Simulation.Describe()}");
+        Assert.That(callers.Made - made, Is.GreaterThan(10 * cluster.Nodes.Count), cluster.Simulation.Describe);
         cluster.CheckErrors();
         callers.Check();
         return $"seed {seed}: {callers.Describe()}";
@@ -58,6 +62,12 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
     private bool _isOn;
     private bool _isSplit;
     private TimeSpan _forgivenUntil;
+
+    /// <summary>How many changes were made.</summary>
+    public int Made { get; private set; }
+
+    /// <summary>How many changes were refused, or have an unknown outcome.</summary>
+    public int Failed { get; private set; }
 
     public void Start(double changesPerSecond)
     {
@@ -120,10 +130,17 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         var isReady = node.IsRunning && !node.IsPaused && CacheCluster.CacheOf(node) is { HasStopped: false, Membership.HasJoined: true };
         if (isReady && (last is null or { IsCompleted: true } || process != node.Process))
         {
-            (process, last) = (node.Process, ChangeAsync(node, Choose()));
+            (process, last) = (node.Process, CountAsync(ChangeAsync(node, Choose())));
         }
 
         _simulation.Schedule(2 * pause * _simulation.Random.NextDouble(), null, () => Change(node, pause, process, last));
+    }
+
+    private async Task CountAsync(Task<ChangeReply> change)
+    {
+        var outcome = (await change).Outcome;
+        Made += outcome == ChangeOutcome.Changed ? 1 : 0;
+        Failed += outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected ? 0 : 1;
     }
 
     private KeyHistory Choose()

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Simulation.Membership;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Changes;
@@ -14,15 +13,13 @@ namespace DistCache.Simulation.Changes;
 /// </summary>
 public sealed class LateRequestSwarm
 {
-    private const int Batches = 4;
     private const int Callers = 6;
 
     private static readonly TimeSpan War = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
 
-    [Test]
-    public void Writes_ThatFailed_ReplaceNoLaterWrite([Range(0, Batches - 1)] int batch) =>
-        Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 20);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Writes_ThatFailed_ReplaceNoLaterWrite(int batch) => Seeds.Run(batch, Run, unlessSet: 20);
 
     private static void Run(int seed)
     {

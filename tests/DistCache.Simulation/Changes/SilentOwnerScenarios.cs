@@ -46,6 +46,7 @@ public sealed class SilentOwnerScenarios
 
     /// <summary>An orchestrator replaces the silent nodes. The new ones have never seen the slot map in which those owned the key.</summary>
     [Test]
+    [Category("Slow")]
     public void Counter_WhoseOwnersAreSilent_IsRefusedByNodesThatJoinToo([Values(0, 2, 15)] int afterSeconds, [Range(1, 3)] int seed)
     {
         using var cluster = Form(seed, out var owners);

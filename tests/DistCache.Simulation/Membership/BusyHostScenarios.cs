@@ -10,6 +10,7 @@ public sealed class BusyHostScenarios
     private static readonly TimeSpan Duration = TimeSpan.FromMinutes(3);
 
     [Test]
+    [Category("Slow")]
     public void Busy_PausedAgainAndAgain_StaysAndACrashIsAgreedOn([Values(3, 5, 10)] int nodes, [Values] ClusterProfile profile)
     {
         var times = Enumerable.Range(1, Repetitions).Select(seed => Detect(nodes, profile, seed)).Order().ToArray();

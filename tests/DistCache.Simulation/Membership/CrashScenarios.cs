@@ -33,6 +33,7 @@ public sealed class CrashScenarios
     [TestCase(100, 1)]
     [TestCase(100, 2)]
     [TestCase(100, 33)]
+    [Category("Slow")]
     public void Crash_OfManySilently_AgreedOnBelowTheMaximumOfTheSuspicion(int nodes, int crashes)
     {
         var took = Detect(nodes, ClusterProfile.Lan, 1, crashes);
@@ -57,6 +58,7 @@ public sealed class CrashScenarios
     [TestCase(100, 1, ClusterProfile.Fast)]
     [TestCase(100, 33, ClusterProfile.Lan)]
     [TestCase(100, 33, ClusterProfile.Fast)]
+    [Category("Slow")]
     public void Crash_AddressesRefuse_AgreedOnWithinTwoSeconds(int nodes, int crashes, ClusterProfile profile)
     {
         using var cluster = new Cluster(nodes, profile).Form();

@@ -7,6 +7,7 @@ public sealed class LossScenarios
 
     /// <summary>When messages are lost by chance, chance decides when a member is first given up; a minute after that, at the latest, it is over.</summary>
     [Test]
+    [Category("Slow")]
     public void Loss_OnOneNodesLinks_AtMostOneRemovalAndReturnThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,
@@ -27,6 +28,7 @@ public sealed class LossScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Loss_OneWay_AtMostOneRemovalThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,
@@ -50,6 +52,7 @@ public sealed class LossScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void FlipFlop_TwentySecondsOnAndOff_AtMostOneRemovalAndReturnThenNone(
         [Values(3, 5, 10)] int nodes,
         [Values] ClusterProfile profile,

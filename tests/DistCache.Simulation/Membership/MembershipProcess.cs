@@ -26,9 +26,6 @@ internal sealed class MembershipProcess : IProcess
     /// <summary>It found others, or gave up looking.</summary>
     public bool HasJoined { get; private set; }
 
-    /// <summary>Called once, when it has.</summary>
-    public Action? Joined { get; set; }
-
     public MembershipView View => Loop.View;
 
     public IEnumerable<string> Live =>
@@ -36,12 +33,13 @@ internal sealed class MembershipProcess : IProcess
 
     public IEnumerable<string> Settled => View.Members.Where(member => member.IsSettled).Select(member => member.Name.ToString());
 
-    public async void Start()
+    public async void Start() => await JoinAsync(CancellationToken.None);
+
+    public async Task JoinAsync(CancellationToken cancellationToken)
     {
-        await Loop.JoinAsync(CancellationToken.None);
+        await Loop.JoinAsync(cancellationToken);
         _node.Simulation.CheckThread();
         HasJoined = true;
-        Joined?.Invoke();
     }
 
     public async Task StopAsync()

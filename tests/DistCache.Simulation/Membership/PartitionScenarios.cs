@@ -13,6 +13,7 @@ public sealed class PartitionScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Partition_Healed_OneViewWithinTwoRedials(
         [Values(3, 5, 10)] int nodes,
         [Values(Shape.One, Shape.Minority, Shape.Half, Shape.Bridge)] Shape shape,
@@ -22,6 +23,7 @@ public sealed class PartitionScenarios
 
     /// <summary>Three in a ring are whole: each has both others for neighbours.</summary>
     [Test]
+    [Category("Slow")]
     public void Partition_IntoARingHealed_OneViewWithinTwoRedials(
         [Values(5, 10)] int nodes,
         [Values(5, 30, 120, 600)] int seconds,
@@ -32,14 +34,14 @@ public sealed class PartitionScenarios
     [TestCase(Shape.Minority)]
     [TestCase(Shape.Ring)]
     [TestCase(Shape.Bridge)]
-    [Category("Long")]
+    [Category("Manual")]
     public void Partition_OfAHundredHealed_OneView(Shape shape)
     {
-        Assume.That(Swarm.IsLong, "DISTCACHE_LONG is not set.");
         Split(100, shape, 120, ClusterProfile.Lan);
     }
 
     [Test]
+    [Category("Slow")]
     public void Partition_OfAHundredInHalvesHealed_OneView() => Split(100, Shape.Half, 60, ClusterProfile.Lan);
 
     [TestCase(4)]

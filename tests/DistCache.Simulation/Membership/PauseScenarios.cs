@@ -6,6 +6,7 @@ namespace DistCache.Simulation.Membership;
 public sealed class PauseScenarios
 {
     [Test]
+    [Category("Slow")]
     public void Pause_BelowTheMinimumOfTheSuspicion_MovesNothing(
         [Values(3, 5, 10, 100)] int nodes,
         [Values] ClusterProfile profile,
@@ -25,6 +26,7 @@ public sealed class PauseScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Pause_AboveTheMaximumOfTheSuspicion_MovesOnce(
         [Values(3, 5, 10, 100)] int nodes,
         [Values] ClusterProfile profile,

@@ -39,10 +39,9 @@ public sealed class SizeScenarios
     }
 
     [Test]
-    [Category("Long")]
+    [Category("Manual")]
     public void Start_OfAllTheMembersThatThereMayBe_OneCluster()
     {
-        Assume.That(Swarm.IsLong, "DISTCACHE_LONG is not set.");
         using var cluster = new Cluster(SwimTiming.MaximumMembers, ClusterProfile.Lan);
         foreach (var node in cluster.Nodes)
         {

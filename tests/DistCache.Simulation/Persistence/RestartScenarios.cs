@@ -38,6 +38,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>What the others removed while a node was down does not come back with it.</summary>
     [Test]
+    [Category("Slow")]
     public void Node_DownWhileOthersGoOn_BringsNothingBack(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(5, 55, 200)] int seconds,

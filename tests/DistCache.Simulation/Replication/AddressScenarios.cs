@@ -29,6 +29,7 @@ public sealed class AddressScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void WrongAddress_OfOneNode_LeavesReadsRightAndLogsQuiet(
         [Values] Address address,
         [Values] bool isThereFirst,
@@ -59,6 +60,7 @@ public sealed class AddressScenarios
     /// nor take the others for strangers when it hears that.
     /// </summary>
     [Test]
+    [Category("Slow")]
     public void WrongAddress_ForMoreThanAnHour_ChangesNothing()
     {
         using var cluster = Started(Address.Refuses, isThereFirst: false, seed: 1);

@@ -172,6 +172,7 @@ public sealed class ApartScenarios
     /// anew: as a debt, as a comparison and as a transfer, with other delays for each seed.
     /// </summary>
     [Test]
+    [Category("Slow")]
     public void BeginningAnew_WhileCopiesAreOnTheirWay_TakesNoneOfThem([Values(1, 2)] int beginner, [Range(1, 4)] int seed)
     {
         var begins = TimeSpan.MaxValue;

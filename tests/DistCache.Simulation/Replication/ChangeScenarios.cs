@@ -62,6 +62,7 @@ public sealed class ChangeScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void RollingRestart_Graceful_UnderLoad([Range(1, 3)] int seed)
     {
         using var cluster = Loaded(3, seed, OperationsPerSecond);
@@ -78,6 +79,7 @@ public sealed class ChangeScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void RollingRestart_ByCrash_UnderLoad_LosesNothing([Values(1)] int seed)
     {
         using var cluster = Loaded(3, seed, OperationsPerSecond);
@@ -107,12 +109,12 @@ public sealed class ChangeScenarios
         using var cluster = new CacheCluster(3, seed, options: new ReplicationOptions { ReplicaCount = replicaCount }).Form();
         cluster.JudgesReads = false;
         cluster.StartLoad();
-        CacheCluster.CacheOf(cluster.Nodes[1]).TableDelay = HalfASecond / 2;
-        CacheCluster.CacheOf(cluster.Nodes[2]).TableDelay = newcomerIsLast ? TimeSpan.Zero : HalfASecond;
+        CacheCluster.CacheOf(cluster.Nodes[1]).SlotMapDelay = HalfASecond / 2;
+        CacheCluster.CacheOf(cluster.Nodes[2]).SlotMapDelay = newcomerIsLast ? TimeSpan.Zero : HalfASecond;
         var newcomer = cluster.Members.Add();
         newcomer.Start();
         cluster.Simulation.RunUntil(() => CacheCluster.CacheOf(newcomer).Membership.HasJoined, TimeSpan.FromSeconds(5), "it joins");
-        CacheCluster.CacheOf(newcomer).TableDelay = newcomerIsLast ? HalfASecond : TimeSpan.Zero;
+        CacheCluster.CacheOf(newcomer).SlotMapDelay = newcomerIsLast ? HalfASecond : TimeSpan.Zero;
         cluster.StartCaller(newcomer);
         cluster.Simulation.Run(TimeSpan.FromSeconds(6));
         cluster.Nodes[0].Leave();
@@ -128,11 +130,11 @@ public sealed class ChangeScenarios
         using var cluster = new CacheCluster(4, seed).Form();
         cluster.JudgesReads = false;
         cluster.StartLoad(operationsPerSecond: 150);
-        CacheCluster.CacheOf(cluster.Nodes[1]).TableDelay = HalfASecond / 2;
+        CacheCluster.CacheOf(cluster.Nodes[1]).SlotMapDelay = HalfASecond / 2;
         var newcomer = cluster.Members.Add();
         newcomer.Start();
         cluster.Simulation.RunUntil(() => CacheCluster.CacheOf(newcomer).Membership.HasJoined, TimeSpan.FromSeconds(5), "it joins");
-        CacheCluster.CacheOf(newcomer).TableDelay = HalfASecond;
+        CacheCluster.CacheOf(newcomer).SlotMapDelay = HalfASecond;
         cluster.StartCaller(newcomer);
         cluster.Simulation.Run(TimeSpan.FromSeconds(secondsAfterTheJoin));
         cluster.Nodes[2].Crash();

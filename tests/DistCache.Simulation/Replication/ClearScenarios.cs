@@ -98,6 +98,7 @@ public sealed class ClearScenarios
 
     /// <summary>The others tell each other what only some have heard.</summary>
     [Test]
+    [Category("Slow")]
     public void Clear_WhoseNodeCrashesMeanwhile_HoldsEverywhereOrNowhere([Range(1, 20)] int seed)
     {
         using var cluster = new CacheCluster(5, seed).Form();

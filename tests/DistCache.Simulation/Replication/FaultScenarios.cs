@@ -74,6 +74,7 @@ public sealed class FaultScenarios
 
     /// <summary>Nobody counts for the table then but by having started with all others.</summary>
     [Test]
+    [Category("Slow")]
     public void Crash_BeforeTheSettleWindowIsOver_LosesNothingAndLeavesNoReadUnanswered([Range(1, 10)] int seed)
     {
         using var cluster = new CacheCluster(5, seed);

@@ -7,10 +7,9 @@ namespace DistCache.Simulation.Replication;
 public sealed class MessageScenarios
 {
     private const int Publishers = 4;
-    private const int Batches = 4;
 
     /// <summary>Unless DISTCACHE_SEEDS says otherwise.</summary>
-    private const int Seeds = 12;
+    private const int SeedsUnlessSet = 12;
 
     private static readonly TimeSpan HeardWithin = TimeSpan.FromSeconds(2);
 
@@ -37,14 +36,12 @@ public sealed class MessageScenarios
         }
     }
 
-    [Test]
-    public void Publish_UnderFaults_IsReceivedOnceOrHeardToBeMissed([Range(0, Batches - 1)] int batch) =>
-        Membership.Swarm.RunSeeds(batch, Batches, PublishUnderFaults, Seeds);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Publish_UnderFaults_IsReceivedOnceOrHeardToBeMissed(int batch) => Seeds.Run(batch, PublishUnderFaults, SeedsUnlessSet);
 
     /// <summary>What the sample in the docs does: each node keeps what it has read, until it hears that it has changed.</summary>
-    [Test]
-    public void Watch_UnderFaults_LeavesNoStaleCopyAfterQuiet([Range(0, Batches - 1)] int batch) =>
-        Membership.Swarm.RunSeeds(batch, Batches, WatchUnderFaults, Seeds);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Watch_UnderFaults_LeavesNoStaleCopyAfterQuiet(int batch) => Seeds.Run(batch, WatchUnderFaults, SeedsUnlessSet);
 
     [Test]
     public void Subscribe_AfterAMemberHasPublished_HearsThatItMayHaveMissedSomething()

@@ -1,5 +1,5 @@
-using DistCache.Entries;
 using DistCache.Protocol;
+using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Simulation.Replication;
 
@@ -98,7 +98,7 @@ public sealed class NearScenarios
     public void Session_ThatIsReadFromACopyOnly_LivesOnAtItsOwners([Values(0, 1)] int replicas, [Values(3, 12)] int seconds)
     {
         using var cluster = new CacheCluster(nodes: 3, options: new() { ReplicaCount = replicas }, hasNearCopies: true).Form();
-        var (primary, holder) = Copy(cluster, new RemainingTime(Expiration.Never, Window: seconds * 1_000, 0));
+        var (primary, holder) = Copy(cluster, new() { SlidingExpiration = TimeSpan.FromSeconds(seconds) });
         for (var end = cluster.Simulation.Elapsed + TimeSpan.FromSeconds(2 * seconds); cluster.Simulation.Elapsed < end; )
         {
             Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key));
@@ -116,7 +116,10 @@ public sealed class NearScenarios
         var owners = cluster.OwnersOf(Key, cluster.Nodes[0]);
         var (primary, holder) = (owners[0], cluster.Nodes.Except(owners).First());
         cluster.Members.Network[primary.Address, holder.Address] = new Link(TimeSpan.FromMilliseconds(50), TimeSpan.FromMilliseconds(50));
-        Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(Key, 1, new RemainingTime(1_000, 0, 0)));
+        Await(
+            cluster,
+            CacheCluster.CacheOf(primary).WriteAsync(Key, 1, new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromSeconds(1) })
+        );
         for (var end = cluster.Simulation.Elapsed + TimeSpan.FromSeconds(1); cluster.Simulation.Elapsed < end; )
         {
             Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key));
@@ -128,7 +131,7 @@ public sealed class NearScenarios
     }
 
     /// <summary>Writes 1, and has a node that is no owner read it until it has a copy.</summary>
-    private static (SimulatedNode Primary, SimulatedNode Holder) Copy(CacheCluster cluster, RemainingTime? life = null)
+    private static (SimulatedNode Primary, SimulatedNode Holder) Copy(CacheCluster cluster, DistributedCacheEntryOptions? life = null)
     {
         var owners = cluster.OwnersOf(Key, cluster.Nodes[0]);
         var holder = cluster.Nodes.Except(owners).First();

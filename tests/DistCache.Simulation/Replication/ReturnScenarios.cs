@@ -1,5 +1,3 @@
-using DistCache.Entries;
-
 namespace DistCache.Simulation.Replication;
 
 /// <summary>What was removed, overwritten or has expired stays away, whoever was away when it went.</summary>
@@ -45,7 +43,7 @@ public sealed class ReturnScenarios
         using var cluster = new CacheCluster(3, keys: Keys).Form();
         for (var i = 0; i < Keys; i++)
         {
-            Start(CacheCluster.CacheOf(cluster.Nodes[0]).WriteAsync($"k{i}", i, new RemainingTime(Expiration.Never, 40_000, 0)));
+            Start(CacheCluster.CacheOf(cluster.Nodes[0]).WriteAsync($"k{i}", i, new() { SlidingExpiration = TimeSpan.FromSeconds(40) }));
         }
 
         var writtenAt = cluster.Simulation.Elapsed;

@@ -70,6 +70,7 @@ public sealed class StandstillScenarios
 
     /// <summary>Others went on without those that stood still, be they fewer or more: these begin anew, and nothing that they held is seen.</summary>
     [Test]
+    [Category("Slow")]
     public void SomeNodes_StandStill_AndOthersGoOn_NothingReturns(
         [Values(1, 2)] int sleepers,
         [Values] bool machineSlept,
@@ -135,6 +136,7 @@ public sealed class StandstillScenarios
     /// One node gets hardly any processor: it stands still again and again, with a moment between in which it must doubt itself, since others led its slots.
     /// </summary>
     [Test]
+    [Category("Slow")]
     public void StarvedNode_FailsNothing_AndComparesOnceAStandstill([Values(3, 5)] int nodes, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(nodes, seed).Form();

@@ -44,7 +44,7 @@ internal sealed class SimulatedDatabase(Simulation simulation)
                 {
                     if (isRefused)
                     {
-                        written.SetException(new InvalidOperationException("The database refuses it."));
+                        written.SetException(new DatabaseAwayException());
                     }
                     else
                     {
@@ -53,6 +53,21 @@ internal sealed class SimulatedDatabase(Simulation simulation)
                 });
             }));
         return written.Task;
+    }
+
+    /// <summary>Changes a row behind the cache's back, as the commit of a transaction does.</summary>
+    public void Commit(string key, int value) => _rows[key] = (value, _rows.GetValueOrDefault(key).Version);
+
+    /// <summary>The row as it is when the request arrives, which may be out of date when the answer does.</summary>
+    public Task<int?> ReadAsync(Life reader, string key)
+    {
+        var read = new TaskCompletionSource<int?>();
+        After(reader, () =>
+        {
+            var value = this[key];
+            After(reader, () => read.SetResult(value));
+        });
+        return read.Task;
     }
 
     private void After(Life life, Action action) => After(life, TimeSpan.Zero, action);
@@ -79,3 +94,5 @@ internal sealed class SimulatedDatabase(Simulation simulation)
         _highest[key] = Math.Max(value ?? 0, _highest.GetValueOrDefault(key));
     }
 }
+
+internal sealed class DatabaseAwayException() : Exception("The database refuses it.");

@@ -8,6 +8,9 @@ internal sealed class SourceCluster : IDisposable
     /// <summary>Old records are found by a scan each minute.</summary>
     private static readonly TimeSpan QuietLimit = TimeSpan.FromMinutes(3);
 
+    /// <summary>About how long a call takes without faults, with the database's delays.</summary>
+    private static readonly TimeSpan LongestCall = TimeSpan.FromMilliseconds(120);
+
     private readonly Dictionary<SimulatedNode, SimulatedSource> _sources = [];
     private readonly List<Item> _items = [];
     private bool _isOn;
@@ -17,8 +20,8 @@ internal sealed class SourceCluster : IDisposable
     public SourceCluster(int nodes, int seed, SourceWrite write, long sizeLimit = CacheProcess.SizeLimit)
     {
         var sourceOptions = new SourceOptions { Write = write, SaveTimeout = TimeSpan.FromSeconds(2) };
-        Caches = new CacheCluster(nodes, seed, sizeLimit: sizeLimit, composed: (node, cache, seams) =>
-            _sources[node] = new SimulatedSource(node, cache, seams, WithoutSource.Contains(node) ? null : Database, sourceOptions)
+        Caches = new CacheCluster(nodes, seed, sizeLimit: sizeLimit, hasObjects: true, composed: (node, cache) =>
+            _sources[node] = new SimulatedSource(node.Life, cache, WithoutSource.Contains(node) ? null : Database, sourceOptions)
         );
         Database = new SimulatedDatabase(Simulation);
     }
@@ -59,13 +62,20 @@ internal sealed class SourceCluster : IDisposable
         item.Acknowledged = value;
     }
 
-    /// <summary>Each caller writes a key of its own on any node, one write after the other, until <see cref="StopCallers"/>.</summary>
+    public (bool Answered, int? Value) Read(SimulatedNode node, string key)
+    {
+        var read = SourceOf(node).ReadAsync(key);
+        Simulation.RunUntil(() => read.IsCompleted, TimeSpan.FromSeconds(30), "it is read");
+        return read.Result;
+    }
+
+    /// <summary>Each caller writes a key of its own on any node, one write after the other, until <see cref="StopCallers"/>. Others read the key meanwhile, and some of all calls are cancelled.</summary>
     public void StartCallers(int callers)
     {
         _isOn = true;
         for (var i = 0; i < callers; i++)
         {
-            _ = CallAsync();
+            Simulation.Observe(CallAsync());
         }
     }
 
@@ -75,7 +85,7 @@ internal sealed class SourceCluster : IDisposable
         Simulation.Run(3 * Caches.Options.Timeout);
     }
 
-    /// <summary>After quiet the database has the last acknowledged value of each key, the cache has the same or nothing, and nothing waits any more.</summary>
+    /// <summary>After quiet the database has the last acknowledged value of each key, each node reads the same, and nothing waits any more.</summary>
     public void Check()
     {
         var isQuiet = Simulation.RunUntil(
@@ -89,11 +99,12 @@ internal sealed class SourceCluster : IDisposable
         var judged = _items.Where(item => !IsForgiven(item)).ToArray();
         foreach (var item in judged)
         {
-            var read = SourceOf(Simulation.RunningNodes.First()).ReadAsync(item.Key);
-            Simulation.RunUntil(() => read.IsCompleted, 3 * Caches.Options.Timeout, "it is read");
-            Assert.That(read.Result.Value, Is.Null.Or.EqualTo(Database[item.Key]), () =>
-                $"The cache has another value of {item.Key} than the database. {Simulation.Describe()}"
-            );
+            foreach (var node in Simulation.RunningNodes.Where(node => SourceOf(node).IsReady))
+            {
+                Assert.That(Read(node, item.Key), Is.EqualTo((true, Database[item.Key])), () =>
+                    $"{node.Name} reads another value of {item.Key} than the database has. {Simulation.Describe()}"
+                );
+            }
         }
 
         Judged = judged.Length;
@@ -146,7 +157,9 @@ internal sealed class SourceCluster : IDisposable
             var life = node.Life;
             int? value = Simulation.Random.Next(5) == 0 ? null : number;
             item.Unknown.Add(value);
-            var call = SourceOf(node).WriteAsync(item.Key, value);
+            var reader = ready[Simulation.Random.Next(ready.Length)];
+            Simulation.Observe(SourceOf(reader).ReadAsync(item.Key, Simulation.CancelAtRandom(reader.Life, LongestCall)));
+            var call = SourceOf(node).WriteAsync(item.Key, value, cancellationToken: Simulation.CancelAtRandom(life, LongestCall));
             while (!call.IsCompleted && !life.IsOver)
             {
                 await PauseAsync(5);

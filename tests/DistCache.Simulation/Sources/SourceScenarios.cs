@@ -55,18 +55,20 @@ public sealed class SourceScenarios
         cluster.Write(staying, "k", 1);
         leaving.Leave();
         cluster.Simulation.Run(10 * Second);
-        Assert.That(Cached(), Is.EqualTo(1), cluster.Simulation.Describe);
+        Assert.That(cluster.Read(staying, "k").Value, Is.EqualTo(1), cluster.Simulation.Describe);
+
+        cluster.Database.Commit("k", 2);
+        cluster.Simulation.Run(Second);
+        Assert.That(cluster.Read(staying, "k").Value, Is.EqualTo(1), "it is cached");
 
         dying.Crash();
-        cluster.Check();
-        Assert.That(Cached(), Is.Null, cluster.Simulation.Describe);
-
-        int? Cached()
-        {
-            var read = cluster.SourceOf(staying).ReadAsync("k");
-            cluster.Simulation.RunUntil(() => read.IsCompleted, 10 * Second, "it is read");
-            return read.Result.Value;
-        }
+        cluster.Simulation.RunUntil(
+            () => cluster.Simulation.RunningNodes.All(node => cluster.SourceOf(node).IsFinished),
+            60 * Second,
+            "it is taken over"
+        );
+        Assert.That(cluster.Read(staying, "k").Value, Is.EqualTo(2), cluster.Simulation.Describe);
+        cluster.Caches.CheckErrors();
     }
 
     [Test]
@@ -189,14 +191,14 @@ public sealed class SourceScenarios
     {
         using var cluster = new SourceCluster(3, seed: 1, SourceWrite.Behind, sizeLimit: 2 << 20).Form();
         cluster.Database.IsAway = true;
-        byte[] value = [.. BitConverter.GetBytes(1), .. new byte[1_000]];
+
         List<string> accepted = [];
         for (var i = 0; i < accepted.Count + 20 && i < 1_000; i++)
         {
             var key = $"k{i}";
-            var call = cluster.SourceOf(cluster.Nodes[0]).Writer.WriteBehindAsync(key, value, CancellationToken.None).AsTask();
+            var call = cluster.SourceOf(cluster.Nodes[0]).WriteAsync(key, 1, padding: 1_000);
             cluster.Simulation.RunUntil(() => call.IsCompleted, 10 * Second, "the write ends");
-            accepted.AddRange(call.IsCompletedSuccessfully ? [key] : []);
+            accepted.AddRange(call.Result ? [key] : []);
         }
 
         Assert.That(accepted, Has.Count.InRange(50, 400));

@@ -1,5 +1,6 @@
 using System.Threading.Tasks.Sources;
 using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.Caching.Distributed;
@@ -12,7 +13,7 @@ namespace DistCache.Tests.Caches;
 public sealed class BlockingWaitTests
 {
     private LineLogger _logger = null!;
-    private DistCacheOptions _options = null!;
+
     private InMemoryCluster _cluster = null!;
     private DistributedCache _cache = null!;
 
@@ -20,21 +21,13 @@ public sealed class BlockingWaitTests
     public void StartTwoNodes()
     {
         _logger = new LineLogger();
-        _options = new DistCacheOptions();
-        _options.Replication.Timeout = TimeSpan.FromMilliseconds(10);
-        _cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 0 }, "a", "b");
-        var node = _cluster.Nodes[0];
-        _cache = new DistributedCache(
-            node.Engine.Routing,
-            node.Store,
-            node.Engine.Reads,
-            node.Engine.Writes,
-            node.Clock,
-            _cluster.Time,
-            _options,
-            _logger
+        _cluster = new InMemoryCluster(
+            new ReplicationOptions { ReplicaCount = 0, Timeout = TimeSpan.FromMilliseconds(10) },
+            _logger,
+            "a",
+            "b"
         );
-        node.Unanswered = reason => DistributedCache.Unanswered(_options.Replication, reason);
+        _cache = new DistributedCache(_cluster.Nodes[0].Engine);
     }
 
     [TearDown]
@@ -50,7 +43,7 @@ public sealed class BlockingWaitTests
         [Values] bool isOnPool
     )
     {
-        _options.Replication.OnReadFailure = onFailure;
+        _cluster.Options.OnReadFailure = onFailure;
         var key = KeyOfB();
         _cluster.Silent.Add(_cluster.Nodes[1]);
         for (var i = 0; i < 2; i++)
@@ -62,7 +55,7 @@ public sealed class BlockingWaitTests
 
         Assert.That(_logger.Lines.Where(line => line.Contains("SetMinThreads", StringComparison.Ordinal)), Has.Exactly(1).Items);
         _cluster.Time.Jump(TimeSpan.FromMinutes(1));
-        _options.Replication.OnReadFailure = OnReadFailure.Miss;
+        _cluster.Options.OnReadFailure = OnReadFailure.Miss;
         await RunAsync(() => _cache.Get(key), isOnPool);
         Assert.That(
             _logger.Lines.Where(line => line.Contains("SetMinThreads", StringComparison.Ordinal)),

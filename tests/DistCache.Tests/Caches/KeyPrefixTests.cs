@@ -1,6 +1,5 @@
 using System.Buffers;
 using DistCache.Caches;
-using DistCache.Engine;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -23,20 +22,11 @@ public sealed class KeyPrefixTests
     {
         using var metrics = isMeasured ? Instruments.Collect("distcache.operations") : null;
         using var cluster = new InMemoryCluster("a");
-        var (node, options) = (cluster.Nodes[0], new DistCacheOptions());
-        using var whole = new DistributedCache(
-            node.Engine.Routing,
-            node.Store,
-            node.Engine.Reads,
-            node.Engine.Writes,
-            node.Clock,
-            cluster.Time,
-            options,
-            NullLogger.Instance
-        );
+        var node = cluster.Nodes[0];
+        using var whole = new DistributedCache(node.Engine);
         var keyed = new InstrumentedCache(
             whole,
-            new StartGate(options),
+            node.Engine.Gate,
             ignoresFailures ? new IgnoredWrites(cluster.Time, NullLogger.Instance) : null,
             "keyed:"
         );

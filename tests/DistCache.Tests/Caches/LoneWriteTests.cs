@@ -2,7 +2,6 @@ using System.Text;
 using DistCache.Caches;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.Caching.Distributed;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Caches;
 
@@ -18,17 +17,8 @@ public sealed class LoneWriteTests
     {
         using var cluster = new InMemoryCluster("a");
         var (node, newcomer) = (cluster.Nodes[0], cluster.Add("b", 5_000));
-        var options = new DistCacheOptions { Cluster = { Listen = "127.0.0.1:0" } };
-        using var cache = new DistributedCache(
-            node.Engine.Routing,
-            node.Store,
-            node.Engine.Reads,
-            node.Engine.Writes,
-            node.Clock,
-            cluster.Time,
-            options,
-            NullLogger.Instance
-        );
+
+        using var cache = new DistributedCache(node.Engine);
         using var later = new InMemoryCluster("a", "b");
         var key = Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(later.Nodes[0], later.Nodes[1]));
         await cache.SetAsync(key, [1], new DistributedCacheEntryOptions());

@@ -54,7 +54,7 @@ internal sealed class UnansweredReadTests : IDisposable
         Assert.That(await _cluster.RunAsync(rows.GetAsync("k")), Is.EqualTo("acknowledged"));
     }
 
-    private InMemoryApplication ApplicationWithout(byte[] key) => new(_cluster, _cluster.Nodes.Except(_cluster.OwnersOf(key)).Single());
+    private InMemoryApplication ApplicationWithout(byte[] key) => new(_cluster.Nodes.Except(_cluster.OwnersOf(key)).Single());
 
     private void LoseReads() =>
         _cluster.Fault = static (_, _, request) => request is ReadRequest ? new PeerFault(FaultKind.Failed, "Test.") : null;

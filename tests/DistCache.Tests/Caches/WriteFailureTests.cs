@@ -1,14 +1,12 @@
 using System.Buffers;
 using System.Text;
 using DistCache.Caches;
-using DistCache.Engine;
 using DistCache.Protocol;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Caches;
 
@@ -67,11 +65,10 @@ public sealed class WriteFailureTests
     public void Ignore_OnANodeThatHasJoined_HoldsForKeyedCachesToo()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        var (node, gate, log) = (cluster.Nodes[0], new StartGate(new DistCacheOptions()), new LineLogger());
-        using var strict = CacheOf(cluster, node);
+        var (node, gate, log) = (cluster.Nodes[0], cluster.Nodes[0].Engine.Gate, new LineLogger());
+        using var strict = CacheOf(node);
         var cache = new InstrumentedCache(strict, gate, new IgnoredWrites(TimeProvider.System, log)).WithPrefix("keyed:");
-        node.Unanswered = static reason => DistributedCache.Unanswered(new ReplicationOptions(), reason);
-        node.Engine.Close();
+        node.Engine.Lifecycle.RefuseCallers();
         Assert.That(gate.IsOpen, Is.True);
         Assert.That(() => strict.SetAsync("key", [1], Forever), Throws.TypeOf<DistCacheUnavailableException>());
         Assert.That(() => strict.RefreshAsync("key"), Throws.TypeOf<DistCacheUnavailableException>());
@@ -149,7 +146,7 @@ public sealed class WriteFailureTests
                 ? new PeerFault(FaultKind.Failed, "The cable is out.")
                 : null;
         cluster.Replied = static reply => reply is WriteReply written ? written with { Cause = null } : reply;
-        using var cache = CacheOf(cluster, writer);
+        using var cache = CacheOf(writer);
 
         var write = cache.SetAsync(Encoding.UTF8.GetString(key), new byte[length], Forever);
         while (!write.IsCompleted)
@@ -163,27 +160,13 @@ public sealed class WriteFailureTests
             .Message.Replace("The set was not acknowledged: ", "", StringComparison.Ordinal);
     }
 
-    private static DistributedCache CacheOf(InMemoryCluster cluster, InMemoryNode node)
-    {
-        var options = new DistCacheOptions { Cluster = { Listen = "127.0.0.1:1" } };
-        var cache = new DistributedCache(
-            node.Engine.Routing,
-            node.Store,
-            node.Engine.Reads,
-            node.Engine.Writes,
-            node.Clock,
-            cluster.Time,
-            options,
-            NullLogger.Instance
-        );
-        return cache;
-    }
+    private static DistributedCache CacheOf(InMemoryNode node) => new(node.Engine);
 
     /// <summary>Each operation fails at its first step.</summary>
     private static InstrumentedCache FailingCache(InMemoryCluster cluster, Func<Exception> fail, IgnoredWrites ignored)
     {
-        var gate = new StartGate(new DistCacheOptions());
+        var gate = cluster.Nodes[0].Engine.Gate;
         gate.Close(() => throw fail());
-        return new InstrumentedCache(CacheOf(cluster, cluster.Nodes[0]), gate, ignored);
+        return new InstrumentedCache(CacheOf(cluster.Nodes[0]), gate, ignored);
     }
 }

@@ -1,5 +1,5 @@
 using DistCache.Caches;
-using DistCache.Engine;
+using DistCache.Hosting;
 using DistCache.Hybrid;
 using DistCache.Serialization;
 using DistCache.Sources;
@@ -22,60 +22,24 @@ internal sealed class InMemoryApplication
         .GetRequiredService<IServiceScopeFactory>();
     private static readonly SerializerTable Serializers = SerializerTable.Default;
 
-    private readonly HybridStore _store;
-    private readonly TimeProvider _time;
+    private readonly NodeCaches _caches;
 
-    public InMemoryApplication(InMemoryCluster cluster, InMemoryNode node)
+    public InMemoryApplication(InMemoryNode node)
     {
-        var options = new DistCacheOptions();
-        options.Cluster.Listen = node.Address.ToString();
-        options.Replication.OnReadFailure = cluster.Options.OnReadFailure;
-        options.Replication.MinimumMembers = cluster.Options.MinimumMembers;
-        options.Hybrid.MaximumWait = 2 * Lease;
-        node.Unanswered = reason => DistributedCache.Unanswered(options.Replication, reason);
-        (Node, _time) = (node, cluster.Time);
-
-        var engine = node.Engine;
-        var inner = new DistributedCache(
-            engine.Routing,
-            node.Store,
-            engine.Reads,
-            engine.Writes,
-            node.Clock,
-            _time,
-            options,
-            NullLogger.Instance
-        );
-        var plain = new InstrumentedCache(inner, new StartGate(options));
-        Plain = plain;
-        Items = new VersionedCache(plain, inner, engine.Entries, engine.Changes, engine.Locks, engine.Cleaner, _time);
-        _store = new HybridStore(
-            plain,
-            engine,
-            node.Store.Cleared.Tags,
-            node.Clock,
-            plain.Gate.WaitToReadAsync,
-            new ObjectMemory(0),
-            _time,
-            hasSystemTime: false,
-            options.Memory.MaximumKeyBytes,
-            options.Memory.MaximumValueBytes,
-            options.Hybrid,
-            NullLogger.Instance
-        );
-        Hybrid = new ClusterHybridCache(_store, Serializers, "hybrid:", new LossWarning(NullLogger.Instance));
+        node.Engine.Options.Hybrid.MaximumWait = 2 * Lease;
+        (Node, _caches) = (node, new NodeCaches(node.Engine));
+        Hybrid = new ClusterHybridCache(_caches.Hybrid, Serializers, "hybrid:", new LossWarning(NullLogger.Instance));
     }
 
     public InMemoryNode Node { get; }
 
-    public IDistributedCache Plain { get; }
+    public IDistributedCache Plain => _caches.Distributed;
 
-    public VersionedCache Items { get; }
+    public VersionedCache Items => _caches.Items;
 
     public HybridCache Hybrid { get; }
 
-    public static InMemoryApplication[] On(InMemoryCluster cluster) =>
-        [.. cluster.Nodes.Select(node => new InMemoryApplication(cluster, node))];
+    public static InMemoryApplication[] On(InMemoryCluster cluster) => [.. cluster.Nodes.Select(node => new InMemoryApplication(node))];
 
     /// <summary>Adds the source "rows", as <c>AddSourcedCache</c> does.</summary>
     public SourcedCache<string, string> AddSource(
@@ -92,39 +56,13 @@ internal sealed class InMemoryApplication
             Expiration = 10 * Lease,
         };
         configure?.Invoke(options);
-        var records = Items.RecordsWithPrefix("rows:");
-        return new SourcedCache<string, string>(
-            "rows",
-            new ClusterHybridCache(
-                _store,
-                Serializers,
-                "source/rows:",
-                new LossRefusal("rows", new HashSet<string>(), NullLogger.Instance)
-            ),
-            new CachedRows(_store, "source/rows:"),
-            Serializers.Get<string>(),
-            new SourceCalls<string, string>(
-                Scopes,
-                (_, _, _) => new(table.Row),
-                (_, _, row, version, _) => table.SaveAsync(row, version),
-                null
-            ),
-            options,
-            commitTime ?? _time,
-            NullLogger.Instance,
-            (save, forget) =>
-                new SourceWriter(
-                    "rows",
-                    records,
-                    records.IsAbsentAsync,
-                    save,
-                    forget,
-                    () => _store.Self,
-                    options,
-                    _time,
-                    NullLogger.Instance
-                )
+        var calls = new SourceCalls<string, string>(
+            Scopes,
+            (_, _, _) => new(table.Row),
+            (_, _, row, version, _) => table.SaveAsync(row, version),
+            null
         );
+        return _caches.AddSource("rows", calls, options, Serializers, commitTime);
     }
 }
 

@@ -204,7 +204,7 @@ internal sealed class InterruptedCallTests
         InMemoryNode[] owners = [.. cluster.OwnersOf([.. EntryKey.RecordMark, .. "rows:k"u8])];
         InMemoryNode[] others = [.. cluster.Nodes.Except([owners[0]])];
         var table = new RowTable();
-        var rows = new InMemoryApplication(cluster, others.Except(owners).Single()).AddSource(SourceWrite.Behind, table);
+        var rows = new InMemoryApplication(others.Except(owners).Single()).AddSource(SourceWrite.Behind, table);
         var cut = new PeerFault(FaultKind.Unreachable, "Test.");
         cluster.Fault = (from, to, request) =>
             from == owners[0] || (to == owners[0] && request is not CompareAndSetRequest { Condition: ChangeCondition.Always })

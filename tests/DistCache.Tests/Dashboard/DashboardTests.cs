@@ -114,7 +114,7 @@ internal sealed class DashboardTests : IAsyncDisposable
     {
         await using var services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
         var (node, time) = (services.GetRequiredService<Node>(), new ManualTime());
-        var feed = new DashboardFeed(node, time, _log);
+        var feed = new DashboardFeed(node.Caches.Entrance, time, _log);
         var unread = new Pipe(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
         using var leaving = new CancellationTokenSource();
         var viewer = new DefaultHttpContext
@@ -123,7 +123,7 @@ internal sealed class DashboardTests : IAsyncDisposable
             RequestAborted = leaving.Token,
             Response = { Body = unread.Writer.AsStream() },
         };
-        var stalled = new DashboardEndpoints(node, feed, new DashboardOptions()).StreamAsync(viewer);
+        var stalled = new DashboardEndpoints(node.Caches.Entrance, feed, new DashboardOptions()).StreamAsync(viewer);
         for (var i = 0; i < 5; i++)
         {
             // Another viewer gets each picture.

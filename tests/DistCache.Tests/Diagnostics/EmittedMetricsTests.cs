@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Hosting;
-using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -66,7 +65,7 @@ internal sealed class EmittedMetricsTests
         var (node, cache) = (second.Services.GetRequiredService<Node>(), second.Services.Cache());
         node.Engine.Routing.ImportBegins += _ => observe();
         await second.StartAsync(token);
-        for (var i = 0; node.NearStatistics!.Value.Hits == 0; i++)
+        for (var i = 0; node.Engine.NearStore!.Statistics.Hits == 0; i++)
         {
             await cache.SetAsync($"{i}", [1], NodeRegistration.Forever, token);
             await cache.GetAsync($"{i}", token);
@@ -108,13 +107,8 @@ internal sealed class EmittedMetricsTests
         var (a, b) = (cluster.Nodes[0], cluster.Nodes[1]);
         cluster.Features = PeerFeatures.NearCopies;
         var key = InMemoryCluster.KeyLedBy(a, a);
-        var nearDirectory = new NearCopyDirectory(
-            a.Engine.Routing,
-            a.Engine.PeerClient,
-            cluster.Time,
-            cluster.Options.Timeouts,
-            isOn: true
-        );
+        await a.HandleAsync(b.Identity, new RecallRequest(Number: 1, a.Engine.Routing.Current.SlotMap.Hash, b.Identity));
+        var nearDirectory = a.Engine.NearDirectory;
         nearDirectory.Mark(key, nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Routing.Current.SlotMap.Hash)).Holder);
         cluster.Silent.Add(b);
         var dropped = nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false);

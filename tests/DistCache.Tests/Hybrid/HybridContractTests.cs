@@ -414,7 +414,9 @@ internal sealed class HybridContractTests
     public async Task CacheOfASource_ValueThatLosesData_IsLoadedByEachCaller([Values] bool isSerializable, CancellationToken token)
     {
         Create();
-        var cache = HybridRegistration.CreateForSource(_provider!, "rows", new HashSet<string>());
+        var cache = _provider!
+            .GetRequiredService<Node>()
+            .Caches.CreateSourceCache("rows", new HashSet<string>(), HybridRegistration.SerializersOf(_provider!));
         await (
             isSerializable
                 ? AssertAsync(static () => new Account { PasswordHash = "hash" }, new Account())
@@ -456,7 +458,9 @@ internal sealed class HybridContractTests
     )
     {
         Create();
-        var cache = HybridRegistration.CreateForSource(_provider!, "rows", new HashSet<string> { mayBeLost });
+        var cache = _provider!
+            .GetRequiredService<Node>()
+            .Caches.CreateSourceCache("rows", new HashSet<string> { mayBeLost }, HybridRegistration.SerializersOf(_provider!));
         var entry = new HybridEntry
         {
             HasObject = true,

@@ -328,7 +328,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         Assert.That(await GetAsync(0, token), Is.EqualTo("render 2"));
     }
 
-    private HybridStore Hybrid => _instances[0].Services.GetRequiredService<Node>().Hybrid;
+    private HybridStore Hybrid => _instances[0].Services.GetRequiredService<Node>().Caches.Hybrid;
 
     private byte[] ClaimKey => Hybrid.TryEncode(RenderCoordinator.ClaimNameOf(PageEntries.NameOf(PageKey)))!;
 

@@ -1,11 +1,7 @@
-using System.Buffers;
 using System.Text;
-using DistCache.Engine;
 using DistCache.Entries;
-using DistCache.Membership;
-using DistCache.Messaging;
 using DistCache.Protocol;
-using DistCache.Storage;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Replication;
@@ -22,8 +18,11 @@ internal sealed class InMemoryCluster : IDisposable
         : this(new ReplicationOptions(), names) { }
 
     public InMemoryCluster(ReplicationOptions options, params string[] names)
+        : this(options, NullLogger.Instance, names) { }
+
+    public InMemoryCluster(ReplicationOptions options, ILogger logger, params string[] names)
     {
-        Options = options;
+        (Options, Logger) = (options, logger);
         Nodes = [.. names.Select((name, i) => Add(name, 1_000 + i))];
         Settle();
         Time.Advance(TimeSpan.FromSeconds(10));
@@ -32,6 +31,8 @@ internal sealed class InMemoryCluster : IDisposable
     public ManualTime Time { get; } = new();
 
     public ReplicationOptions Options { get; }
+
+    public ILogger Logger { get; }
 
     public List<InMemoryNode> Nodes { get; }
 
@@ -118,6 +119,12 @@ internal sealed class InMemoryCluster : IDisposable
     )
     {
         var target = _byAddress[to];
+        if (request is RecallRequest && Features?.HasFlag(PeerFeatures.NearCopies) != true)
+        {
+            // Tests that are not about near copies neither count, hold nor lose their announcements.
+            return new PeerFault(FaultKind.Unsupported, "This node knows no near copies.");
+        }
+
         if (Hold(from, target, request) is { } hold)
         {
             await hold.WaitAsync(cancellationToken);
@@ -146,7 +153,7 @@ internal sealed class InMemoryCluster : IDisposable
         }
 
         target.Clock.TryMerge(from.Clock.Current);
-        var reply = await target.Engine.Handle(from.Identity, request)!.Value;
+        var reply = await target.HandleAsync(from.Identity, request);
         if (HoldReply(from, reply) is { } holdReply)
         {
             await holdReply.WaitAsync(cancellationToken);
@@ -165,179 +172,4 @@ internal sealed class InMemoryCluster : IDisposable
     }
 
     private static EntryRecord CopyOf(EntryRecord entry) => entry with { Key = entry.Key.ToArray(), Value = entry.Value.ToArray() };
-}
-
-internal sealed class InMemoryNode : IPeerTransport, IDisposable
-{
-    private readonly InMemoryCluster _cluster;
-
-    public InMemoryNode(InMemoryCluster cluster, NodeIdentity identity, bool isOpen)
-    {
-        _cluster = cluster;
-        Identity = identity;
-        Store = new EntryStore(64 << 20, Eviction.Lru, cluster.Time, tombstoneLifetime: cluster.Options.TombstoneLifetime);
-        Clock = new HybridClock(cluster.Time);
-        Engine = new CacheEngine(
-            ViewOf([this], _ => MemberState.Alive),
-            Store,
-            this,
-            Clock,
-            cluster.Time,
-            cluster.Time,
-            new Random((int)identity.Incarnation),
-            cluster.Options,
-            NullLogger.Instance,
-            static () => { },
-            static () => false,
-            (peer, token) => Exchange(peer, token),
-            reason => Unanswered(reason)
-        );
-        Engine.Start();
-        if (isOpen)
-        {
-            Engine.Open();
-        }
-    }
-
-    event Action<PeerAddress>? IPeerTransport.Broken
-    {
-        add { }
-        remove { }
-    }
-
-    public NodeIdentity Identity { get; }
-
-    public PeerAddress Address => new(Identity.Name.ToString(), (int)(Identity.Incarnation % 60_000));
-
-    /// <summary>How often it had to say that it is alive.</summary>
-    public uint Refutation { get; set; }
-
-    public EntryStore Store { get; }
-
-    public HybridClock Clock { get; }
-
-    /// <summary>What the node does when another one has a different slot map.</summary>
-    public Func<PeerAddress, CancellationToken, ValueTask> Exchange { get; set; } = static (_, _) => ValueTask.CompletedTask;
-
-    /// <summary>What a read comes to that no owner has answered.</summary>
-    public Func<string, ReadReply?> Unanswered { get; set; } = static _ => null;
-
-    public CacheEngine Engine { get; }
-
-    public DistCacheCluster AsSeenByUsers() =>
-        new(
-            Engine,
-            new MessageBus(Engine, _cluster.Time, _cluster.Options.Timeout, NullLogger.Instance),
-            static _ => default,
-            NullLogger.Instance
-        );
-
-    /// <summary>Takes a view in which these members are settled, in these states.</summary>
-    public void See(IReadOnlyCollection<InMemoryNode> settled, Func<InMemoryNode, MemberState> stateOf) =>
-        Engine.Routing.Update(ViewOf(settled, stateOf));
-
-    /// <summary>Takes a view in which one member is leaving, or is in another state, and the others own everything.</summary>
-    public void SeeLeaving(IReadOnlyCollection<InMemoryNode> settled, InMemoryNode leaver, MemberState state = MemberState.Leaving) =>
-        See(settled, [leaver], state);
-
-    /// <summary>Takes a view in which some count for the table and others, in this state, do not.</summary>
-    public void See(IReadOnlyCollection<InMemoryNode> settled, IReadOnlyCollection<InMemoryNode> aside, MemberState state) =>
-        See(settled, aside, _ => state);
-
-    public void See(
-        IReadOnlyCollection<InMemoryNode> settled,
-        IReadOnlyCollection<InMemoryNode> aside,
-        Func<InMemoryNode, MemberState> stateOf
-    )
-    {
-        var names = aside.Select(static node => node.Identity.Name).ToHashSet();
-        var members = ViewOf([.. settled, .. aside], node => names.Contains(node.Identity.Name) ? stateOf(node) : MemberState.Alive)
-            .Members.Select(member => member with { IsSettled = !names.Contains(member.Name) })
-            .ToList();
-        Engine.Routing.Update(new MembershipView(members.First(member => member.Name == Identity.Name), [.. members]));
-    }
-
-    /// <summary>Takes the view that it has, in which it was suspected and has refuted that.</summary>
-    public void SeeRefuted()
-    {
-        var view = Engine.Routing.Current.View;
-        var self = view.Self with { Record = view.Self.Record with { Refutation = view.Self.Record.Refutation + 1 } };
-        Engine.Routing.Update(new MembershipView(self, view.Members.Replace(view.Self, self)));
-    }
-
-    public async Task<WriteReply> SetAsync(byte[] key, byte[] value, RemainingTime? remaining = null, CancellationToken token = default) =>
-        await Engine.Writes.WriteAsync(key, remove: false, remaining ?? RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
-
-    public async Task<WriteReply> RemoveAsync(byte[] key) =>
-        await Engine.Writes.WriteAsync(key, remove: true, new RemainingTime(3_600_000, 0, 0), ReadOnlySequence<byte>.Empty, default);
-
-    public async Task<byte[]?> GetAsync(byte[] key)
-    {
-        var reply = await Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
-        var value = reply?.Outcome == ReadOutcome.Hit ? reply.Value.ToArray() : null;
-        reply?.Release();
-        return value;
-    }
-
-    /// <summary>What this node itself holds.</summary>
-    public byte[]? Held(byte[] key)
-    {
-        var value = new byte[1_000];
-        return Store.Read(key, value, renew: false, out _, out var length) == LookupOutcome.Hit ? value[..length] : null;
-    }
-
-    public PeerFeatures? FeaturesOf(PeerAddress address) => _cluster.Features;
-
-    public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
-    {
-        if (_cluster.RepliesFollow)
-        {
-            call.OnFollows();
-        }
-
-        _ = CarryAsync();
-
-        async Task CarryAsync()
-        {
-            try
-            {
-                call.SetResult(await SendAsync(to, call.Request, timeout, cancellationToken));
-            }
-            catch (Exception exception)
-            {
-                call.SetResult(exception);
-            }
-
-            call.Complete();
-        }
-    }
-
-    public async ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken)
-    {
-        var delivery = _cluster.DeliverAsync(this, to, request, cancellationToken).AsTask();
-        if (!delivery.IsCompleted)
-        {
-            await Task.WhenAny(delivery, Task.Delay(timeout + request.ExtraTime, _cluster.Time, CancellationToken.None));
-        }
-
-        return delivery.IsCompleted ? await delivery : PeerFault.TimedOut;
-    }
-
-    public void Dispose()
-    {
-        Engine.Stop();
-        Store.Dispose();
-    }
-
-    private MembershipView ViewOf(IReadOnlyCollection<InMemoryNode> settled, Func<InMemoryNode, MemberState> stateOf)
-    {
-        var members = settled
-            .OrderBy(node => node.Identity.Name)
-            .Select(node => new Member(
-                new MemberRecord(node.Identity, node.Refutation, stateOf(node), node.Address, "", _cluster.Options.ReplicaCount),
-                IsSettled: true
-            ))
-            .ToList();
-        return new MembershipView(members.First(member => member.Name == Identity.Name), [.. members]);
-    }
 }

@@ -24,7 +24,7 @@ internal sealed class RemovedTagsTests
     public void Removals_ThatAreTooMany_AreReplacedByOneOfAllTags()
     {
         var tags = new ClearedPrefixes(lifetime: 1_000).Tags;
-        var everything = RemovedTags.ToEverything(7);
+        var everything = TagNumber.OfWildcard(7);
         tags.Add(Clear(everything, 1), 1);
         for (var i = 1; i <= Many; i++)
         {

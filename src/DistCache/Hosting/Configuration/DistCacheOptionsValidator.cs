@@ -1,4 +1,5 @@
 using System.Globalization;
+using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -171,12 +172,12 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
 
     private static void CheckNear(NearOptions near, long budget, List<string> failures)
     {
-        if (near is { Enabled: true, SizeLimit: { } limit } && (limit < MemoryBudget.Smallest || limit > budget / 2))
+        if (near is { Enabled: true, SizeLimit: { } limit } && (limit < MemoryBudget.SmallestNear || limit > budget / 2))
         {
             failures.Add(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"Near.SizeLimit is {limit}; it must be from {MemoryBudget.Smallest} to half of Memory.SizeLimit, which is {budget / 2}."
+                    $"Near.SizeLimit is {limit}; it must be from {MemoryBudget.SmallestNear} to half of Memory.SizeLimit, which is {budget / 2}."
                 )
             );
         }

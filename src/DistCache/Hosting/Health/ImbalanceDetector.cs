@@ -11,7 +11,7 @@ namespace DistCache.Hosting;
 /// Notices if this node holds or answers much more or less than an average member for long. Each node judges only itself, by a few others that it draws each time, so the work does
 /// not grow with the cluster. It is a hint: nothing else depends on it.
 /// </summary>
-internal sealed class ImbalanceDetector(CacheEngine engine, EntryStore store, TimeProvider time, ILogger logger)
+internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, TimeProvider time, ILogger logger)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
@@ -46,15 +46,12 @@ internal sealed class ImbalanceDetector(CacheEngine engine, EntryStore store, Ti
         Load = new NodeLoad(statistics.Entries, statistics.PayloadBytes, lookups - _lookups);
         _lookups = lookups;
 
-        var routing = engine.Routing.Current;
-        var others = routing.Owners.Where(member => !routing.IsSelf(member) && engine.PeerClient.IsUsable(member)).ToArray();
+        var view = topology.Current;
+        var others = view.Owners.Where(member => !view.IsSelf(member) && topology.IsReachable(member)).ToArray();
         Random.Shared.Shuffle(others);
-        var statuses = await Task.WhenAll(
-                others.Take(MembersAsked).Select(member => NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter: null))
-            )
+        var statuses = await Task.WhenAll(others.Take(MembersAsked).Select(member => topology.AskStatusAsync(member, eventsAfter: null)))
             .ConfigureAwait(false);
-        var slots = routing.SelfIndex < 0 ? 1 : routing.SlotMap.ShareOfCopies(routing.SelfIndex) * routing.SlotMap.Nodes.Length;
-        Judge(slots, Load, [.. statuses.OfType<NodeStatus>().Select(static status => status.Load)]);
+        Judge(view.RelativeLoadOf(view.Self), Load, [.. statuses.OfType<NodeStatus>().Select(static status => status.Load)]);
     }
 
     /// <param name="slots">How many times the slots of an average member this node owns.</param>
@@ -80,7 +77,7 @@ internal sealed class ImbalanceDetector(CacheEngine engine, EntryStore store, Ti
         }
 
         (Problem, _differsSince) = (found, null);
-        var name = engine.Routing.Current.View.Self.Name;
+        var name = topology.Current.Self.Name;
         if (found is not null)
         {
             Log.Unbalanced(logger, name, found);

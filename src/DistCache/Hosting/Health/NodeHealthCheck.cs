@@ -13,7 +13,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var reading = node.Read();
+        var reading = node.Engine.ReadStatistics();
         var alive = reading.Members.Count(member => member == MemberState.Alive);
         var dead = reading.Members.Count(member => member == MemberState.Dead);
         var needed = options.Value.Replication.MinimumMembers;
@@ -21,7 +21,9 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         {
             NodePhase.Starting => (
                 context.Registration.FailureStatus,
-                node.StartProgress is { } progress ? $"The node has not joined yet: it {progress}." : "The node has not joined yet."
+                node.Engine.WarmStart?.Progress is { } progress
+                    ? $"The node has not joined yet: it {progress}."
+                    : "The node has not joined yet."
             ),
             NodePhase.PortTaken => (HealthStatus.Degraded, $"The node has not joined yet: {life.PortProblem}"),
             NodePhase.Leaving => (context.Registration.FailureStatus, "The node is leaving or has left."),
@@ -32,7 +34,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             ),
             _ when alive == 1
                     && (options.Value.Cluster.Seeds.Count > 0 || options.Value.Cluster.SeedFinder is not null)
-                    && node.SeedProblem is { } problem => (
+                    && node.Engine.Membership.Current?.SeedProblem is { } problem => (
                 HealthStatus.Degraded,
                 $"No other member is alive, although seeds are configured. {problem}"
             ),
@@ -41,11 +43,14 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
                 $"No other member is alive. {dead} did not respond and were declared dead."
             ),
             _ when alive < needed => (HealthStatus.Degraded, $"{alive} members are alive; writes are rejected below {needed}."),
-            _ when node.DiskProblem is { } problem => (
+            _ when node.Engine.DiskLog?.Problem is { } problem => (
                 HealthStatus.Degraded,
                 $"Entries are not written to Persistence.Folder until this node starts again: {problem}"
             ),
-            _ when node.DiskStall is { } stall => (HealthStatus.Degraded, $"Changes wait to be written to Persistence.Folder: {stall}."),
+            _ when node.Engine.DiskLog?.Stall is { } stall => (
+                HealthStatus.Degraded,
+                $"Changes wait to be written to Persistence.Folder: {stall}."
+            ),
             _ when reading.ImportingSlots > 0 => (
                 HealthStatus.Degraded,
                 $"{reading.ImportingSlots} slots are still being imported from other members."

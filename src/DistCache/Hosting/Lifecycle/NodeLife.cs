@@ -52,11 +52,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
 
-    /// <summary>The node, for a service that gives the application one of its caches. The host then starts it.</summary>
-    public Node Use()
+    /// <summary>The caches, for a service that gives the application one of them. The host then starts the node.</summary>
+    public NodeCaches Use()
     {
         _isCacheMade = true;
-        return _node;
+        return _node.Caches;
     }
 
     /// <summary>Called when the host starts but its application uses another cache.</summary>
@@ -131,7 +131,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
 
     public async ValueTask DisposeAsync()
     {
-        _node.Cache.Dispose();
+        _node.Caches.Strict.Dispose();
         try
         {
             await LeaveAsync(TimeSpan.MaxValue, CancellationToken.None).ConfigureAwait(false);
@@ -377,11 +377,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 )
         );
 
-    private void CloseGate() => _node.Cache.Gate.Close(WaitForCacheAsync);
+    private void CloseGate() => _node.Engine.Gate.Close(WaitForCacheAsync);
 
     private void OpenGate(NodePhase phase)
     {
         _phase = phase;
-        _node.Cache.Gate.Open();
+        _node.Engine.Gate.Open();
     }
 }

@@ -30,7 +30,13 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(new NodePlace());
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton<NodeLife>();
-        services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Cluster);
+        services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Caches.Cluster);
+        services.TryAddSingleton(static provider =>
+            provider.GetRequiredService<Node>().Caches.Entrance with
+            {
+                MarkUsed = () => provider.GetRequiredService<NodeLife>().Use(),
+            }
+        );
         services.TryAddSingleton<IDistCache>(static provider => ItemsRegistration.Create(provider, keyPrefix: ""));
         services.TryAddSingleton(HybridRegistration.CreateSerializers);
         services.TryAddSingleton(static provider => new LossWarning(provider.GetRequiredService<Node>().Logger));
@@ -111,7 +117,7 @@ public static class DistCacheServiceCollectionExtensions
 
         services.AddSingleton(new CachePrefix(serviceKey, keyPrefix));
         services.AddKeyedSingleton<IDistributedCache>(serviceKey, (provider, _) =>
-            provider.GetRequiredService<NodeLife>().Use().ApplicationCache.WithPrefix(keyPrefix)
+            provider.GetRequiredService<NodeLife>().Use().Distributed.WithPrefix(keyPrefix)
         );
         services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => ItemsRegistration.Create(provider, keyPrefix));
 
@@ -247,5 +253,5 @@ public static class DistCacheServiceCollectionExtensions
     private static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
         services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
 
-    private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().ApplicationCache;
+    private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().Distributed;
 }

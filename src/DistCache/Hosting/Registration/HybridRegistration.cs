@@ -16,9 +16,6 @@ internal static class HybridRegistration
     /// <summary>Ends the prefix. Service keys cannot have it, or one cache's keys could begin like another's.</summary>
     public const char End = ':';
 
-    /// <summary>Begins the keys of all values that come from databases.</summary>
-    private const string SourcePrefix = "source";
-
     public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey)
     {
         var store = provider.GetRequiredService<NodeLife>().Use().Hybrid;
@@ -30,15 +27,6 @@ internal static class HybridRegistration
             HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger)
         );
     }
-
-    /// <summary>The cache of a source. Its writes fail where they are not acknowledged, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
-    public static ClusterHybridCache CreateForSource(IServiceProvider provider, string name, IReadOnlySet<string> mayBeLost)
-    {
-        var node = provider.GetRequiredService<NodeLife>().Use();
-        return new(node.SourceStore, SerializersOf(provider), PrefixOfSource(name), new LossRefusal(name, mayBeLost, node.Logger));
-    }
-
-    public static string PrefixOfSource(string name) => $"{SourcePrefix}/{name}{End}";
 
     public static SerializerTable SerializersOf(IServiceProvider provider) => provider.GetRequiredService<SerializerTable>();
 

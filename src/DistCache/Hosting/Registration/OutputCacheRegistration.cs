@@ -16,7 +16,7 @@ internal static class OutputCacheRegistration
     {
         services.TryAddEnumerable(
             ServiceDescriptor.Singleton<IStartupFilter, ValueStarts.StartupFilter>(static provider => new ValueStarts.StartupFilter(
-                provider.GetRequiredService<Node>().Hybrid
+                provider.GetRequiredService<Node>().Caches.Hybrid
             ))
         );
 
@@ -26,15 +26,15 @@ internal static class OutputCacheRegistration
 
     private static OutputCacheStore CreateStore(IServiceProvider provider)
     {
-        var node = provider.GetRequiredService<NodeLife>().Use();
+        var caches = provider.GetRequiredService<NodeLife>().Use();
         var sizeLimit = provider.GetRequiredService<IOptions<OutputCacheOptions>>().Value.SizeLimit;
         if (sizeLimit != new OutputCacheOptions().SizeLimit)
         {
-            Log.OutputSizeLimitIgnored(node.Logger, sizeLimit);
+            Log.OutputSizeLimitIgnored(caches.Hybrid.Logger, sizeLimit);
         }
 
-        var entries = new PageEntries(node.ApplicationCache, node.Hybrid);
-        var renders = new RenderCoordinator(entries, node.Hybrid, () => node.Engine.Routing.Current.IsAlone);
-        return new OutputCacheStore(entries, renders, node.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
+        var entries = new PageEntries(caches.Distributed, caches.Hybrid);
+        var renders = new RenderCoordinator(entries, caches.Hybrid, () => caches.Entrance.Topology.Current.IsAlone);
+        return new OutputCacheStore(entries, renders, caches.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
     }
 }

@@ -1,7 +1,4 @@
-using System.Collections.Frozen;
 using System.Diagnostics.CodeAnalysis;
-using DistCache.Diagnostics;
-using DistCache.Serialization;
 using DistCache.Sources;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -49,13 +46,13 @@ internal sealed record SourceRegistration(string Name, Type Cache)
 
         services.AddSingleton(new SourceRegistration(name, typeof(SourcedCache<TKey, TValue>)));
         services.AddSingleton(provider =>
-            Create(
-                provider,
-                name,
-                new SourceCalls<TKey, TValue>(provider.GetRequiredService<IServiceScopeFactory>(), load, save, delete),
-                options
-            )
-        );
+        {
+            var calls = new SourceCalls<TKey, TValue>(provider.GetRequiredService<IServiceScopeFactory>(), load, save, delete);
+            return provider
+                .GetRequiredService<NodeLife>()
+                .Use()
+                .AddSource(name, calls, options, HybridRegistration.SerializersOf(provider));
+        });
         services.AddSingleton<ISource>(static provider => provider.GetRequiredService<SourcedCache<TKey, TValue>>());
     }
 
@@ -85,49 +82,6 @@ internal sealed record SourceRegistration(string Name, Type Cache)
 
         static IWritableCacheSource<TKey, TValue> Writable(IServiceProvider scope) =>
             (IWritableCacheSource<TKey, TValue>)scope.GetRequiredService<TSource>();
-    }
-
-    private static SourcedCache<TKey, TValue> Create<TKey, TValue>(
-        IServiceProvider provider,
-        string name,
-        SourceCalls<TKey, TValue> calls,
-        SourceOptions options
-    )
-        where TKey : notnull, ISpanParsable<TKey>
-        where TValue : class
-    {
-        var node = provider.GetRequiredService<NodeLife>().Use();
-        var records = node.Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
-        var mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
-        foreach (var unknown in mayBeLost.Where(static member => !RoundTrip.HasMember(typeof(TValue), member)))
-        {
-            Log.LostMemberUnknown(node.Logger, name, unknown, typeof(TValue));
-        }
-
-        var cache = new SourcedCache<TKey, TValue>(
-            name,
-            HybridRegistration.CreateForSource(provider, name, mayBeLost),
-            new CachedRows(node.SourceStore, HybridRegistration.PrefixOfSource(name)),
-            HybridRegistration.SerializersOf(provider).Get<TValue>(),
-            calls,
-            options,
-            TimeProvider.System,
-            node.Logger,
-            (save, forget) =>
-                new SourceWriter(
-                    name,
-                    records,
-                    records.IsAbsentAsync,
-                    save,
-                    forget,
-                    () => node.AbandonedWrites.Self,
-                    options,
-                    TimeProvider.System,
-                    node.Logger
-                )
-        );
-        node.Sources.Enqueue(cache);
-        return cache;
     }
 
     private static void Validate(SourceOptions options)

@@ -1,7 +1,5 @@
-using DistCache.Diagnostics;
 using DistCache.Sources;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
@@ -12,23 +10,16 @@ namespace DistCache.Hosting;
 /// </summary>
 internal sealed class SourceService : IHostedLifecycleService, IDisposable
 {
-    private readonly ISource[] _sources;
-    private readonly AbandonedWrites _abandoned;
     private readonly HostOptions _host;
-    private readonly ILogger _logger;
     private readonly bool _isNeeded;
     private readonly SourceRecovery _recovery;
     private readonly Node _node;
-    private readonly CancellationTokenSource _stopping = new();
-    private Task _loop = Task.CompletedTask;
     private bool _hasLifecycle;
 
     public SourceService(IEnumerable<ISource> sources, Node node, IOptions<HostOptions> host)
     {
-        (_node, _abandoned, _host) = (node, node.AbandonedWrites, host.Value);
-        _sources = [.. sources];
-        (_logger, _isNeeded) = (node.Logger, node.HasPort || _sources.Length > 0);
-        _recovery = new SourceRecovery(_sources, _abandoned, TimeProvider.System, _logger);
+        (_node, _host, _isNeeded) = (node, host.Value, node.HasPort || sources.Any());
+        _recovery = new SourceRecovery(sources, node.Caches.AbandonedWrites, TimeProvider.System, node.Logger);
     }
 
     public Task StartingAsync(CancellationToken cancellationToken)
@@ -41,39 +32,18 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
-        _loop = _isNeeded ? Task.Run(() => _recovery.RunAsync(_stopping.Token), CancellationToken.None) : _loop;
+        if (_isNeeded)
+        {
+            _recovery.Start();
+        }
+
         return Task.CompletedTask;
     }
 
-    public async Task StoppingAsync(CancellationToken cancellationToken)
+    public Task StoppingAsync(CancellationToken cancellationToken)
     {
         _node.NoteStop();
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        if (_sources.Length == 0)
-        {
-            return;
-        }
-
-        await _loop.ConfigureAwait(false);
-        _recovery.BeginStop();
-        using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        if (_host.ShutdownTimeout != Timeout.InfiniteTimeSpan)
-        {
-            // The node needs the rest to hand over its entries, unless it is the last one.
-            ending.CancelAfter(_host.ShutdownTimeout * (_abandoned.IsLast ? 0.75 : 0.25));
-        }
-
-        try
-        {
-            await Task.WhenAll(_sources.Select(source => source.Writer.Unfinished.FinishAllAsync(ending.Token))).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException)
-        {
-            foreach (var source in _sources.Where(static source => source.Writer.Count > 0))
-            {
-                Log.SourceLeftUnfinished(_logger, source.Writer.Count, source.Name);
-            }
-        }
+        return _recovery.StopAsync(_host.ShutdownTimeout, cancellationToken);
     }
 
     public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -81,7 +51,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>A host may be disposed without a stop, and may be stopped after that.</summary>
-    public void Dispose() => _stopping.Cancel();
+    public void Dispose() => _recovery.Dispose();
 
     /// <summary>Saves at the stop of a host that only supports <see cref="IHostedService"/>.</summary>
     internal sealed class WebHostStop(SourceService sources) : IHostedService

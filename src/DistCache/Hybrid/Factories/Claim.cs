@@ -101,7 +101,7 @@ internal sealed class Claim
     {
         while (true)
         {
-            await Task.Delay(_lease / 3, _store.Time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _store.Time.DelayAsync(_lease / 3, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (stop.IsCancellationRequested)
             {
                 return;

@@ -1,3 +1,5 @@
+using DistCache.Protocol;
+
 namespace DistCache.Hybrid;
 
 /// <summary>The application's function that makes an object.</summary>
@@ -15,7 +17,7 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
 
         // On another thread, since it may block.
         using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var running = Task.Run(() => Make(late.Token).AsTask(), CancellationToken.None);
+        var running = store.Time.RunAsync(() => Make(late.Token).AsTask());
         try
         {
             return await running.WaitAsync(timeout, store.Time, cancellationToken).ConfigureAwait(false);
@@ -28,7 +30,7 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
                 TaskContinuationOptions.OnlyOnFaulted,
                 TaskScheduler.Default
             );
-            await late.CancelAsync().ConfigureAwait(false);
+            await store.Time.CancelAsync(late).ConfigureAwait(false);
             throw exception is TimeoutException
                 ? new TimeoutException($"The factory has not returned within {timeout} (Hybrid.FactoryTimeout).")
                 : exception;

@@ -1,3 +1,4 @@
+using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -83,8 +84,6 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
     private readonly TaskCompletionSource<Made<T>> _made = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _callers = 1;
 
-    public bool IsCompleted => _made.Task.IsCompleted;
-
     public override bool HasCallers => Volatile.Read(ref _callers) > 0;
 
     /// <summary>
@@ -141,19 +140,24 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
         return false;
     }
 
-    /// <summary>Waits for the object. If no caller waits any more, the factory's token is cancelled.</summary>
-    /// <exception cref="TimeoutException">The limit is over, or the factory's.</exception>
-    public async ValueTask<Made<T>> WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
+    /// <summary>Waits for the object; null if the limit is over first. If no caller waits any more, the factory's token is cancelled.</summary>
+    /// <exception cref="TimeoutException">The factory has timed out.</exception>
+    public async ValueTask<Made<T>?> WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         try
         {
-            return await _made.Task.WaitAsync(limit, Scope.Store.Time, cancellationToken).ConfigureAwait(false);
+            return await Scope.Store.Time.Rejoin(_made.Task).WaitAsync(limit, Scope.Store.Time, cancellationToken).ConfigureAwait(false);
+        }
+        catch (TimeoutException exception) when (_made.Task.Exception?.InnerException != exception)
+        {
+            // The flight may have ended since the limit did, so only the exception itself tells whose time-out this is.
+            return null;
         }
         finally
         {
             if (Interlocked.Decrement(ref _callers) == 0 && !_made.Task.IsCompleted)
             {
-                await _abandoned.CancelAsync().ConfigureAwait(false);
+                await Scope.Store.Time.CancelAsync(_abandoned).ConfigureAwait(false);
             }
         }
     }

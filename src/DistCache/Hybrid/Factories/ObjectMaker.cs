@@ -48,7 +48,7 @@ internal sealed class ObjectMaker<T>(
 
             if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)))
             {
-                await Task.Delay(poll < left ? poll : left, _store.Time, abandoned).ConfigureAwait(false);
+                await _store.Time.DelayAsync(poll < left ? poll : left, abandoned).ConfigureAwait(false);
                 poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
             }
             else
@@ -126,7 +126,7 @@ internal sealed class ObjectMaker<T>(
             if (firstCaller.CanBeCanceled)
             {
                 // A factory may block before it awaits. On the caller's thread that would keep the caller from noticing its cancellation.
-                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+                await _store.Time.Yield();
             }
 
             using var run = FactoryRun.Begin(flight);
@@ -137,7 +137,7 @@ internal sealed class ObjectMaker<T>(
             (value, failure) = (default!, exception);
         }
 
-        await stop.CancelAsync().ConfigureAwait(false);
+        await _store.Time.CancelAsync(stop).ConfigureAwait(false);
         await renewal.ConfigureAwait(false);
         return failure is null
             ? await StoreAsync(factory.Revise is { } revise ? request with { Settings = revise() } : request, value, startedAt, claim, held)

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using DistCache.Near;
+using DistCache.Entries;
 
 namespace DistCache.Hybrid;
 

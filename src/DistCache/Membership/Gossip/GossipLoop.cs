@@ -11,7 +11,7 @@ namespace DistCache.Membership;
 /// before requests are sent or events are raised. Time, network and randomness are injected, so that the simulation can run the loop on one
 /// thread.
 /// </summary>
-internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
+internal sealed class GossipLoop : IMembership
 {
     private static readonly PeerFault NotAMember = new(FaultKind.Failed, "This node has left its cluster, or has not joined it yet.");
 
@@ -53,7 +53,7 @@ internal sealed class GossipLoop : IPeerHandler, IAsyncDisposable
         _views = new ViewPublisher(_swim.BuildView(Now()), logger);
         _seedConnector = new SeedConnector(seeds, logger);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _timer = time.CreateTimer(static loop => ((GossipLoop)loop!).Tick(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }

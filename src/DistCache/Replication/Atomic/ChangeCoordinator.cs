@@ -1,5 +1,6 @@
 using DistCache.Entries;
 using DistCache.Membership;
+using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -18,6 +19,7 @@ internal sealed class ChangeCoordinator(
     RoutingManager routingManager,
     ChangeLeader leader,
     WriteCoordinator writes,
+    NearCopies nearCopies,
     RunningWrites runningWrites,
     PeerClient peerClient,
     HybridClock clock,
@@ -72,7 +74,7 @@ internal sealed class ChangeCoordinator(
         cancellationToken.ThrowIfCancellationRequested();
         runningWrites.Begin();
         var outcome = ChangeOutcome.Unknown;
-        writes.Near?.Forget(request.Key.Span);
+        nearCopies.Forget(request.Key.Span);
         try
         {
             var reply =

@@ -16,7 +16,7 @@ namespace DistCache.Replication;
 /// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
 /// <item>If their slot maps differ, the nodes exchange their members and the read is tried again.</item>
 /// </list>
-/// No node forwards a request. If no owner answers, <paramref name="unanswered"/> gets the reason, and gives the result (null is a miss) or throws.
+/// No node forwards a request. If no owner answers, the result is null.
 /// </summary>
 internal sealed class ReadCoordinator(
     RoutingManager routingManager,
@@ -25,10 +25,10 @@ internal sealed class ReadCoordinator(
     ReadRepair repair,
     AccessSync accesses,
     PauseDetector pauseDetector,
+    NearCopies nearCopies,
     NearCopyDirectory nearDirectory,
     TimeProvider time,
-    ReplicationOptions options,
-    Func<string, ReadReply?> unanswered
+    ReplicationOptions options
 )
 {
     /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
@@ -36,9 +36,6 @@ internal sealed class ReadCoordinator(
 
     private readonly PendingReads _pool = new(time);
     private volatile bool _isClosed;
-
-    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
-    public INearCopies? Near { get; set; }
 
     /// <summary>No read of a caller on this node waits for other nodes: no object is in use.</summary>
     public bool IsIdle => _pool.IsIdle;
@@ -105,32 +102,7 @@ internal sealed class ReadCoordinator(
         return outcome;
     }
 
-    /// <summary>Reads the copy that this node keeps of another node's entry; a miss if it has none that is certainly up to date.</summary>
-    public LookupOutcome ReadNear(
-        ReadOnlySpan<byte> key,
-        Slot slot,
-        Span<byte> destination,
-        out EntryInfo info,
-        out int valueLength,
-        out EntryTicket ticket
-    )
-    {
-        (info, valueLength, ticket) = (default, 0, default);
-        if (Near is not { } near || options.ReadFrom == ReadFrom.Majority)
-        {
-            return LookupOutcome.Miss;
-        }
-
-        var outcome = near.Read(key, slot, destination, out info, out valueLength, out ticket);
-        if (outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
-        {
-            accesses.UsedCopy(key, info);
-        }
-
-        return outcome;
-    }
-
-    /// <summary>Reads a key that this node does not answer itself. Null if no owner could be reached and that counts as a miss.</summary>
+    /// <summary>Reads a key that this node does not answer itself. Null if no owner has answered: see <see cref="WhyUnanswered"/>.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public ValueTask<ReadReply?> ReadAsync(
         ReadOnlySpan<byte> key,
@@ -157,7 +129,7 @@ internal sealed class ReadCoordinator(
         {
             if (_isClosed)
             {
-                return unanswered(Silence);
+                return null;
             }
 
             var routing = routingManager.Current;
@@ -165,7 +137,7 @@ internal sealed class ReadCoordinator(
             Task<PeerReply>? asked = null;
             if (options.ReadFrom != ReadFrom.Majority && !routing.IsSelf(primary) && peerClient.IsUsable(primary))
             {
-                read.Ticket = read.Request.WithValue && Near is { } near ? near.Begin(read.Request.Key.Span, read.Slot, routing) : default;
+                read.Ticket = read.Request.WithValue ? nearCopies.Begin(read.Request.Key.Span, read.Slot, routing) : default;
                 var reply = await read.AskAsync(primary, routing.SlotMap.Hash, peerClient, options.Timeouts.PrimaryReply, cancellationToken)
                     .ConfigureAwait(false);
                 if (reply is not null && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, options))
@@ -181,7 +153,7 @@ internal sealed class ReadCoordinator(
             }
 
             var quorum = new QuorumRead(read, routing, routingManager, Handle, peerClient, repair, time, options, cancellationToken);
-            return await quorum.RunAsync(primary, asked).ConfigureAwait(false) ?? unanswered(Silence);
+            return await quorum.RunAsync(primary, asked).ConfigureAwait(false);
         }
         finally
         {
@@ -192,7 +164,7 @@ internal sealed class ReadCoordinator(
     }
 
     /// <summary>The reason why no owner answered.</summary>
-    private string Silence => _isClosed ? "this node has stopped" : "no owner of the key could be reached";
+    public string WhyUnanswered => _isClosed ? "this node has stopped" : "no owner of the key could be reached";
 
     /// <summary>Evaluates the primary's reply and keeps a near copy, also of one that came after the hedge delay: a busy node needs copies most.</summary>
     private Task RecordAsync(
@@ -209,7 +181,7 @@ internal sealed class ReadCoordinator(
             && hit.SlotMapHash == routing.SlotMap.Hash
         )
         {
-            Near!.Keep(read.Ticket, read.Request.Key.Span, hit, age: time.GetElapsedTime(read.StartedAt));
+            nearCopies.Keep(read.Ticket, read.Request.Key.Span, hit, age: time.GetElapsedTime(read.StartedAt));
         }
 
         return peerClient.RecordOutcomeAsync(
@@ -236,17 +208,11 @@ internal sealed class ReadCoordinator(
         return reply;
     }
 
-    /// <summary>The value of a hit. Releases the reply.</summary>
-    public static byte[]? ToArray(ReadReply? reply)
+    /// <summary>The value of a reply, in an array of its own.</summary>
+    public static byte[] CopyValue(ReadReply reply)
     {
-        byte[]? value = null;
-        if (reply?.Outcome == ReadOutcome.Hit)
-        {
-            value = GC.AllocateUninitializedArray<byte>(reply.Value.Length);
-            ValueBufferPool.Copy(reply.Value.Span, value);
-        }
-
-        reply?.Release();
+        var value = GC.AllocateUninitializedArray<byte>(reply.Value.Length);
+        ValueBufferPool.Copy(reply.Value.Span, value);
         return value;
     }
 

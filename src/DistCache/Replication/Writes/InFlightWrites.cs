@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using DistCache.Entries;
+using DistCache.Protocol;
 
 namespace DistCache.Replication;
 
@@ -8,7 +9,7 @@ namespace DistCache.Replication;
 /// for them, so that a caller sees what its process has begun to write, whether it has awaited the write or not. All other writes go to the primary over the connection
 /// that the read uses too, and so arrive before it.
 /// </summary>
-internal sealed class InFlightWrites
+internal sealed class InFlightWrites(TimeProvider time)
 {
     /// <summary>The end of the latest write for each hash of a key. A read may wait in vain if two keys have the same hash, which does no harm.</summary>
     private readonly ConcurrentDictionary<ulong, TaskCompletionSource> _ends = new();
@@ -32,5 +33,5 @@ internal sealed class InFlightWrites
 
     /// <summary>Completes when the latest write of this key has ended, in whatever way. Null if none is under way, which costs one look at the count.</summary>
     public Task? EndOf(ReadOnlySpan<byte> key) =>
-        Volatile.Read(ref _count) > 0 && _ends.TryGetValue(StableHash.Compute(key), out var end) ? end.Task : null;
+        Volatile.Read(ref _count) > 0 && _ends.TryGetValue(StableHash.Compute(key), out var end) ? time.Rejoin(end.Task) : null;
 }

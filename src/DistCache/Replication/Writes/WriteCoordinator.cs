@@ -24,7 +24,7 @@ internal sealed class WriteCoordinator(
     RoutingManager routingManager,
     ReplicaWriteHandler replicaWrites,
     PeerClient peerClient,
-    HintedHandoff hints,
+    NearCopies nearCopies,
     NearCopyDirectory nearDirectory,
     RunningWrites runningWrites,
     HybridClock clock,
@@ -32,47 +32,17 @@ internal sealed class WriteCoordinator(
     ReplicationOptions options
 )
 {
-    private volatile bool _hasSaved;
-
     /// <summary>A write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
     public event Action<ReadOnlySpan<byte>, bool>? Written;
 
-    /// <summary>The copies that this node keeps of other nodes' entries; null if it keeps none.</summary>
-    public INearCopies? Near { get; set; }
-
     /// <summary>The writes for which reads of the same key wait.</summary>
-    public InFlightWrites InFlight { get; } = new();
+    public InFlightWrites InFlight { get; } = new(time);
 
     /// <summary>The cancelled changes for which writes of the same key wait.</summary>
     public WriteOrder Order { get; } = new();
 
-    /// <summary>This node has stopped, and has written its last changes to disk. What it acknowledged alone from then on would be lost.</summary>
-    public bool HasSaved
-    {
-        get => _hasSaved;
-        set => _hasSaved = value;
-    }
-
-    /// <summary>
-    /// Adds hints for a write made while this node is alone. A dead member may return and finish its catch-up before this node learns of
-    /// the return.
-    /// </summary>
-    public void AddHints(RoutingSnapshot routing, ReadOnlySpan<byte> key, EntryVersion version)
-    {
-        if (routing.Owners.Length == 1)
-        {
-            return;
-        }
-
-        var entry = new KeyVersion(key.ToArray(), version);
-        foreach (var owner in routing.SlotMap.Owners(Slot.Of(key)))
-        {
-            if (owner != routing.SelfIndex)
-            {
-                hints.AddHint(routing[owner], entry);
-            }
-        }
-    }
+    /// <summary>How long a tombstone is kept.</summary>
+    public RemainingTime TombstoneTime => new((long)options.TombstoneLifetime.TotalMilliseconds, 0, 0);
 
     /// <summary>Writes an entry for a caller on this node. If the caller cancels, the write may still succeed.</summary>
     public ValueTask<WriteReply> WriteAsync(
@@ -119,7 +89,7 @@ internal sealed class WriteCoordinator(
         CancellationToken cancellationToken
     )
     {
-        Near?.Forget(key);
+        nearCopies.Forget(key);
         var startedAt = time.GetTimestamp();
         var routing = routingManager.Current;
         runningWrites.Begin();
@@ -170,7 +140,7 @@ internal sealed class WriteCoordinator(
         }
 
         // A read that began before this write was sent may have kept the old value since.
-        Near?.Forget(key);
+        nearCopies.Forget(key);
         return new(write.Task.WaitAsync(cancellationToken));
     }
 

@@ -1,4 +1,4 @@
-using DistCache.Caches;
+using DistCache.Engine;
 
 namespace DistCache.Sources;
 

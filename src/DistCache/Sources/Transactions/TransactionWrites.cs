@@ -1,6 +1,6 @@
 using System.Transactions;
-using DistCache.Caches;
 using DistCache.Diagnostics;
+using DistCache.Engine;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;

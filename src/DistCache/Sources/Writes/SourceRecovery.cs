@@ -1,23 +1,65 @@
+using System.Collections.Immutable;
 using DistCache.Diagnostics;
+using DistCache.Membership;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
 
-/// <summary>Finishes the writes to databases that dead nodes began.</summary>
+/// <summary>Finishes the writes to databases that dead nodes began, and waits for this node's own before it leaves.</summary>
 internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrites abandoned, TimeProvider time, ILogger logger)
+    : IDisposable
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
-
     /// <summary>Records may also arrive after their writer has gone, from a node that was away.</summary>
     private const int RoundsPerScan = 60;
 
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
     private readonly Dictionary<string, ISource> _sources = sources.ToDictionary(static source => source.Name);
     private readonly HashSet<string> _missing = [];
+    private readonly CancellationTokenSource _stopping = new();
+    private Task _loop = Task.CompletedTask;
 
-    public async Task RunAsync(CancellationToken stopping)
+    public void Start() => _loop = time.RunAsync(RunAsync);
+
+    /// <summary>Waits until the databases have what this node holds for them. From now on each caller waits for its database too.</summary>
+    /// <param name="shutdownTimeout">The host's time for the whole stop, of which this takes a part.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task StopAsync(TimeSpan shutdownTimeout, CancellationToken cancellationToken)
     {
-        object? seen = null;
-        for (var round = 0; !stopping.IsCancellationRequested; round++)
+        await time.CancelAsync(_stopping).ConfigureAwait(false);
+        if (_sources.Count == 0)
+        {
+            return;
+        }
+
+        await _loop.ConfigureAwait(false);
+        foreach (var source in _sources.Values)
+        {
+            source.Writer.Unfinished.BeginStop();
+        }
+
+        FinishAbandoned(isLeaving: true);
+
+        // The node needs the rest of the time to hand over its entries, unless it is the last one.
+        var limit = shutdownTimeout == Timeout.InfiniteTimeSpan ? shutdownTimeout : shutdownTimeout * (abandoned.IsLast ? 0.75 : 0.25);
+        var finished = Task.WhenAll(
+            _sources.Values.Select(static source => source.Writer.Unfinished.FinishAllAsync(CancellationToken.None))
+        );
+        await finished.WaitAsync(limit, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        foreach (var source in _sources.Values.Where(source => !finished.IsCompleted && source.Writer.Count > 0))
+        {
+            Log.SourceLeftUnfinished(logger, source.Writer.Count, source.Name);
+        }
+    }
+
+    /// <summary>Ends the search for abandoned writes. <see cref="StopAsync"/> may still follow.</summary>
+    public void Dispose() => _stopping.Cancel();
+
+    private async Task RunAsync()
+    {
+        ImmutableArray<Member> seen = default;
+        for (var round = 0; !_stopping.IsCancellationRequested; round++)
         {
             if (abandoned.Members is var members && (members != seen || round % RoundsPerScan == 0))
             {
@@ -25,19 +67,8 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
                 FinishAbandoned(isLeaving: false);
             }
 
-            await Task.Delay(Interval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await time.DelayAsync(Interval, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-    }
-
-    /// <summary>The node is about to leave, and <see cref="RunAsync"/> has ended. From now on each caller waits for the database.</summary>
-    public void BeginStop()
-    {
-        foreach (var source in _sources.Values)
-        {
-            source.Writer.Unfinished.BeginStop();
-        }
-
-        FinishAbandoned(isLeaving: true);
     }
 
     private void FinishAbandoned(bool isLeaving)

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
@@ -57,7 +58,7 @@ internal sealed class UnfinishedWrites(
         {
             if (_unfinished.TryGetValue(key, out var running))
             {
-                return running.AddWaiterLocked(written, mustForget);
+                return time.Rejoin(running.AddWaiterLocked(written, mustForget));
             }
 
             _unfinished[key] = finish = new Finish();
@@ -72,7 +73,7 @@ internal sealed class UnfinishedWrites(
             _ = RunAsync(key, finish);
         }
 
-        return finished;
+        return time.Rejoin(finished);
     }
 
     /// <summary>Waits until all writes that this node has begun so far are finished.</summary>
@@ -84,7 +85,7 @@ internal sealed class UnfinishedWrites(
             all = [.. _unfinished.Values.Select(static finish => (finish.Later ?? finish.Current)?.Task ?? Task.CompletedTask)];
         }
 
-        await Task.WhenAll(all).WaitAsync(cancellationToken).ConfigureAwait(false);
+        await Task.WhenAll(all.Select(time.Rejoin)).WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>The node is about to leave. All keys are tried at once, and from now on each caller waits for the database.</summary>
@@ -108,7 +109,7 @@ internal sealed class UnfinishedWrites(
         while (true)
         {
             var isDone = false;
-            await _places.WaitAsync().ConfigureAwait(false);
+            await time.Rejoin(_places.WaitAsync()).ConfigureAwait(false);
             lock (_lock)
             {
                 finish.BeginAttemptLocked();

@@ -100,7 +100,7 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
     {
         _isLooking = true;
         _lookingSince = now;
-        using (ExecutionContext.IsFlowSuppressed() ? default(AsyncFlowControl?) : ExecutionContext.SuppressFlow())
+        using (ExecutionContext.SuppressFlow())
         {
             _timer ??= time.CreateTimer(
                 static silence => ((StallDetector)silence!).Look(),

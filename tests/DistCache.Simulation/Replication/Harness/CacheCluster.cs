@@ -2,6 +2,7 @@ using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Simulation.Membership;
+using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Simulation.Replication;
 
@@ -28,7 +29,8 @@ internal sealed class CacheCluster : IDisposable
         long sizeLimit = CacheProcess.SizeLimit,
         bool hasNearCopies = false,
         int disks = 0,
-        Action<SimulatedNode, CacheProcess, Seams>? composed = null
+        bool hasObjects = false,
+        Action<SimulatedNode, CacheProcess>? composed = null
     )
     {
         _keys = keys;
@@ -41,9 +43,10 @@ internal sealed class CacheCluster : IDisposable
                 Options,
                 sizeLimit,
                 hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"),
+                hasObjects,
                 node.Number < disks ? node.Disk.Mount(node.Life) : null
             );
-            composed?.Invoke(node, cache, seams);
+            composed?.Invoke(node, cache);
             return cache;
         });
         foreach (var node in Nodes.Take(disks))
@@ -166,7 +169,7 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>What the node itself says.</summary>
     public bool IsSafeToStop(SimulatedNode node)
     {
-        var answer = CacheOf(node).Engine.IsSafeToStopAsync(CancellationToken.None);
+        var answer = CacheOf(node).Engine.ShutdownCheck.IsSafeAsync(CancellationToken.None);
         Simulation.RunUntil(() => answer.IsCompleted, TimeSpan.FromSeconds(3), "it answers");
         return answer.Result;
     }
@@ -226,12 +229,10 @@ internal sealed class CacheCluster : IDisposable
     )
     {
         var write = Begin(node, key, isRemove, lifetime, isSliding);
-        var milliseconds = (long?)lifetime?.TotalMilliseconds;
-        RemainingTime? life =
-            milliseconds is null ? null
-            : isSliding ? new(Expiration.Never, milliseconds.Value, 0)
-            : new(milliseconds.Value, 0, 0);
-        End(node, write, await CacheOf(node).WriteAsync(key, write.Value, life, valueBytes));
+        DistributedCacheEntryOptions options = isSliding
+            ? new() { SlidingExpiration = lifetime }
+            : new() { AbsoluteExpirationRelativeToNow = lifetime };
+        End(node, write, await CacheOf(node).WriteAsync(key, write.Value, options, valueBytes));
     }
 
     /// <summary>Enters a write into the history. <see cref="End"/> follows when its caller has the result.</summary>
@@ -321,8 +322,7 @@ internal sealed class CacheCluster : IDisposable
     {
         foreach (var node in Nodes)
         {
-            CacheOf(node).Store.Dispose();
-            CacheOf(node).Near?.Dispose();
+            CacheOf(node).Engine.Dispose();
         }
 
         Members.Dispose();
@@ -364,7 +364,12 @@ internal sealed class CacheCluster : IDisposable
     private async Task ReadAndJudgeAsync(SimulatedNode node, string key)
     {
         var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, JudgesWhileTablesDiffer || HasOneTable);
-        var (answered, value) = await CacheOf(node).ReadAsync(key);
+        var cache = CacheOf(node);
+        var waitsForOwnWrite = cache.Engine.Writes.InFlight.EndOf(Encoding.UTF8.GetBytes(key)) is not null;
+        var (answered, value) = await cache.ReadAsync(key);
+
+        // Such a read begins only when that write has ended, so a stop in between refuses it.
+        hadStopped |= waitsForOwnWrite && cache.HasStopped;
         Reads++;
         var wrong =
             answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed)

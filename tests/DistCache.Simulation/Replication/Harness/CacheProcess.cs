@@ -2,19 +2,20 @@ using System.Buffers;
 using System.Text;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Messaging;
-using DistCache.Near;
 using DistCache.Persistence;
 using DistCache.Protocol;
 using DistCache.Restart;
 using DistCache.Simulation.Membership;
 using DistCache.Storage;
+using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Simulation.Replication;
 
-/// <summary>A process that is a whole cache: what Hosting composes, without wire and host.</summary>
+/// <summary>A process with the real engine and the real caches. It stands in for the wire and the host.</summary>
 internal sealed class CacheProcess : IProcess
 {
     /// <summary>Enough for everything that a scenario writes.</summary>
@@ -26,103 +27,87 @@ internal sealed class CacheProcess : IProcess
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(10);
 
     private readonly TimeProvider _time;
-    private readonly HybridClock _clock;
-    private readonly ReplicationOptions _options;
-    private readonly ILogger _logger;
+    private readonly DelayedMembership _membership;
+    private readonly CancellationTokenSource _ending = new();
+    private readonly TaskCompletionSource _hasStarted = new();
     private readonly Action<string> _trace;
+    private Task _start = Task.CompletedTask;
     private int _reads;
     private readonly byte[] _room = new byte[MaximumValueBytes];
 
     /// <summary>What callers have made of the entries that they read, until when it lives, and the ticket that says whether it is still right.</summary>
     private readonly Dictionary<string, (int Made, long Until, EntryTicket Ticket, long ReportedRound)> _kept = [];
 
+    /// <param name="seams">What the process may touch.</param>
+    /// <param name="membership">Creates its membership.</param>
+    /// <param name="replication">How it replicates.</param>
+    /// <param name="sizeLimit">The memory for its own entries. Near copies and objects get theirs on top.</param>
+    /// <param name="hasNearCopies">It keeps near copies.</param>
+    /// <param name="hasObjects">Its application has a HybridCache.</param>
+    /// <param name="disk">Where it saves its entries; null if it does not.</param>
     public CacheProcess(
         Seams seams,
         Func<Seams, MembershipProcess> membership,
-        ReplicationOptions options,
-        long sizeLimit = SizeLimit,
-        bool hasNearCopies = false,
-        IDisk? disk = null
+        ReplicationOptions replication,
+        long sizeLimit,
+        bool hasNearCopies,
+        bool hasObjects,
+        IDisk? disk
     )
     {
         _time = seams.Time;
-        _options = options;
-        _logger = seams.Logger;
         _trace = line => seams.Logger.Log(LogLevel.Information, default, line, null, (text, _) => text);
-        _clock = new HybridClock(seams.Time);
-        var transport = new StampingTransport(seams.Transport, _clock);
+        Clock = new HybridClock(seams.Time);
+        var transport = new StampingTransport(seams.Transport, Clock);
         Membership = membership(seams with { Transport = transport });
-        Store = new EntryStore(
-            sizeLimit,
-            Eviction.Lru,
-            seams.Time,
-            seams.Logger,
-            new StoreTestOptions(Shards: 1, HashSeed: 1),
-            options.TombstoneLifetime
-        );
+        _membership = new DelayedMembership(Membership, seams.Time);
+
+        var forNearCopies = hasNearCopies && replication.ReadFrom != ReadFrom.Majority ? SizeLimit : 0;
+        var options = new DistCacheOptions
+        {
+            Cluster = { Name = "simulation" },
+            Replication = replication,
+            Memory = { SizeLimit = (sizeLimit + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = Eviction.Lru },
+            Near = { Enabled = hasNearCopies, SizeLimit = forNearCopies },
+            HasHybridCache = hasObjects,
+        };
         Engine = new CacheEngine(
-            Membership.View,
-            Store,
-            transport,
-            _clock,
-            seams.Time,
-            seams.Time,
-            seams.Random,
             options,
-            seams.Logger,
-            Membership.Loop.ResetAndRejoin,
-            () => Membership.Loop.IsRejected,
-            Membership.Loop.ExchangeAsync,
-            unanswered: static _ => null,
-            hasNearCopies
+            new EngineSeams(Membership.View, transport, Clock, seams.Time, seams.Random, seams.Logger)
+            {
+                Disk = disk,
+                StoreLayout = new StoreTestOptions(Shards: 1, HashSeed: 1),
+            }
         );
-        if (hasNearCopies)
-        {
-            Near = new EntryStore(sizeLimit, Eviction.Lru, seams.Time, null, new StoreTestOptions(Shards: 1, HashSeed: 1));
-            Engine.Near = new NearCopies(
-                Engine.Routing,
-                Engine.NearDirectory,
-                Engine.PeerClient,
-                Near,
-                seams.Time,
-                TimeSpan.FromMinutes(5)
-            );
-        }
-
-        if (disk is not null)
-        {
-            Log = new DiskLog(disk, seams.Time, seams.Random, "simulation", "", () => SnapshotSource.Read(Store), seams.Logger);
-            Engine.WarmStart = new WarmStart(Engine, Log, Store, _clock, seams.Time, seams.Logger);
-        }
-
-        Messages = new MessageBus(Engine, seams.Time, options.Timeout, seams.Logger);
-        Membership.Loop.ViewChanged += Learn;
-        Engine.PeerClient.Heard += Membership.Loop.Heard;
+        Caches = new NodeCaches(Engine, recordAge: TimeSpan.FromMinutes(1));
+        Engine.Gate.Close(() => _time.Rejoin(_hasStarted.Task));
     }
 
-    public HybridClock Clock => _clock;
+    public HybridClock Clock { get; }
 
     public MembershipProcess Membership { get; }
 
-    public EntryStore Store { get; }
+    public NodeCaches Caches { get; }
+
+    public EntryStore Store => Engine.Store;
 
     /// <summary>The copies of other nodes' entries; null if it keeps none.</summary>
-    public EntryStore? Near { get; }
+    public EntryStore? Near => Engine.NearStore;
 
-    public int NearHits { get; private set; }
+    public int NearHits => (int)(Near?.Statistics.Hits ?? 0);
 
     /// <summary>How often a caller could use what it had made of an entry earlier.</summary>
     public int KeptHits { get; private set; }
 
     public CacheEngine Engine { get; }
 
-    public MessageBus Messages { get; }
+    public MessageBus Messages => Engine.Messages;
 
     /// <summary>What it writes to its disk, if it does.</summary>
-    public DiskLog? Log { get; }
+    public DiskLog? Log => Engine.DiskLog;
 
     /// <summary>Its callers may begin.</summary>
-    public bool HasStarted { get; private set; }
+    public bool HasStarted => _hasStarted.Task.IsCompletedSuccessfully;
 
     /// <summary>As a node of the first release, it does not know messages between members.</summary>
     public bool IsReleased { get; set; }
@@ -132,72 +117,44 @@ internal sealed class CacheProcess : IProcess
 
     public NodeIdentity Identity => Membership.Identity;
 
-    /// <summary>So long after its membership it has its table, which differs from the others' meanwhile. Only ever longer: what comes later must not overtake.</summary>
-    public TimeSpan TableDelay { get; set; }
+    /// <inheritdoc cref="DelayedMembership.Delay"/>
+    public TimeSpan SlotMapDelay
+    {
+        get => _membership.Delay;
+        set => _membership.Delay = value;
+    }
 
     /// <summary>It refuses what its callers ask from now on.</summary>
     public bool HasStopped { get; private set; }
 
-    public void Start()
-    {
-        // Before anything else: others may tell this node of members from now on.
-        Engine.Start();
-        Engine.WarmStart?.Open();
-        Membership.Joined = OpenAsync;
-        Membership.Start();
-    }
-
-    private async void OpenAsync()
-    {
-        await (
-            Engine.WarmStart?.RunAsync(TimeSpan.FromSeconds(5), CancellationToken.None)
-            ?? new StartBarrier(Engine, _time).WaitAsync(hasRead: false, CancellationToken.None)
-        );
-        Engine.Open();
-        HasStarted = true;
-    }
+    /// <summary>What a hosted service does when the node has joined.</summary>
+    public Action Started { get; set; } = static () => { };
 
     /// <summary>What a hosted service does before the node leaves.</summary>
     public Func<Task> Stopping { get; set; } = static () => Task.CompletedTask;
 
     /// <summary>The options of its hand-over.</summary>
-    public ClusterOptions LeaveOptions { get; } = new();
+    public ClusterOptions LeaveOptions => Engine.Options.Cluster;
 
     /// <summary>How long its host lets it hand over.</summary>
     public TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(28);
 
+    public async void Start() => await (_start = StartAsync());
+
     public async Task StopAsync()
     {
         await Stopping();
-        var handOver = new HandOver(Engine, Store, LeaveOptions, _time, _logger);
-        Engine.WarmStart?.Leave();
-        await Membership.Loop.LeaveAsync(CancellationToken.None);
-        if (Engine.WarmStart is not { KeepsEntries: true })
-        {
-            handOver.Begin();
-        }
-
-        await handOver.WaitAsync(ShutdownTimeout, CancellationToken.None);
+        _ending.Cancel();
+        await _time.Rejoin(_start);
+        await Engine.Lifecycle.LeaveAsync(ShutdownTimeout, CancellationToken.None);
         HasStopped = true;
-        Messages.Stop();
-        Engine.Close();
-        for (var started = _time.GetTimestamp(); !Engine.IsIdle && _time.GetElapsedTime(started) < DrainTimeout; )
-        {
-            await Task.Delay(TimeSpan.FromMilliseconds(5), _time);
-        }
-
-        var isHandedOver = handOver.IsComplete;
-        handOver.Report();
-        await Membership.Loop.LeftAsync(CancellationToken.None);
-        Engine.Stop();
-        await Membership.Loop.DisposeAsync();
-        await (Engine.WarmStart?.CloseAsync(isHandedOver) ?? Task.CompletedTask);
+        await Engine.Lifecycle.StopAsync(DrainTimeout);
     }
 
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken)
     {
         var stamped = (StampedRequest)request;
-        if (stamped.IsRefused(_clock))
+        if (stamped.IsRefused(Clock))
         {
             return StampingTransport.WrongClock;
         }
@@ -208,27 +165,31 @@ internal sealed class CacheProcess : IProcess
         }
 
         var reply =
-            Engine.Handle(from, stamped.Request) is { } answered ? await answered
-            : IsReleased && stamped.Request is (PublishRequest or KeysChangedRequest or LastNumbersRequest)
+            IsReleased && stamped.Request is PublishRequest or KeysChangedRequest or LastNumbersRequest
                 ? new PeerFault(FaultKind.Unsupported, "An unknown kind of request.")
-            : Messages.Handle(stamped.Request) is { } heard ? heard
-            : await Membership.HandleAsync(from, stamped.Request, cancellationToken);
+                : await Engine.Router.HandleAsync(from, stamped.Request, cancellationToken);
         TraceKey(from, stamped.Request, reply);
-        return new StampedReply(reply, _clock.Current);
+        return new StampedReply(reply, Clock.Current);
     }
 
     /// <summary>DISTCACHE_KEY names a key whose way is to be seen in the trace.</summary>
     private static readonly string? TracedKey = Environment.GetEnvironmentVariable("DISTCACHE_KEY");
 
-    private void Learn(MembershipView view)
+    private async Task StartAsync()
     {
-        if (TableDelay == TimeSpan.Zero)
+        try
         {
-            Engine.Routing.Update(view);
+            await Engine.Lifecycle.StartAsync(() => Task.FromResult<IMembership>(_membership), _ending.Token);
+        }
+        catch (OperationCanceledException exception)
+        {
+            _hasStarted.SetException(new InvalidOperationException("It was stopped before it had joined.", exception));
             return;
         }
 
-        _time.CreateTimer(_ => Engine.Routing.Update(view), null, TableDelay, Timeout.InfiniteTimeSpan);
+        Engine.Gate.Open();
+        Started();
+        _hasStarted.SetResult();
     }
 
     private void TraceKey(NodeIdentity from, PeerRequest request, PeerReply reply)
@@ -255,57 +216,41 @@ internal sealed class CacheProcess : IProcess
         }
     }
 
-    public async Task<bool> WriteAsync(string key, int? value, RemainingTime? life = null, int valueBytes = sizeof(int))
+    public async Task<bool> WriteAsync(string key, int? value, DistributedCacheEntryOptions? options = null, int valueBytes = sizeof(int))
     {
-        var remaining = value is null
-            ? new RemainingTime((long)_options.TombstoneLifetime.TotalMilliseconds, 0, 0)
-            : life ?? RemainingTime.Unlimited;
-        var bytes = new byte[value is null ? 0 : valueBytes];
+        var bytes = new byte[valueBytes];
         BitConverter.TryWriteBytes(bytes, value ?? 0);
-        var reply = await Engine.Writes.WriteAsync(
-            Encoding.UTF8.GetBytes(key),
-            value is null,
-            remaining,
-            new ReadOnlySequence<byte>(bytes),
-            CancellationToken.None
-        );
-        return reply.Outcome == WriteOutcome.Acknowledged;
+        try
+        {
+            await (value is null ? Caches.Distributed.RemoveAsync(key) : Caches.Distributed.SetAsync(key, bytes, options ?? new()));
+            return true;
+        }
+        catch (DistCacheUnavailableException)
+        {
+            return false;
+        }
     }
 
     /// <summary>Whether anybody answered, and the value. With near copies every other read is one of a caller that keeps what it makes of the entry.</summary>
     public async Task<(bool Answered, int? Value)> ReadAsync(string key)
     {
-        if (
-            Near is not null
-            && !HasStopped
-            && _reads++ % 2 == 0
-            && (await ReadKeptAsync(key) is var made && (made is not null || HasStopped))
-        )
+        if (Near is not null && _reads++ % 2 == 0)
         {
-            return (true, made);
+            return await ReadKeptAsync(key);
         }
 
-        var bytes = Encoding.UTF8.GetBytes(key);
-        var slot = Slot.Of(bytes);
-        if (Engine.Reads.CanReadLocally(slot))
+        try
         {
-            var outcome = Engine.Reads.ReadLocal(bytes, _room, renew: true, out _, out _);
-            return (true, outcome == LookupOutcome.Hit ? BitConverter.ToInt32(_room) : null);
+            var value = new ArrayBufferWriter<byte>();
+            return (true, await Caches.Distributed.TryGetAsync(key, value) ? BitConverter.ToInt32(value.WrittenSpan) : null);
         }
-
-        if (Engine.Reads.ReadNear(bytes, slot, _room, out _, out _, out _) == LookupOutcome.Hit)
+        catch (DistCacheUnavailableException)
         {
-            NearHits++;
-            return (true, BitConverter.ToInt32(_room));
+            return (false, null);
         }
-
-        var reply = await Engine.Reads.ReadAsync(bytes, Slot.Of(bytes), renew: true, withValue: true, CancellationToken.None);
-        int? found = reply?.Outcome == ReadOutcome.Hit ? BitConverter.ToInt32(reply.Value.Span) : null;
-        reply?.Release();
-        return (reply is not null, found);
     }
 
-    private async Task<int?> ReadKeptAsync(string key)
+    private async Task<(bool Answered, int? Value)> ReadKeptAsync(string key)
     {
         if (
             _kept.TryGetValue(key, out var kept)
@@ -315,12 +260,13 @@ internal sealed class CacheProcess : IProcess
         {
             _kept[key] = kept;
             KeptHits++;
-            return kept.Made;
+            return (true, kept.Made);
         }
 
-        if (await Engine.Entries.ReadAsync(Encoding.UTF8.GetBytes(key), CancellationToken.None) is not { } entry)
+        var entry = await Engine.Entries.ReadAsync(Encoding.UTF8.GetBytes(key), ReadMode.Get, CancellationToken.None);
+        if (!entry.IsHit)
         {
-            return null;
+            return (entry.Failure is null, null);
         }
 
         var made = BitConverter.ToInt32(entry.Value.Span);
@@ -329,24 +275,14 @@ internal sealed class CacheProcess : IProcess
             _kept[key] = (made, entry.Remaining.ToExpiration(Now).AbsoluteAt, entry.Ticket, -1);
         }
 
-        return made;
+        return (true, made);
     }
 
     private long Now => _time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>As a caller's get: a use of an entry with a sliding window is told to its other owners.</summary>
-    public async Task UseAsync(string key)
-    {
-        var bytes = Encoding.UTF8.GetBytes(key);
-        var slot = Slot.Of(bytes);
-        if (Engine.Reads.CanReadLocally(slot))
-        {
-            Engine.Reads.ReadLocal(bytes, _room, renew: true, out _, out _);
-            return;
-        }
-
-        (await Engine.Reads.ReadAsync(bytes, Slot.Of(bytes), renew: true, withValue: true, CancellationToken.None))?.Release();
-    }
+    /// <summary>A caller's get, whose result does not matter.</summary>
+    public async Task UseAsync(string key) =>
+        await ((Task)Caches.Distributed.GetAsync(key)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Removes all keys with this prefix, and returns the members that have not confirmed it.</summary>
     public async Task<string[]> ClearAsync(string prefix) =>
@@ -363,7 +299,7 @@ internal sealed class CacheProcess : IProcess
     public (EntryVersion Version, int? Value)? HeldNear(string key)
     {
         var bytes = Encoding.UTF8.GetBytes(key);
-        return Near is not null && Engine.Near!.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit
+        return Near is not null && Engine.NearCopies.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit
             ? (info.Version, BitConverter.ToInt32(_room))
             : null;
     }

@@ -1,5 +1,3 @@
-using DistCache.Simulation.Membership;
-
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
@@ -9,14 +7,12 @@ namespace DistCache.Simulation.Replication;
 /// </summary>
 public sealed class BlueGreenSwarm
 {
-    private const int Batches = 4;
     private const int Keys = 12;
 
     private static readonly Link SlowLink = Link.Good with { MaximumDelay = TimeSpan.FromMilliseconds(30), Duplication = 0.1 };
 
-    [Test]
-    public void Stop_OfAllOldNodes_LosesNothing([Range(0, Batches - 1)] int batch) =>
-        Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 16);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Stop_OfAllOldNodes_LosesNothing(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
 
     /// <summary>With this seed the last old node gets slots of the leaving ones while it is still full of entries for the new nodes.</summary>
     [Test]

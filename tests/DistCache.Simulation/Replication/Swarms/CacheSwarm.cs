@@ -1,13 +1,10 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// Whole caches under random load and random faults, with times of peace in which every read is judged. DISTCACHE_SEEDS says how many seeds
-/// (100 unless set), DISTCACHE_FIRST_SEED where they start (1), DISTCACHE_SEED runs a single one.
+/// Whole caches under random load and random faults, with times of peace in which every read is judged. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class CacheSwarm
 {
-    private const int Batches = 8;
-
     private const int Keys = 8;
 
     /// <summary>
@@ -28,9 +25,8 @@ public sealed class CacheSwarm
 
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
 
-    [Test]
-    public void Faults_OfEveryKindAtRandom_BreakNoPromise([Range(0, Batches - 1)] int batch) =>
-        Membership.Swarm.RunSeeds(batch, Batches, static seed => Run(seed), seedsUnlessSet: 80);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Faults_OfEveryKindAtRandom_BreakNoPromise(int batch) => Seeds.Run(batch, Run, unlessSet: 80);
 
     /// <summary>Gives what tells one run from another.</summary>
     internal static string Run(int seed)
@@ -88,8 +84,7 @@ public sealed class CacheSwarm
         cluster.StopLoad();
         cluster.CheckEverything();
         cluster.CheckQuiet();
-        var simulation = cluster.Simulation;
-        return $"seed {seed}: {simulation.Steps} steps, {simulation.Network.Messages} messages, trace {simulation.Trace.Digest:x16}";
+        return cluster.Simulation.Fingerprint;
     }
 
     private static void Disturb(CacheCluster cluster, CacheFaults faults, TimeSpan length, TimeSpan longestGap)

@@ -9,7 +9,6 @@ namespace DistCache.Simulation.Replication;
 /// </summary>
 public sealed class ChurnSwarm
 {
-    private const int Batches = 8;
     private const int Keys = 12;
     private const int Changes = 8;
     private const int MostNodes = 7;
@@ -24,9 +23,8 @@ public sealed class ChurnSwarm
     /// <summary>Copies are restored, and what was passed over has got what it missed, within this.</summary>
     private static readonly TimeSpan SafeWithin = TimeSpan.FromMinutes(1);
 
-    [Test]
-    public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised([Range(0, Batches - 1)] int batch) =>
-        Swarm.RunSeeds(batch, Batches, Run, seedsUnlessSet: 40);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised(int batch) => Seeds.Run(batch, Run, unlessSet: 40);
 
     private static void Run(int seed)
     {

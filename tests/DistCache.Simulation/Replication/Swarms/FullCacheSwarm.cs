@@ -1,15 +1,13 @@
-using System.Text;
-using DistCache.Entries;
+using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
 /// Caches are full and keep evicting, while callers use a hot set that fits. Every owner keeps the hot set, so it survives the stop or the
-/// crash of one node. DISTCACHE_SEEDS says how many seeds (8 unless set), DISTCACHE_SEED runs a single one.
+/// crash of one node. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class FullCacheSwarm
 {
-    private const int Batches = 4;
     private const int SeedsUnlessSet = 8;
     private const int ColdBytes = 20_000;
 
@@ -21,8 +19,14 @@ public sealed class FullCacheSwarm
     /// <summary>Each hot entry is used so many times while cold entries of the size of one node's budget are written to each node.</summary>
     private const int UsesPerTurnover = 6;
 
-    private static readonly RemainingTime Sliding = new(Expiration.Never, Window: 20 * 60_000, 0);
-    private static readonly RemainingTime[] Lives = [Sliding, Sliding, new(60 * 60_000, 0, 0), RemainingTime.Unlimited];
+    private static readonly DistributedCacheEntryOptions Sliding = new() { SlidingExpiration = TimeSpan.FromMinutes(20) };
+    private static readonly DistributedCacheEntryOptions[] Lives =
+    [
+        Sliding,
+        Sliding,
+        new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromHours(1) },
+        new(),
+    ];
 
     /// <summary>How callers use the hot entries.</summary>
     public enum Use
@@ -37,9 +41,8 @@ public sealed class FullCacheSwarm
         ReadCopies,
     }
 
-    [Test]
-    public void HotEntries_InAFullCache_SurviveTheEndOfOneOwner([Range(0, Batches - 1)] int batch) =>
-        Membership.Swarm.RunSeeds(batch, Batches, RunSeed, SeedsUnlessSet);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void HotEntries_InAFullCache_SurviveTheEndOfOneOwner(int batch) => Seeds.Run(batch, RunSeed, SeedsUnlessSet);
 
     [Test]
     public void HotEntries_HoweverTheyAreUsed_SurviveACrash([Values] Use use) =>
@@ -144,21 +147,9 @@ public sealed class FullCacheSwarm
             shape.Use switch
             {
                 Use.Read => _cache.UseAsync(key),
-                Use.Refresh => RefreshAsync(Encoding.UTF8.GetBytes(key)),
+                Use.Refresh => _cache.Caches.Distributed.RefreshAsync(key),
                 _ => _cache.ReadAsync(key),
             };
-
-        private async Task RefreshAsync(byte[] key)
-        {
-            var reads = _cache.Engine.Reads;
-            if (reads.CanReadLocally(key, out var slot))
-            {
-                reads.ReadLocal(key, [], renew: true, out _, out _);
-                return;
-            }
-
-            (await reads.ReadAsync(key, slot, renew: true, withValue: false, CancellationToken.None))?.Release();
-        }
 
         private void Await(IEnumerable<Task> operations)
         {

@@ -1,12 +1,10 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// The same faults as in <see cref="CacheSwarm"/>, at nodes that read so often from each other that they keep copies. DISTCACHE_SEEDS says how many seeds (8 unless
-/// set), DISTCACHE_FIRST_SEED where they start (1), DISTCACHE_SEED runs a single one.
+/// The same faults as in <see cref="CacheSwarm"/>, at nodes that read so often from each other that they keep copies. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class NearSwarm
 {
-    private const int Batches = 4;
     private const int SeedsUnlessSet = 8;
     private const int Keys = 4;
 
@@ -17,9 +15,8 @@ public sealed class NearSwarm
 
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
 
-    [Test]
-    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale([Range(0, Batches - 1)] int batch) =>
-        Membership.Swarm.RunSeeds(batch, Batches, Run, SeedsUnlessSet);
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Copies_ThroughFaultsOfEveryKind_AreNeverStale(int batch) => Seeds.Run(batch, Run, SeedsUnlessSet);
 
     private static void Run(int seed)
     {

@@ -1,5 +1,4 @@
-using System.Diagnostics;
-using System.Globalization;
+using DistCache.TestHarness;
 
 namespace DistCache.Simulation.Replication;
 
@@ -10,29 +9,14 @@ public sealed class RepeatTests
     private static readonly int[] Seeds = [3, 6, 13, 17];
 
     [Test]
-    public async Task Seed_IsTheSameRunInAnotherProcess()
+    [Category("Processes")]
+    public async Task Seed_IsTheSameRunInAnotherProcess([Values("cache", "application", "source")] string swarm)
     {
-        string[] arguments =
-        [
-            typeof(RepeatTests).Assembly.Location,
-            .. Seeds.Select(static seed => seed.ToString(CultureInfo.InvariantCulture)),
-        ];
-        using var process = Process.Start(new ProcessStartInfo("dotnet", arguments) { RedirectStandardOutput = true })!;
-        try
-        {
-            // At the same time.
-            var there = process.StandardOutput.ReadToEndAsync();
-            var here = Array.ConvertAll(Seeds, CacheSwarm.Run);
-            Assert.That((await there).Split(Environment.NewLine, StringSplitOptions.RemoveEmptyEntries), Is.EqualTo(here));
-            await process.WaitForExitAsync();
-            Assert.That(process.ExitCode, Is.Zero);
-        }
-        finally
-        {
-            if (!process.HasExited)
-            {
-                process.Kill(entireProcessTree: true);
-            }
-        }
+        var there = ChildProcess.RunAsync(
+            Programs.DotNet,
+            [typeof(RepeatTests).Assembly.Location, swarm, .. Seeds.Select(static seed => $"{seed}")]
+        );
+        var here = Seeds.Select(Program.Swarms[swarm]).ToArray();
+        Assert.That((await there).EnsureSuccess().Output.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries), Is.EqualTo(here));
     }
 }

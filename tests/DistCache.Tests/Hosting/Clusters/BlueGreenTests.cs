@@ -117,7 +117,11 @@ internal sealed class BlueGreenTests
     private async Task FillAsync(IHost[] hosts, CancellationToken token)
     {
         var cache = hosts[0].Services.Cache();
-        for (_entries = 0; hosts.Average(static host => NodeOf(host).Store.Statistics.Bytes) < SizeLimit * 0.75; _entries += FillStep)
+        for (
+            _entries = 0;
+            hosts.Average(static host => NodeOf(host).Engine.Store.Statistics.Bytes) < SizeLimit * 0.75;
+            _entries += FillStep
+        )
         {
             Assert.That((long)_entries * ValueBytes, Is.LessThan(Nodes * SizeLimit), "the nodes do not fill up");
             await Task.WhenAll(Enumerable.Range(_entries, FillStep).Select(i => cache.SetAsync(KeyOf(i), ValueOf(i), token)));

@@ -1,5 +1,5 @@
+using DistCache.Engine;
 using DistCache.Hosting;
-using DistCache.Replication;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Hosting;
@@ -12,7 +12,7 @@ internal sealed class EntryReaderTests
 
     private IDistCache Cache => _services.GetRequiredService<IDistCache>();
 
-    private EntryReader Entries => _services.GetRequiredService<Node>().Engine.Entries;
+    private IEntries Entries => _services.GetRequiredService<Node>().Engine.Entries;
 
     [SetUp]
     public void SetUp() =>
@@ -27,11 +27,11 @@ internal sealed class EntryReaderTests
     public async Task Ticket_WhileTheEntryStays_IsCurrent(CancellationToken token)
     {
         await Cache.SetAsync("key", new byte[] { 1 }, cancellationToken: token);
-        var entry = await Entries.ReadAsync("key"u8.ToArray(), token);
+        var entry = await Entries.ReadAsync("key"u8.ToArray(), ReadMode.Get, token);
         await Cache.GetAsync("key", token);
 
-        Assert.That(entry!.Value.Value.ToArray(), Is.EqualTo(new byte[] { 1 }));
-        Assert.That(Entries.IsCurrent(entry.Value.Ticket, TimeProvider.System.GetTimestamp()), Is.True);
+        Assert.That(entry.Value.ToArray(), Is.EqualTo(new byte[] { 1 }));
+        Assert.That(Entries.IsCurrent(entry.Ticket, TimeProvider.System.GetTimestamp()), Is.True);
         Assert.That(Entries.IsCurrent(default, TimeProvider.System.GetTimestamp()), Is.False);
     }
 
@@ -43,7 +43,7 @@ internal sealed class EntryReaderTests
     public async Task Ticket_AfterAChange_IsNotCurrent(string change, CancellationToken token)
     {
         await Cache.SetAsync("key", "1"u8.ToArray(), cancellationToken: token);
-        var entry = await Entries.ReadAsync("key"u8.ToArray(), token);
+        var entry = await Entries.ReadAsync("key"u8.ToArray(), ReadMode.Get, token);
         var changed = change switch
         {
             "set" => Cache.SetAsync("key", new byte[] { 2 }, cancellationToken: token).AsTask(),
@@ -54,7 +54,7 @@ internal sealed class EntryReaderTests
         };
         await changed;
 
-        Assert.That(Entries.IsCurrent(entry!.Value.Ticket, TimeProvider.System.GetTimestamp()), Is.False);
+        Assert.That(Entries.IsCurrent(entry.Ticket, TimeProvider.System.GetTimestamp()), Is.False);
     }
 
     [Test]
@@ -62,7 +62,7 @@ internal sealed class EntryReaderTests
     public async Task IsCurrent_AllocatesNothing(CancellationToken token)
     {
         await Cache.SetAsync("key", new byte[] { 1 }, cancellationToken: token);
-        var (entries, ticket) = (Entries, (await Entries.ReadAsync("key"u8.ToArray(), token))!.Value.Ticket);
+        var (entries, ticket) = (Entries, (await Entries.ReadAsync("key"u8.ToArray(), ReadMode.Get, token)).Ticket);
         var hits = 0;
 
         // The first use of any entry creates the table of used keys and its timer.

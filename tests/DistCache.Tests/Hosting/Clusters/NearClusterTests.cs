@@ -1,5 +1,6 @@
+using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Hosting;
-using DistCache.Near;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
@@ -36,7 +37,7 @@ internal sealed class NearClusterTests
         var keys = KeysOfTheWriter();
 
         // Bounded by the test's patience: how soon there is a lease depends on the machine.
-        for (var value = 0; node.NearStatistics!.Value.Hits < WantedHits; value++)
+        for (var value = 0; node.Engine.NearStore!.Statistics.Hits < WantedHits; value++)
         {
             foreach (var key in keys)
             {
@@ -73,8 +74,8 @@ internal sealed class NearClusterTests
                 }
                 else
                 {
-                    var entry = await entries.ReadAsync(NodeRegistration.Bytes(keys[i % keys.Length]), token);
-                    made[i % keys.Length] = (BitConverter.ToInt32(entry!.Value.Value.Span), entry.Value.Ticket);
+                    var entry = await entries.ReadAsync(NodeRegistration.Bytes(keys[i % keys.Length]), ReadMode.Get, token);
+                    made[i % keys.Length] = (BitConverter.ToInt32(entry.Value.Span), entry.Ticket);
                 }
 
                 Assert.That(made[i % keys.Length].Value, Is.EqualTo(value));
@@ -90,10 +91,10 @@ internal sealed class NearClusterTests
         var node = _hosts[1].Services.GetRequiredService<Node>();
         var keys = KeysOfTheWriter(2 * Limit / 4_000);
         await Task.WhenAll(keys.Select(key => writer.SetAsync(key, new byte[4_000], NodeRegistration.Forever, token)));
-        while (node.NearStatistics!.Value.EvictedForSize == 0)
+        while (node.Engine.NearStore!.Statistics.EvictedForSize == 0)
         {
             Assert.That(await Task.WhenAll(keys.Select(key => reader.GetAsync(key, token))), Has.All.Length.EqualTo(4_000));
-            Assert.That(node.NearStatistics.Value.Bytes, Is.LessThanOrEqualTo(Limit));
+            Assert.That(node.Engine.NearStore!.Statistics.Bytes, Is.LessThanOrEqualTo(Limit));
         }
     }
 
@@ -105,8 +106,8 @@ internal sealed class NearClusterTests
         var nodes = _hosts.ConvertAll(static host => host.Services.GetRequiredService<Node>());
         var key = KeysOfTheWriter()[0];
         await writer.SetAsync(key, [1], NodeRegistration.Forever, token);
-        await Wait.UntilAsync(() => reader.Get(key) is not null && nodes[1].NearStatistics!.Value.Hits > 0);
-        nodes.ForEach(static node => node.Store.Clear());
+        await Wait.UntilAsync(() => reader.Get(key) is not null && nodes[1].Engine.NearStore!.Statistics.Hits > 0);
+        nodes.ForEach(static node => node.Engine.Store.Clear());
         Assert.That(() => reader.Get(key), Is.Null.After(Patience.Milliseconds / 2, 20));
     }
 
@@ -118,7 +119,7 @@ internal sealed class NearClusterTests
         using var host = NodeRegistration.BuildHost(seed: null, log, options =>
             (options.Near.Enabled, options.Near.SizeLimit, options.Replication.ReadFrom) = (isEnabled, 4 << 20, readFrom)
         );
-        Assert.That(host.Services.GetRequiredService<Node>().NearStatistics, Is.Null);
+        Assert.That(host.Services.GetRequiredService<Node>().Engine.NearStore?.Statistics, Is.Null);
         Assert.That(log.Lines, Has.One.Contains(reason));
     }
 

@@ -351,7 +351,9 @@ public sealed class NodeClusterTests
 
             // Only what the others answer ends a takeover.
             await Wait.UntilAsync(() =>
-                hosts.All(host => OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Read().ImportingSlots == 0)
+                hosts.All(host =>
+                    OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Engine.ReadStatistics().ImportingSlots == 0
+                )
             );
         }
         finally

@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using DistCache.Hosting;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
@@ -20,7 +21,8 @@ internal sealed class ImbalanceDetectorTests : IDisposable
     private readonly InMemoryCluster _cluster = new("a");
     private readonly ImbalanceDetector _detector;
 
-    public ImbalanceDetectorTests() => _detector = new ImbalanceDetector(_cluster.Nodes[0].Engine, _cluster.Nodes[0].Store, _time, _log);
+    public ImbalanceDetectorTests() =>
+        _detector = new ImbalanceDetector(_cluster.Nodes[0].Engine.Topology, _cluster.Nodes[0].Store, _time, _log);
 
     public void Dispose() => _cluster.Dispose();
 
@@ -86,7 +88,7 @@ internal sealed class ImbalanceDetectorTests : IDisposable
         await Wait.UntilAsync(() => busy.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2);
 
         var node = busy.Services.GetRequiredService<Node>();
-        var detector = new ImbalanceDetector(node.Engine, node.Store, _time, _log);
+        var detector = new ImbalanceDetector(node.Engine.Topology, node.Engine.Store, _time, _log);
         var key = Enumerable
             .Range(0, int.MaxValue)
             .Select(static i => $"key{i}")

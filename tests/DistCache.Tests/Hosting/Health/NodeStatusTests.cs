@@ -1,8 +1,8 @@
 using System.Text;
+using DistCache.Diagnostics;
 using DistCache.Hosting;
-using DistCache.Membership;
 using DistCache.Protocol;
-using DistCache.Routing;
+using DistCache.Tests.Replication;
 using DistCache.Tests.Sources;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -28,15 +28,15 @@ internal sealed class NodeStatusTests
 
         var released = await cache.TryLockAsync("a", Long, cancellationToken: token);
         var ended = await cache.TryLockAsync("b", Long, cancellationToken: token);
-        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.EqualTo(2));
+        Assert.That((await StatusOfAsync(node)).Locks, Is.EqualTo(2));
 
         await released!.DisposeAsync();
-        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.EqualTo(1));
+        Assert.That((await StatusOfAsync(node)).Locks, Is.EqualTo(1));
 
         time.Advance(Long);
-        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.Zero);
+        Assert.That((await StatusOfAsync(node)).Locks, Is.Zero);
         await ended!.DisposeAsync();
-        Assert.That(NodeStatus.Read(node, eventsAfter: null).Locks, Is.Zero);
+        Assert.That((await StatusOfAsync(node)).Locks, Is.Zero);
     }
 
     [Test]
@@ -50,11 +50,11 @@ internal sealed class NodeStatusTests
         var cache = host.Services.GetRequiredService<SourcedCache<int, Product>>();
 
         await cache.SetAsync(1, new Product("lamp", 1), token);
-        Assert.That(NodeStatus.Read(host.Services.GetRequiredService<Node>(), eventsAfter: null).PendingWrites, Is.EqualTo(1));
+        Assert.That((await StatusOfAsync(host.Services.GetRequiredService<Node>())).PendingWrites, Is.EqualTo(1));
 
         answer.SetResult();
         await cache.FlushAsync(token);
-        Assert.That(NodeStatus.Read(host.Services.GetRequiredService<Node>(), eventsAfter: null).PendingWrites, Is.Zero);
+        Assert.That((await StatusOfAsync(host.Services.GetRequiredService<Node>())).PendingWrites, Is.Zero);
         await host.StopAsync(token);
     }
 
@@ -86,55 +86,28 @@ internal sealed class NodeStatusTests
         await asked.StopAsync(token);
 
         async Task<NodeStatus> AskAsync(long? eventsAfter) =>
-            await NodeStatus.AskAsync(engine.PeerClient, member, eventsAfter) ?? throw new AssertionException("The member did not answer.");
+            await engine.Topology.AskStatusAsync(member, eventsAfter) ?? throw new AssertionException("The member did not answer.");
     }
 
     [TestCase("")]
     [TestCase("[]")]
     [TestCase("{\"entries\":\"many\"}")]
     [TestCase("null")]
-    public async Task Ask_OfAMemberThatSaysSomethingElse_GivesNothing(string json)
-    {
-        var peerClient = new PeerClient(new OneReply(new StatusReply(Encoding.UTF8.GetBytes(json))), TimeProvider.System, static (_, _) =>
-            default
-        );
-        Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Null);
-    }
+    public void Parse_OfAnotherForm_GivesNothing(string json) => Assert.That(NodeStatus.Parse(Encoding.UTF8.GetBytes(json)), Is.Null);
 
     [Test]
     public async Task Ask_OfAMemberOfTheFirstRelease_SendsNothing()
     {
-        var transport = new OneReply(new StatusReply(Encoding.UTF8.GetBytes("{}")));
-        var peerClient = new PeerClient(transport, TimeProvider.System, static (_, _) => default);
-        Assert.That(
-            await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0),
-            Is.Not.Null,
-            "it may not have said yet what it understands"
-        );
+        using var cluster = new InMemoryCluster("a", "b");
+        var topology = cluster.Nodes[0].Engine.Topology;
+        var other = topology.Current.Others.Single();
+        cluster.Replied = static _ => new StatusReply("{}"u8.ToArray());
+        Assert.That(await topology.AskStatusAsync(other, eventsAfter: 0), Is.Not.Null, "it may not have said yet what it understands");
 
-        transport.Features = PeerFeatures.None;
-        Assert.That(await NodeStatus.AskAsync(peerClient, Other, eventsAfter: 0), Is.Null);
+        cluster.Features = PeerFeatures.None;
+        Assert.That(await topology.AskStatusAsync(other, eventsAfter: 0), Is.Null);
     }
 
-    private static Member Other =>
-        new(
-            new MemberRecord(new NodeIdentity(NodeName.Parse("other"), 1), 0, MemberState.Alive, new PeerAddress("other", 1), "", 1),
-            IsSettled: true
-        );
-
-    private sealed class OneReply(PeerReply reply) : IPeerTransport
-    {
-        event Action<PeerAddress>? IPeerTransport.Broken
-        {
-            add { }
-            remove { }
-        }
-
-        public PeerFeatures? Features { get; set; }
-
-        public PeerFeatures? FeaturesOf(PeerAddress address) => Features;
-
-        public ValueTask<PeerReply> SendAsync(PeerAddress to, PeerRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
-            new(reply);
-    }
+    private static async Task<NodeStatus> StatusOfAsync(Node node) =>
+        (await node.Engine.Topology.AskStatusAsync(node.Engine.Topology.Current.Self, eventsAfter: null))!;
 }

@@ -85,8 +85,8 @@ internal sealed class ChangeTests
         {
             Id = new EntryVersion(caller.Clock.Next(), 5),
         };
-        var first = await leader.Engine.Handle(caller.Identity, request)!.Value;
-        var second = await leader.Engine.Handle(caller.Identity, request)!.Value;
+        var first = await leader.HandleAsync(caller.Identity, request);
+        var second = await leader.HandleAsync(caller.Identity, request);
         Assert.That(((ChangeReply)first).Number, Is.EqualTo(1));
         Assert.That(second, Is.EqualTo(first));
     }
@@ -107,7 +107,7 @@ internal sealed class ChangeTests
 
         cluster.Time.Advance(TimeSpan.FromMilliseconds(1));
         await cluster.Nodes[2].SetAsync(key, Encoding.UTF8.GetBytes("100"));
-        await primary.Engine.Handle(caller.Identity, late!)!.Value;
+        await primary.HandleAsync(caller.Identity, late!);
         Assert.That(Text(primary.Held(key)), Is.EqualTo("100"));
     }
 
@@ -124,7 +124,7 @@ internal sealed class ChangeTests
         };
         cluster.Time.Advance(TimeSpan.FromSeconds(secondsLate));
 
-        Assert.That(((ChangeReply)await leader.Engine.Handle(caller.Identity, request)!.Value).Outcome, Is.EqualTo(expected));
+        Assert.That(((ChangeReply)await leader.HandleAsync(caller.Identity, request)).Outcome, Is.EqualTo(expected));
     }
 
     [Test]

@@ -62,7 +62,7 @@ public sealed class AccessSyncTests
         var firstPage = Told();
         if (stops)
         {
-            node.Engine.Stop();
+            node.Engine.Lifecycle.StopBackgroundWork();
         }
 
         cluster.Time.Advance(TimeSpan.FromSeconds(1));

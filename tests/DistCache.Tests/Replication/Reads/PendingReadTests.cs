@@ -1,6 +1,5 @@
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Replication;
 
 namespace DistCache.Tests.Replication;
 
@@ -72,7 +71,7 @@ public sealed class PendingReadTests
         Asker.See(_cluster.Nodes, node => node == Asker ? MemberState.Alive : MemberState.Suspect);
         var read = reads.Begin(key, Slot.Of(key), renew: true, withValue: true);
         Assert.That(read.IsFollowing, Is.False);
-        Assert.That(ReadCoordinator.ToArray(await reads.RunAsync(read, token)), Is.EqualTo(new byte[] { 0 }));
+        Assert.That((await reads.RunAsync(read, token))?.Value.ToArray(), Is.EqualTo(new byte[] { 0 }));
     }
 
     [Test]

@@ -5,7 +5,6 @@ using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Storage;
 using Microsoft.Extensions.Caching.Distributed;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Tests.Replication;
 
@@ -57,7 +56,7 @@ public sealed class ReadCoordinatorTests
             hash,
             false
         );
-        var written = (WriteReply)await restarted.Engine.Handle(newcomer.Identity, write)!.Value;
+        var written = (WriteReply)await restarted.HandleAsync(newcomer.Identity, write);
 
         Assert.That((read?.Outcome, written.Outcome), Is.EqualTo(((ReadOutcome?)null, WriteOutcome.NotMine)));
     }
@@ -101,7 +100,7 @@ public sealed class ReadCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         await cluster.Nodes[0].SetAsync(key, [1]);
 
-        cluster.Nodes[0].Engine.Close();
+        cluster.Nodes[0].Engine.Lifecycle.RefuseCallers();
 
         Assert.That(cluster.Nodes[0].Engine.Reads.CanReadLocally(Slot.Of(key)), Is.EqualTo(isAlone));
         Assert.That(isAlone || await cluster.Nodes[0].GetAsync(key) is null, Is.True);
@@ -121,23 +120,12 @@ public sealed class ReadCoordinatorTests
                 && cluster.OwnersOf(Encoding.UTF8.GetBytes(key)).Contains(survivor) == isReplica
             );
         survivor.See(cluster.Nodes, node => node == survivor ? MemberState.Alive : MemberState.Dead);
-        var options = new DistCacheOptions { Replication = { OnReadFailure = OnReadFailure.Throw } };
-        options.Cluster.Listen = "127.0.0.1:1";
+
         var engine = survivor.Engine;
-        using var cache = new DistributedCache(
-            engine.Routing,
-            survivor.Store,
-            engine.Reads,
-            engine.Writes,
-            survivor.Clock,
-            cluster.Time,
-            options,
-            NullLogger.Instance
-        );
-        survivor.Unanswered = reason => DistributedCache.Unanswered(options.Replication, reason);
+        using var cache = new DistributedCache(engine);
         if (hasStopped)
         {
-            engine.Close();
+            engine.Lifecycle.RefuseCallers();
         }
 
         await cache.SetAsync(key, [1], new DistributedCacheEntryOptions());
@@ -154,7 +142,7 @@ public sealed class ReadCoordinatorTests
         );
         Assert.That(
             info.Expiration.AbsoluteAt,
-            Is.EqualTo((cluster.Time.GetUtcNow() + options.Replication.TombstoneLifetime).ToUnixTimeMilliseconds())
+            Is.EqualTo((cluster.Time.GetUtcNow() + cluster.Options.TombstoneLifetime).ToUnixTimeMilliseconds())
         );
     }
 
@@ -167,19 +155,9 @@ public sealed class ReadCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(survivor, other);
         await survivor.SetAsync(key, [1]);
         survivor.See(cluster.Nodes, node => node == survivor ? MemberState.Alive : MemberState.Dead);
-        var options = new DistCacheOptions();
-        options.Cluster.Listen = "127.0.0.1:1";
+
         var engine = survivor.Engine;
-        using var cache = new DistributedCache(
-            engine.Routing,
-            survivor.Store,
-            engine.Reads,
-            engine.Writes,
-            survivor.Clock,
-            cluster.Time,
-            options,
-            NullLogger.Instance
-        );
+        using var cache = new DistributedCache(engine);
         if (removes)
         {
             await cache.RemoveAsync(Encoding.UTF8.GetString(key));
@@ -528,16 +506,7 @@ public sealed class ReadCoordinatorTests
         for (var i = 0; i < 5; i++)
         {
             cluster.Time.Advance(TimeSpan.FromSeconds(window * 2 / 3.0));
-            using var cache = new DistributedCache(
-                user.Engine.Routing,
-                user.Store,
-                user.Engine.Reads,
-                user.Engine.Writes,
-                user.Clock,
-                cluster.Time,
-                new DistCacheOptions(),
-                NullLogger.Instance
-            );
+            using var cache = new DistributedCache(user.Engine);
             if (withValue)
             {
                 Assert.That(await cache.GetAsync(Encoding.UTF8.GetString(key)), Is.Not.Null);

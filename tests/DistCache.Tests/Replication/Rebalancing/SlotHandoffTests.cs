@@ -53,7 +53,7 @@ public sealed class SlotHandoffTests
         var owner = cluster.Nodes[0];
         Hold(owner);
         var offer = new CompareRequest([new KeyVersion(Key, default)], owner.Engine.Routing.Current.SlotMap.Hash + 1);
-        Assert.That(((CompareReply)owner.Engine.Handle(cluster.Nodes[1].Identity, offer)!.Value.Result).IsOwner, Is.False);
+        Assert.That(((CompareReply)owner.HandleAsync(cluster.Nodes[1].Identity, offer).Result).IsOwner, Is.False);
     }
 
     private static void Hold(InMemoryNode node) =>

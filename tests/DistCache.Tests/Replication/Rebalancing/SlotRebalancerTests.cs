@@ -219,13 +219,13 @@ public sealed class SlotRebalancerTests
             node.SeeLeaving(stay, leaver);
         }
 
-        for (var i = 0; i < 50 && !leaver.Engine.IsHandedOver; i++)
+        for (var i = 0; i < 50 && !leaver.Engine.Handoff.IsDone; i++)
         {
             cluster.Time.Advance(TimeSpan.FromSeconds(1));
             await Task.Yield();
         }
 
-        Assert.That(leaver.Engine.IsHandedOver, Is.True);
+        Assert.That(leaver.Engine.Handoff.IsDone, Is.True);
         cluster.Nodes.Remove(leaver);
         cluster.Settle();
         AssertHeldByExactlyTheOwners(cluster);
@@ -499,7 +499,7 @@ public sealed class SlotRebalancerTests
         var hash = cluster.Nodes[0].Engine.Routing.Current.SlotMap.Hash;
         var reborn = cluster.Add("b", 5_000, isOpen: false);
         var request = new ReadRequest(key, hash, Renew: true, WithValue: true, AsHolder: false);
-        Assert.That(((ReadReply)await reborn.Engine.Handle(reborn.Identity, request)!.Value).Outcome, Is.EqualTo(ReadOutcome.NotMine));
+        Assert.That(((ReadReply)await reborn.HandleAsync(reborn.Identity, request)).Outcome, Is.EqualTo(ReadOutcome.NotMine));
         var write = new WriteRequest(
             key,
             false,
@@ -510,10 +510,10 @@ public sealed class SlotRebalancerTests
             hash,
             SkipsPrimary: false
         );
-        Assert.That(((WriteReply)await reborn.Engine.Handle(reborn.Identity, write)!.Value).Outcome, Is.EqualTo(WriteOutcome.NotMine));
+        Assert.That(((WriteReply)await reborn.HandleAsync(reborn.Identity, write)).Outcome, Is.EqualTo(WriteOutcome.NotMine));
         Assert.That(reborn.Held(key), Is.Null);
-        reborn.Engine.Open();
-        var reply = await reborn.Engine.Handle(reborn.Identity, request)!.Value;
+        await reborn.JoinAsync();
+        var reply = await reborn.HandleAsync(reborn.Identity, request);
         Assert.That(DistCache.Replication.QuorumRead.IsSettledBy(reply, hash, cluster.Options), Is.False, "a miss under another table");
     }
 

@@ -30,7 +30,7 @@ public sealed class UnsureTests
         Assert.That(await _cluster.Nodes[1].GetAsync(key), Is.Null, "read elsewhere");
         var request = new ReadRequest(key, Unsure.Engine.Routing.Current.SlotMap.Hash, Renew: false, WithValue: true, AsHolder: true);
         Assert.That(
-            ((ReadReply)await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, request)!.Value).Outcome,
+            ((ReadReply)await Unsure.HandleAsync(_cluster.Nodes[1].Identity, request)).Outcome,
             Is.EqualTo(ReadOutcome.NotMine),
             "read as from a holder"
         );
@@ -58,10 +58,10 @@ public sealed class UnsureTests
         await Unsure.SetAsync(InMemoryCluster.KeyLedBy(Unsure, Unsure), [1]);
         BecomeUnsure();
         _cluster.Delivered.Clear();
-        var transfer = await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000))!.Value;
+        var transfer = await Unsure.HandleAsync(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000));
         Assert.That(transfer, Is.TypeOf<PeerFault>());
         _cluster.Time.Advance(TimeSpan.FromSeconds(3));
-        await Unsure.Engine.CompareAsync();
+        await Unsure.Engine.AntiEntropy.CompareWithAllAsync();
         Assert.That(CopiesSentByUnsure, Is.Empty);
     }
 
@@ -85,7 +85,7 @@ public sealed class UnsureTests
         _cluster.Fault = static (_, _, request) => request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         _cluster.Time.Jump(TimeSpan.FromHours(8));
         Assert.That(
-            await Unsure.Engine.Handle(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000))!.Value,
+            await Unsure.HandleAsync(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000)),
             Is.TypeOf<PeerFault>()
         );
     }
@@ -151,8 +151,8 @@ public sealed class UnsureTests
         BecomeUnsure();
         _cluster.Time.Advance(TimeSpan.FromSeconds(10));
         Assert.That(Unsure.Engine.Routing.Current.IsDataPossiblyStale, Is.True, "nobody answers");
-        Assert.That(await Unsure.Engine.IsSafeToStopAsync(default), Is.False);
-        Assert.That(Unsure.Engine.IsHandedOver, Is.False);
+        Assert.That(await Unsure.Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(Unsure.Engine.Handoff.IsDone, Is.False);
 
         _cluster.Fault = static (_, _, _) => null;
         _cluster.Time.Advance(TimeSpan.FromSeconds(3));

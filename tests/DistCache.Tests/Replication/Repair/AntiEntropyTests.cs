@@ -75,13 +75,13 @@ public sealed class AntiEntropyTests
         }
 
         cluster.Time.Advance(TwoRounds);
-        await cluster.Nodes[0].Engine.CompareAsync();
+        await cluster.Nodes[0].Engine.AntiEntropy.CompareWithAllAsync();
         await cluster.Nodes[0].SetAsync(key, [7]);
         cluster.Nodes[1].Store.Clear();
 
         for (var passed = TimeSpan.Zero; passed < AntiEntropy.MinimumAge; passed += AntiEntropy.MinimumAge / 5)
         {
-            await cluster.Nodes[0].Engine.CompareAsync();
+            await cluster.Nodes[0].Engine.AntiEntropy.CompareWithAllAsync();
             Assert.That(cluster.Nodes[1].Held(key), Is.Null);
             cluster.Time.Advance(AntiEntropy.MinimumAge / 5);
         }
@@ -175,10 +175,7 @@ public sealed class AntiEntropyTests
     {
         using var cluster = new InMemoryCluster("a", "b");
         var reply = (DigestReply)
-            cluster
-                .Nodes[0]
-                .Engine.Handle(cluster.Nodes[1].Identity, new DigestRequest(SlotSet.All(), new long[Slot.Count], 1))!
-                .Value.Result;
+            cluster.Nodes[0].HandleAsync(cluster.Nodes[1].Identity, new DigestRequest(SlotSet.All(), new long[Slot.Count], 1)).Result;
         Assert.Multiple(() =>
         {
             Assert.That(reply.IsSameTable, Is.False);

@@ -1,6 +1,7 @@
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Routing;
 
 namespace DistCache.Tests.Replication;
 
@@ -57,10 +58,7 @@ public sealed class CoordinatorSelectorTests
         cluster.Settle(cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2], cluster.Nodes[3]);
 
         var length = isLarge ? PeerLimits.InlineBytes + 1 : 1;
-        cluster.Time.Advance(
-            (DistCache.Replication.cluster.Options.Timeouts.ForValue(length).Operation / 2)
-                + DistCache.Replication.Timeouts.TransferTimeOf(length)
-        );
+        cluster.Time.Advance((cluster.Options.Timeouts.ForValue(length).Operation / 2) + Timeouts.TransferTimeOf(length));
 
         Assert.That(write.IsCompleted);
         Assert.That((await write).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
@@ -316,7 +314,7 @@ public sealed class CoordinatorSelectorTests
     /// <summary>Lets as much time pass as the write may take, if its value is not much longer than a small one.</summary>
     private static void Pass(InMemoryCluster cluster, Task write)
     {
-        var longest = DistCache.Replication.cluster.Options.Timeouts.LongestWrite(PeerLimits.InlineBytes + 1);
+        var longest = cluster.Options.Timeouts.LongestWrite(PeerLimits.InlineBytes + 1);
         for (var passed = TimeSpan.Zero; passed <= longest && !write.IsCompleted; passed += Step)
         {
             cluster.Time.Advance(Step);

@@ -18,7 +18,7 @@ public sealed class ReplicaWriteHandlerTests
         cluster.Fault = (from, _, _) => from == cluster.Nodes[0] ? Refused : null;
         if (closes)
         {
-            cluster.Nodes[0].Engine.Close();
+            cluster.Nodes[0].Engine.Lifecycle.RefuseCallers();
         }
 
         var version = new EntryVersion(cluster.Nodes[1].Clock.Next(), 1);

@@ -1,6 +1,7 @@
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Routing;
 
 namespace DistCache.Tests.Replication;
 
@@ -34,7 +35,7 @@ public sealed class WriteCoordinatorTests
     [TestCase(WriteAck.Majority, 3, 3)]
     [TestCase(WriteAck.All, 2, 3)]
     public void CopiesNeeded_FollowsTheOption(WriteAck ack, int replicaCount, int expected) =>
-        Assert.That(DistCache.Replication.Quorum.CopiesNeeded(ack, replicaCount), Is.EqualTo(expected));
+        Assert.That(Quorum.CopiesNeeded(ack, replicaCount), Is.EqualTo(expected));
 
     [Test]
     public async Task Set_WhereTheReplicaRefuses_PutsAStandInsCopyAndIsAcknowledged()
@@ -730,7 +731,7 @@ public sealed class WriteCoordinatorTests
 
     /// <summary>So long a write of this value may take, and no longer.</summary>
     private static void PassTimeFor(InMemoryCluster cluster, byte[] value) =>
-        cluster.Time.Advance(DistCache.Replication.cluster.Options.Timeouts.LongestWrite(value.Length) + TimeSpan.FromMilliseconds(1));
+        cluster.Time.Advance(cluster.Options.Timeouts.LongestWrite(value.Length) + TimeSpan.FromMilliseconds(1));
 
     internal static NodeName OwnerBy(InMemoryNode viewer, byte[] key)
     {

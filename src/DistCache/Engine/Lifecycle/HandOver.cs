@@ -1,6 +1,7 @@
 using DistCache.Diagnostics;
 using DistCache.Protocol;
 using DistCache.Replication;
+using DistCache.Routing;
 using DistCache.Storage;
 using Microsoft.Extensions.Logging;
 
@@ -10,12 +11,15 @@ namespace DistCache.Engine;
 /// Decides how long a leaving node waits for the new owners of its entries, and reports the entries that stay behind.
 /// <see cref="SlotHandoff"/> and <see cref="SlotRebalancer"/> move the entries. One caller at a time may use it.
 /// </summary>
-/// <param name="engine">The replication of the leaving node.</param>
-/// <param name="store">The entries of that node.</param>
-/// <param name="options">Has <see cref="ClusterOptions.LeaveTimeout"/>.</param>
-/// <param name="time">The clock.</param>
-/// <param name="logger">Logs the result.</param>
-internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOptions options, TimeProvider time, ILogger logger)
+internal sealed class HandOver(
+    RoutingManager routingManager,
+    SlotHandoff handoff,
+    SlotRebalancer rebalancer,
+    EntryStore store,
+    ClusterOptions options,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>Ends a hand-over that no host limits, even if it still makes progress. It is the largest valid LeaveTimeout.</summary>
     private static readonly TimeSpan Longest = TimeSpan.FromMinutes(10);
@@ -33,17 +37,17 @@ internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOpti
     private bool _isLogged;
 
     /// <summary>Other members have all entries of this node.</summary>
-    public bool IsComplete => _hasPeers && engine.IsHandedOver;
+    public bool IsComplete => _hasPeers && handoff.IsDone;
 
     private TimeSpan Elapsed => time.GetElapsedTime(_startedAt);
 
     /// <summary>Begins to send the entries. Call it after the node has announced that it leaves, unless it keeps them on disk.</summary>
     public void Begin()
     {
-        var others = engine.Routing.Current.Others;
+        var others = routingManager.Current.Others;
         _hasPeers = !others.IsEmpty;
         _staying = [.. others.Where(static member => member.State != MemberState.Leaving).Select(static member => member.Record.Identity)];
-        engine.HandOver();
+        handoff.Hurry();
     }
 
     /// <summary>Waits until the hand-over is complete or its time is up. A later call with a higher limit continues to wait.</summary>
@@ -51,12 +55,12 @@ internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOpti
     /// <param name="cancellationToken">Ends the wait without an exception.</param>
     public async Task WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
-        while (_hasPeers && !engine.IsHandedOver && Elapsed < limit && HasTimeLeft() && !cancellationToken.IsCancellationRequested)
+        while (_hasPeers && !handoff.IsDone && Elapsed < limit && HasTimeLeft() && !cancellationToken.IsCancellationRequested)
         {
             await Task.Delay(PollInterval, time, CancellationToken.None).ConfigureAwait(false);
         }
 
-        if (!_hasPeers || engine.IsHandedOver)
+        if (!_hasPeers || handoff.IsDone)
         {
             LogLeaveOnce();
         }
@@ -66,7 +70,7 @@ internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOpti
     public void Report()
     {
         LogLeaveOnce();
-        var routing = engine.Routing.Current;
+        var routing = routingManager.Current;
         var entries = store.Statistics.Entries;
         if (!_hasPeers || entries == 0)
         {
@@ -92,7 +96,7 @@ internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOpti
             return Elapsed < timeout;
         }
 
-        if (engine.HandOverProgress is var progress && progress != _progress)
+        if (handoff.Released + rebalancer.Served is var progress && progress != _progress)
         {
             (_progress, _progressAt) = (progress, time.GetTimestamp());
         }
@@ -105,7 +109,7 @@ internal sealed class HandOver(CacheEngine engine, EntryStore store, ClusterOpti
         if (!_isLogged)
         {
             _isLogged = true;
-            Log.NodeLeaves(logger, engine.Routing.Current.View.Self.Record.Identity, engine.IsHandedOver, Elapsed.TotalMilliseconds);
+            Log.NodeLeaves(logger, routingManager.Current.View.Self.Record.Identity, handoff.IsDone, Elapsed.TotalMilliseconds);
         }
     }
 }

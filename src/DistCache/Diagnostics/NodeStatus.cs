@@ -1,14 +1,10 @@
-using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DistCache.Diagnostics;
-using DistCache.Membership;
 using DistCache.Protocol;
-using DistCache.Routing;
 
-namespace DistCache.Hosting;
+namespace DistCache.Diagnostics;
 
-/// <summary>What a node says of itself, for the dashboard and for <see cref="ImbalanceDetector"/>.</summary>
+/// <summary>What a node says of itself, for the dashboard and for the detection of uneven load.</summary>
 /// <param name="Release">The release of the library.</param>
 /// <param name="Entries">Entries that it holds, copies for others included.</param>
 /// <param name="UsedBytes">Memory in use.</param>
@@ -42,62 +38,16 @@ internal sealed record NodeStatus(
     LoggedEvent[]? Events
 )
 {
-    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
-
-    private static readonly string Version = typeof(Node)
-        .Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()
-        ?.InformationalVersion.Split('+')[0]
-        ?? "";
-
-    /// <param name="node">The node.</param>
-    /// <param name="eventsAfter">As in <see cref="StatusRequest"/>.</param>
-    public static NodeStatus Read(Node node, long? eventsAfter)
+    /// <summary>Reads the status in a reply. Null if it has another form: another release may use the same names differently.</summary>
+    public static NodeStatus? Parse(ReadOnlySpan<byte> json)
     {
-        var numbers = node.Read();
-        var near = node.NearStatistics ?? default;
-        var (count, events) = eventsAfter is { } known ? node.Events.ReadAfter(known) : default;
-        return new NodeStatus(
-            Version,
-            numbers.Entries - numbers.Tombstones,
-            numbers.UsedBytes,
-            numbers.LimitBytes,
-            numbers.ImportingSlots,
-            near.Entries,
-            near.PayloadBytes,
-            near.Hits,
-            node.Cache.HeldLocks,
-            node.Sources.Sum(static source => source.Writer.Count),
-            node.Imbalance.Load,
-            node.Imbalance.Problem,
-            eventsAfter is null ? null : node.Operations.Read(),
-            count,
-            events
-        );
-    }
-
-    /// <summary>Asks a member. Null if it does not answer, or is of the first release, which would count an unsupported message.</summary>
-    public static async Task<NodeStatus?> AskAsync(PeerClient peerClient, Member member, long? eventsAfter)
-    {
-        if (peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false)
-        {
-            return null;
-        }
-
-        var reply = await peerClient
-            .SendAsync(member.Address, new StatusRequest(eventsAfter), AnswerTimeout, CancellationToken.None)
-            .ConfigureAwait(false);
         try
         {
-            return reply is StatusReply said ? JsonSerializer.Deserialize(said.Json.Span, StatusJson.Default.NodeStatus) : null;
+            return JsonSerializer.Deserialize(json, StatusJson.Default.NodeStatus);
         }
         catch (JsonException)
         {
-            // Another release may tell something else by the same name.
             return null;
-        }
-        finally
-        {
-            reply.Release();
         }
     }
 

@@ -1,7 +1,7 @@
 using DistCache.Diagnostics;
 using Microsoft.Extensions.Logging;
 
-namespace DistCache.Caches;
+namespace DistCache.Engine;
 
 /// <summary>
 /// Blocks the callers of synchronous methods until their operation has ended. An operation normally ends within its own timeout. If no thread-pool thread is free

@@ -1,0 +1,26 @@
+using DistCache.Engine;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Caches;
+
+/// <summary>What the dashboard and the Redis port get of a node: the two internal interfaces, and public types.</summary>
+/// <param name="Entries">The entries, by keys of any bytes.</param>
+/// <param name="Topology">The members and the slot map.</param>
+/// <param name="Options">The validated options.</param>
+/// <param name="Logger">The node's log.</param>
+/// <param name="Cluster">The cluster as applications see it, with pub/sub.</param>
+/// <param name="Items">The node's own <see cref="IDistCache"/>, which no decorator of the application wraps.</param>
+/// <param name="NoticesWithPrefix">Gives a cache for what nodes tell each other. Applications do not see its entries.</param>
+internal sealed record NodeEntrance(
+    IEntries Entries,
+    ITopology Topology,
+    DistCacheOptions Options,
+    ILogger Logger,
+    DistCacheCluster Cluster,
+    IDistCache Items,
+    Func<string, IDistCache> NoticesWithPrefix
+)
+{
+    /// <summary>Makes the host start the node, even if the application uses another <c>IDistributedCache</c>.</summary>
+    public Action MarkUsed { get; init; } = static () => { };
+}

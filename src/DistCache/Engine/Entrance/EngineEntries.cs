@@ -1,0 +1,93 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Storage;
+
+namespace DistCache.Engine;
+
+/// <inheritdoc cref="IEntries"/>
+internal sealed class EngineEntries(CacheEngine engine) : IEntries
+{
+    private readonly EntryReader _reader = engine.Reader;
+    private readonly RemovedTags _removedTags = engine.Store.Cleared.Tags;
+    private readonly StartGate _gate = engine.Gate;
+    private readonly TimeProvider _time = engine.Seams.LifetimeTime;
+    private readonly EntryScanner _scanner = new(engine.Store, engine.PeerClient, engine.Options.Replication);
+
+    public ReadFailurePolicy ReadFailures => engine.ReadFailures;
+
+    public HybridClock Clock => engine.Seams.Clock;
+
+    public int TagRemovals => _removedTags.RemovalCount;
+
+    public bool HoldsRecords => engine.Store.HasRecords;
+
+    public async ValueTask<EntryRead> ReadAsync(ReadOnlyMemory<byte> key, ReadMode mode, CancellationToken cancellationToken)
+    {
+        if (!_gate.IsOpen && !mode.IsPassive && await _gate.WaitAsync(cancellationToken).ConfigureAwait(false) is { } failure)
+        {
+            return new EntryRead(ReadStatus.NotStarted) { Failure = StartGate.Unanswered(failure) };
+        }
+
+        if (mode.WaitsForOwnWrites && engine.Writes.InFlight.EndOf(key.Span) is { } write)
+        {
+            await write.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        if (_reader.TryReadHere(key, mode, out var slot, out var read))
+        {
+            return read;
+        }
+
+        var reply = await engine.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
+        return reply is null
+            ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailurePolicy.Unanswered(engine.Reads.WhyUnanswered) }
+            : _reader.FromReply(key, slot, mode, reply);
+    }
+
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => _reader.IsCurrent(ticket, now, ref reportedRound);
+
+    public bool HasSilentOwners(ReadOnlySpan<byte> key) => engine.Changes.HasSilentOwners(key);
+
+    public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
+        _gate.IsOpen && engine.Routing.Current.Owners.Length == 1 && engine.LoneWriter.Set(key, value, expiration) == LoneWrite.Stored;
+
+    public async ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, CancellationToken cancellationToken, bool continuesInline = false)
+    {
+        await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        var reply = engine.Changes.ChangeAsync(change, cancellationToken);
+        return await (continuesInline ? new(reply) : LeaveLeaderAsync(reply, _time)).ConfigureAwait(false);
+    }
+
+    /// <summary>Awaits a change, and then leaves the thread that makes the changes of its key, which the caller's code might block.</summary>
+    public static async ValueTask<ChangeReply> LeaveLeaderAsync(Task<ChangeReply> change, TimeProvider time)
+    {
+        var hasWaited = !change.IsCompleted;
+        var reply = await change.ConfigureAwait(false);
+        if (hasWaited)
+        {
+            await time.Yield();
+        }
+
+        return reply;
+    }
+
+    public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
+    {
+        // As a read: if failed reads count as misses, a node that cannot start still invalidates the objects in its own process.
+        await _gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false);
+        var records = tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag)));
+        await engine.Cleaner.ClearAsync(records, cancellationToken).ConfigureAwait(false);
+    }
+
+    public bool IsTagRemovedSince(ulong tag, ulong moment) => !_removedTags.IsEmpty && _removedTags.IsRemovedSince(tag, moment);
+
+    public ValueTask<ScanPosition?> ScanAsync(TopologyView topology, Member primary, ulong position, int limit, EntryVisitor visitor) =>
+        _scanner.ScanAsync(topology.Routing, primary, position, limit, visitor);
+
+    public void ScanHere(EntryVisitor visitor, bool onlyAsPrimary) => _scanner.ScanHere(engine.Routing.Current, visitor, onlyAsPrimary);
+
+    public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => engine.Tasks.Retry(part, within, attempt);
+}

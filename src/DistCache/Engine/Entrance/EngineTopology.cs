@@ -1,0 +1,47 @@
+using DistCache.Diagnostics;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Engine;
+
+/// <inheritdoc cref="ITopology"/>
+internal sealed class EngineTopology(CacheEngine engine) : ITopology
+{
+    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(1);
+
+    public event Action? Changed
+    {
+        add => engine.Routing.RoutingChanged += value;
+        remove => engine.Routing.RoutingChanged -= value;
+    }
+
+    public TopologyView Current => new(engine.Routing.Current);
+
+    public bool IsReachable(Member member) => engine.PeerClient.IsReachable(member, engine.Routing.Current);
+
+    public NodeStatistics ReadStatistics() => engine.ReadStatistics();
+
+    public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter)
+    {
+        // A node of release 0.1 would count the request as an unsupported message.
+        var isSelf = Current.IsSelf(member);
+        if (!isSelf && engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false)
+        {
+            return null;
+        }
+
+        var request = new StatusRequest(eventsAfter);
+        var answer = isSelf
+            ? engine.Router.HandleAsync(member.Record.Identity, request, CancellationToken.None)
+            : engine.PeerClient.SendAsync(member.Address, request, StatusTimeout, CancellationToken.None);
+        var reply = await answer.ConfigureAwait(false);
+        try
+        {
+            return reply is StatusReply status ? NodeStatus.Parse(status.Json.Span) : null;
+        }
+        finally
+        {
+            reply.Release();
+        }
+    }
+}

@@ -1,0 +1,71 @@
+using DistCache.Entries;
+
+namespace DistCache.Engine;
+
+/// <summary>How <see cref="IEntries.ReadAsync"/> reads. The default only looks whether there is an entry.</summary>
+internal readonly record struct ReadMode
+{
+    /// <summary>The read of an application: a use, with the value, from a near copy if possible, after this process's own writes.</summary>
+    public static ReadMode Get =>
+        new()
+        {
+            IsUse = true,
+            WithValue = true,
+            UsesNearCopies = true,
+            WaitsForOwnWrites = true,
+        };
+
+    /// <summary>The read renews a sliding expiration, and counts for eviction.</summary>
+    public bool IsUse { get; init; }
+
+    public bool WithValue { get; init; }
+
+    /// <summary>A near copy may answer, and the result has a ticket for <see cref="IEntries.IsCurrent"/>.</summary>
+    public bool UsesNearCopies { get; init; }
+
+    /// <summary>The read waits for writes of the key that this process has begun and that it might overtake.</summary>
+    public bool WaitsForOwnWrites { get; init; }
+
+    /// <summary>The read neither starts the node nor waits for its start.</summary>
+    public bool IsPassive { get; init; }
+
+    /// <summary>Gets the length of a value before an array is allocated for it. It may throw to refuse the value.</summary>
+    public Action<int>? Admit { get; init; }
+}
+
+internal enum ReadStatus
+{
+    /// <summary>There is no entry.</summary>
+    Miss,
+
+    /// <summary>There is no entry, and its removal is remembered. <see cref="EntryRead.Version"/> is that of the tombstone.</summary>
+    Removed,
+
+    Hit,
+
+    /// <summary>No owner has answered.</summary>
+    Unanswered,
+
+    /// <summary>This node cannot start.</summary>
+    NotStarted,
+}
+
+/// <summary>The result of <see cref="IEntries.ReadAsync"/>.</summary>
+/// <param name="Status">Whether there is an entry, if that is known.</param>
+/// <param name="Value">The value, in an array that the caller owns; empty if it was not asked for.</param>
+/// <param name="Version">The version of the entry or of its tombstone.</param>
+/// <param name="Remaining">How long the entry lives.</param>
+/// <param name="Ticket">For <see cref="IEntries.IsCurrent"/>.</param>
+internal readonly record struct EntryRead(
+    ReadStatus Status,
+    ReadOnlyMemory<byte> Value = default,
+    EntryVersion Version = default,
+    RemainingTime Remaining = default,
+    EntryTicket Ticket = default
+)
+{
+    /// <summary>Why it is not known whether there is an entry; null if that is known. Pass it to <see cref="ReadFailurePolicy.Apply"/>.</summary>
+    public DistCacheUnavailableException? Failure { get; init; }
+
+    public bool IsHit => Status == ReadStatus.Hit;
+}

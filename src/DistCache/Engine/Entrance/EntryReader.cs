@@ -1,0 +1,238 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Engine;
+
+/// <summary>
+/// Decides for every read of a caller on this node where it is answered:
+/// <list type="number">
+/// <item>from this node's own entries, if <see cref="ReadCoordinator.CanReadLocally(Slot)"/>. A miss there is final;</item>
+/// <item>else from a near copy that is certainly up to date. A miss there says nothing;</item>
+/// <item>else by the owners. The methods here return false, and the caller passes the slot to <see cref="ReadCoordinator"/>.</item>
+/// </list>
+/// </summary>
+internal sealed class EntryReader(
+    RoutingManager routingManager,
+    ReadCoordinator reads,
+    NearCopies nearCopies,
+    AccessSync accesses,
+    PauseDetector pauseDetector,
+    TimeProvider time
+)
+{
+    /// <summary>A value up to this length needs one lookup. A longer one needs a second lookup, after its length is known.</summary>
+    private const int ScratchBytes = 8 << 10;
+
+    [ThreadStatic]
+    private static byte[]? _scratch;
+
+    /// <summary>The get of <c>IDistributedCache</c>. The value is null for a miss.</summary>
+    public bool TryGetHere(ReadOnlySpan<byte> key, out Slot slot, out byte[]? value)
+    {
+        var isOwn = reads.CanReadLocally(key, out slot);
+        value = ReadArray(key, slot, isOwn, isUse: true, admit: null, out _, out _, out _);
+        return isOwn || value is not null;
+    }
+
+    /// <summary>The get of <c>IBufferDistributedCache</c>, which allocates nothing.</summary>
+    public bool TryGetHere(ReadOnlySpan<byte> key, IBufferWriter<byte> destination, out Slot slot, out bool isHit)
+    {
+        var isOwn = reads.CanReadLocally(key, out slot);
+
+        // GetSpan does not change the output. Only Advance does, after a hit.
+        var outcome = Look(key, slot, isOwn, isUse: true, destination.GetSpan(), out _, out var length, out _);
+        while (outcome == LookupOutcome.TooSmall)
+        {
+            outcome = Look(key, slot, isOwn, isUse: true, destination.GetSpan(length), out _, out length, out _);
+        }
+
+        isHit = outcome == LookupOutcome.Hit;
+        if (isHit)
+        {
+            destination.Advance(length);
+        }
+
+        return isOwn || isHit;
+    }
+
+    /// <summary>The read of <see cref="IEntries"/>. A ticket refers to <paramref name="key"/>, which must not change afterwards.</summary>
+    public bool TryReadHere(ReadOnlyMemory<byte> key, in ReadMode mode, out Slot slot, out EntryRead read)
+    {
+        read = default;
+        var isOwn = reads.CanReadLocally(key.Span, out slot);
+        if (!isOwn && !mode.UsesNearCopies)
+        {
+            return false;
+        }
+
+        // The ticket of an own entry is taken before the lookup, so that a write in between ends it.
+        var ownTicket = isOwn && mode.UsesNearCopies ? nearCopies.BeginLocal(key.Span) : default;
+        LookupOutcome outcome;
+        EntryInfo info;
+        EntryTicket nearTicket;
+        byte[]? value = null;
+        if (mode.WithValue)
+        {
+            value = ReadArray(key.Span, slot, isOwn, mode.IsUse, mode.Admit, out outcome, out info, out nearTicket);
+        }
+        else
+        {
+            outcome = Look(key.Span, slot, isOwn, mode.IsUse, [], out info, out _, out nearTicket);
+        }
+
+        if (outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
+        {
+            var remaining = info.ToRemaining(time.GetUtcNow().ToUnixTimeMilliseconds());
+            read = new EntryRead(
+                ReadStatus.Hit,
+                value,
+                info.Version,
+                remaining,
+                Complete(isOwn ? ownTicket : nearTicket, key, info.Version)
+            );
+        }
+        else if (outcome == LookupOutcome.Tombstone)
+        {
+            read = new EntryRead(ReadStatus.Removed, Version: info.Version);
+        }
+
+        return isOwn || read.IsHit;
+    }
+
+    /// <summary>The refresh of <c>IDistributedCache</c>, which a near copy cannot answer.</summary>
+    public bool TryRefreshHere(ReadOnlySpan<byte> key, out Slot slot)
+    {
+        var isOwn = reads.CanReadLocally(key, out slot);
+        if (isOwn)
+        {
+            reads.ReadLocal(key, [], renew: true, out _, out _);
+        }
+
+        return isOwn;
+    }
+
+    /// <summary>The result of a read that the owners have answered. Releases the reply.</summary>
+    public EntryRead FromReply(ReadOnlyMemory<byte> key, Slot slot, in ReadMode mode, ReadReply reply)
+    {
+        try
+        {
+            if (reply.Outcome != ReadOutcome.Hit)
+            {
+                return reply.Outcome == ReadOutcome.Tombstone ? new EntryRead(ReadStatus.Removed, Version: reply.Version) : default;
+            }
+
+            mode.Admit?.Invoke(reply.Value.Length);
+            var ticket = mode.UsesNearCopies ? TicketOf(key, slot, reply.Version) : default;
+            return new EntryRead(ReadStatus.Hit, ReadCoordinator.CopyValue(reply), reply.Version, reply.Remaining, ticket);
+        }
+        finally
+        {
+            reply.Release();
+        }
+    }
+
+    /// <inheritdoc cref="IEntries.IsCurrent"/>
+    public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound)
+    {
+        if (ticket.Generation == 0)
+        {
+            return false;
+        }
+
+        if (ticket.Primary == EntryTicket.Here && !routingManager.Current.IsAlone)
+        {
+            // After a pause the entry may have changed elsewhere.
+            pauseDetector.CheckForPause(now);
+        }
+
+        if (!nearCopies.IsCurrent(ticket, now))
+        {
+            return false;
+        }
+
+        if (accesses.Round is var round && round != reportedRound)
+        {
+            reportedRound = round;
+            accesses.UsedCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
+        }
+
+        return true;
+    }
+
+    /// <summary>Returns the value in an array of its own; null if there is none.</summary>
+    private byte[]? ReadArray(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        bool isOwn,
+        bool isUse,
+        Action<int>? admit,
+        out LookupOutcome outcome,
+        out EntryInfo info,
+        out EntryTicket ticket
+    )
+    {
+        var scratch = _scratch ??= GC.AllocateUninitializedArray<byte>(ScratchBytes);
+        var buffer = scratch;
+        outcome = Look(key, slot, isOwn, isUse, buffer, out info, out var length, out ticket);
+        while (outcome == LookupOutcome.TooSmall)
+        {
+            admit?.Invoke(length);
+            buffer = GC.AllocateUninitializedArray<byte>(length);
+            outcome = Look(key, slot, isOwn, isUse, buffer, out info, out length, out ticket);
+        }
+
+        if (outcome != LookupOutcome.Hit)
+        {
+            return null;
+        }
+
+        if (buffer == scratch)
+        {
+            admit?.Invoke(length);
+        }
+
+        return buffer != scratch && length == buffer.Length ? buffer : buffer.AsSpan(0, length).ToArray();
+    }
+
+    /// <summary>One lookup, of this node's own entry or of its near copy.</summary>
+    private LookupOutcome Look(
+        ReadOnlySpan<byte> key,
+        Slot slot,
+        bool isOwn,
+        bool isUse,
+        Span<byte> destination,
+        out EntryInfo info,
+        out int length,
+        out EntryTicket ticket
+    )
+    {
+        ticket = default;
+        if (isOwn)
+        {
+            return reads.ReadLocal(key, destination, isUse, out info, out length);
+        }
+
+        var outcome = nearCopies.Read(key, slot, destination, out info, out length, out ticket);
+        if (isUse && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
+        {
+            accesses.UsedCopy(key, info);
+        }
+
+        return outcome;
+    }
+
+    /// <summary>An answer of the owners is certain to be current only while this node has a near copy of it.</summary>
+    private EntryTicket TicketOf(ReadOnlyMemory<byte> key, Slot slot, EntryVersion version) =>
+        nearCopies.Read(key.Span, slot, [], out var info, out _, out var ticket) != LookupOutcome.Miss && info.Version == version
+            ? Complete(ticket, key, version)
+            : default;
+
+    /// <summary>A ticket that is never current stays the default value.</summary>
+    private static EntryTicket Complete(in EntryTicket ticket, ReadOnlyMemory<byte> key, EntryVersion version) =>
+        ticket.Generation == 0 ? default : ticket with { Key = key, Version = version };
+}

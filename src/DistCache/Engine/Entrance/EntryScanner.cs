@@ -1,0 +1,89 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Engine;
+
+/// <summary>The scans of <see cref="IEntries"/>. Another node sends its entries as it would for an import, with their values.</summary>
+internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, ReplicationOptions options)
+{
+    private const int TransferBytes = 256 << 10;
+
+    public async ValueTask<ScanPosition?> ScanAsync(
+        RoutingSnapshot routing,
+        Member primary,
+        ulong position,
+        int limit,
+        EntryVisitor visitor
+    )
+    {
+        var slots = SlotsLedBy(routing, primary);
+        if (routing.IsSelf(primary))
+        {
+            var cursor = new ScanCursor(position);
+            var isEnd = store.Visit(slots, ref cursor, new Page(limit, visitor));
+            return new ScanPosition(cursor.Position, isEnd);
+        }
+
+        var request = new TransferRequest(slots, position, TransferBytes);
+        var reply = await peerClient.SendAsync(primary, request, routing, options.Timeout, CancellationToken.None).ConfigureAwait(false);
+        try
+        {
+            if (reply is not TransferReply page || (!page.IsEnd && page.Cursor == position))
+            {
+                return null;
+            }
+
+            foreach (var entry in page.Entries.Where(static entry => !entry.Flags.HasFlag(EntryFlags.Tombstone)))
+            {
+                visitor(entry.Key.Span, entry.Version, new ScannedValue(entry.Value.Span));
+            }
+
+            return new ScanPosition(page.Cursor, page.IsEnd);
+        }
+        finally
+        {
+            reply.Release();
+        }
+    }
+
+    public void ScanHere(RoutingSnapshot routing, EntryVisitor visitor, bool onlyAsPrimary)
+    {
+        var cursor = default(ScanCursor);
+        store.Visit(
+            onlyAsPrimary ? SlotsLedBy(routing, routing.View.Self) : store.HeldSlots(),
+            ref cursor,
+            new Page(int.MaxValue, visitor)
+        );
+    }
+
+    private static SlotSet SlotsLedBy(RoutingSnapshot routing, Member member)
+    {
+        var index = routing.SlotMap.IndexOf(member.Name);
+        return [.. SlotSet.All().Where(slot => routing.SlotMap.Owners(slot)[0] == index)];
+    }
+
+    /// <summary>Tombstones count for the limit, because they take time too.</summary>
+    private sealed class Page(int limit, EntryVisitor visitor) : IScanVisitor
+    {
+        private int _seen;
+
+        public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
+        {
+            if (_seen == limit)
+            {
+                return false;
+            }
+
+            _seen++;
+            if (!info.IsTombstone)
+            {
+                visitor(key, info.Version, new ScannedValue(value));
+            }
+
+            return true;
+        }
+    }
+}

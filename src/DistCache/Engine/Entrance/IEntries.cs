@@ -1,0 +1,86 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Engine;
+
+/// <summary>Gets an entry of a scan. The key and the value are valid only during the call.</summary>
+internal delegate void EntryVisitor(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value);
+
+/// <summary>
+/// The entries of the cluster, by keys of any bytes. With <see cref="ITopology"/> it is all that features use of a node. Its asynchronous
+/// methods start the node if necessary, and wait until it has joined. A key must not change until its operation has ended.
+/// </summary>
+internal interface IEntries
+{
+    /// <summary>Says what to do about a read that was not answered.</summary>
+    ReadFailurePolicy ReadFailures { get; }
+
+    /// <summary>The clock of versions.</summary>
+    HybridClock Clock { get; }
+
+    /// <summary>Grows with each removal of a tag that this node hears of.</summary>
+    int TagRemovals { get; }
+
+    /// <summary>This node holds records of unfinished writes to databases. Cheaper than a scan that finds none.</summary>
+    bool HoldsRecords { get; }
+
+    /// <summary>Reads an entry from this node's memory, from a near copy or from its owners. "No answer" is a result, not an exception.</summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    ValueTask<EntryRead> ReadAsync(ReadOnlyMemory<byte> key, ReadMode mode, CancellationToken cancellationToken);
+
+    /// <summary>
+    /// Whether the entry that was read under this ticket is still the current one, as certainly as a new read would say, but without asking
+    /// another node. False if that is not certain. True counts as a use of the entry. The caller checks the expiration itself.
+    /// </summary>
+    /// <param name="ticket">The entry's ticket.</param>
+    /// <param name="now">The present timestamp of the node's clock.</param>
+    /// <param name="reportedRound">Kept by the caller beside the ticket, beginning with -1. With it only one use a round hashes the key.</param>
+    bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound);
+
+    /// <summary>The key's only copies may be at silent members. A miss then proves nothing, and only a change can say that it is absent.</summary>
+    bool HasSilentOwners(ReadOnlySpan<byte> key);
+
+    /// <summary>Stores an entry at once if this node has started and is the only member. False if nothing was stored for certain.</summary>
+    bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration);
+
+    /// <summary>Makes an atomic operation at the node that leads the key. If the caller cancels, it may still be made.</summary>
+    /// <param name="change">The operation.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <param name="continuesInline">
+    /// The caller never blocks and runs no code of the application, so it may continue on the thread that makes the changes of the key.
+    /// </param>
+    /// <exception cref="DistCacheUnavailableException">The node cannot start.</exception>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, CancellationToken cancellationToken, bool continuesInline = false);
+
+    /// <summary>Makes all objects with these tags stale, on each member that answers.</summary>
+    /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
+    Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken);
+
+    /// <summary>Whether the tag was removed at or after a value of <see cref="Clock"/>.</summary>
+    bool IsTagRemovedSince(ulong tag, ulong moment);
+
+    /// <summary>Visits a page of the entries of which a member is the primary. Null if that member does not answer.</summary>
+    /// <param name="topology">The slot map by which the member is the primary.</param>
+    /// <param name="primary">The member.</param>
+    /// <param name="position">0, or the position that the page before has returned.</param>
+    /// <param name="limit">About how many entries a page of this node's own memory has. Other members send a fixed number of bytes.</param>
+    /// <param name="visitor">Gets the entries, without tombstones.</param>
+    ValueTask<ScanPosition?> ScanAsync(TopologyView topology, Member primary, ulong position, int limit, EntryVisitor visitor);
+
+    /// <summary>Visits all entries in this node's memory, without tombstones.</summary>
+    /// <param name="visitor">Gets the entries.</param>
+    /// <param name="onlyAsPrimary">Leaves out the copies that this node holds as a replica.</param>
+    void ScanHere(EntryVisitor visitor, bool onlyAsPrimary);
+
+    /// <summary>Repeats an attempt in the background until it returns true, the time is over or the node stops.</summary>
+    /// <param name="part">Names the work in the log and in the metrics, if it throws.</param>
+    /// <param name="within">The time.</param>
+    /// <param name="attempt">The attempt.</param>
+    void Retry(string part, TimeSpan within, Func<Task<bool>> attempt);
+}
+
+/// <summary>Where the next page of a scan begins, or that there is none.</summary>
+internal readonly record struct ScanPosition(ulong Position, bool IsEnd);

@@ -1,0 +1,53 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Engine;
+
+/// <summary>How <see cref="MemoryOptions.SizeLimit"/> is divided, in bytes.</summary>
+/// <param name="ForEntries">The entries that this node owns.</param>
+/// <param name="ForNearCopies">The near copies, without the tables that invalidate them; 0 if this node keeps none.</param>
+/// <param name="ForObjects">The objects of HybridCache; 0 if the application has none, or if too little would be left for entries.</param>
+internal readonly record struct MemoryBudget(long ForEntries, long ForNearCopies, long ForObjects)
+{
+    /// <summary>Near copies and objects each get an eighth of the whole, unless an option says otherwise.</summary>
+    private const int Part = 8;
+
+    /// <summary>For each bucket its stamp, and a bit for each member that has near copies of it.</summary>
+    public const long NearTableBytes = KeyBucket.Count * (sizeof(uint) + sizeof(long));
+
+    /// <summary>With less for near copies a node keeps none.</summary>
+    public static readonly long SmallestNear = Math.Max(2 << 20, EntryStore.MinimumSizeLimit + NearTableBytes);
+
+    public static MemoryBudget Of(DistCacheOptions options, bool mayHavePeers)
+    {
+        var near = mayHavePeers ? NearBytesOf(options) : 0;
+        var rest = options.Memory.SizeLimit - near;
+        var wanted = options.HasHybridCache ? options.Memory.SizeLimit / Part : 0;
+        var objects = rest - wanted >= EntryStore.MinimumSizeLimit ? wanted : 0;
+        return new MemoryBudget(rest - objects, near == 0 ? 0 : near - NearTableBytes, objects);
+    }
+
+    /// <summary>Warns of options for near copies that have no effect. Not in a local cache, which often runs with a cluster's settings.</summary>
+    public static void WarnIfUnused(DistCacheOptions options, ILogger logger)
+    {
+        var isSet = options.Near.SizeLimit is not null || options.Near.Expiration != new NearOptions().Expiration;
+        if (isSet && options.Cluster.Listen is not null && NearBytesOf(options) == 0)
+        {
+            Log.NearOptionsUnused(
+                logger,
+                !options.Near.Enabled ? "Near.Enabled is false"
+                    : options.Replication.ReadFrom == ReadFrom.Majority ? "Replication.ReadFrom is Majority"
+                    : $"an eighth of Memory.SizeLimit is less than {SmallestNear} bytes"
+            );
+        }
+    }
+
+    private static long NearBytesOf(DistCacheOptions options)
+    {
+        var isWanted = options.Near.Enabled && options.Replication.ReadFrom != ReadFrom.Majority;
+        var bytes = options.Near.SizeLimit ?? (options.Memory.SizeLimit / Part);
+        return isWanted && bytes >= SmallestNear ? bytes : 0;
+    }
+}

@@ -1,0 +1,125 @@
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Restart;
+
+namespace DistCache.Engine;
+
+/// <summary>Which part answers which request of another node, and when this node refuses. The membership gets all other requests.</summary>
+internal sealed class RequestRoutes(CacheEngine engine)
+{
+    private static readonly PeerFault PossiblyStale = new(FaultKind.Failed, "This node was paused and is still validating its data.");
+
+    private static readonly PeerFault StillStarting = new(FaultKind.Failed, "This node is still reading the entries that it saved.");
+
+    private static readonly PeerFault PartitionedForTooLong = new(
+        FaultKind.Failed,
+        "Partitioned for at least 7/8 of TombstoneLifetime: one side must reset and rejoin."
+    );
+
+    /// <summary>
+    /// Before it has joined, this node's slot map has only itself. It would answer "not found" for every key to nodes that remember its
+    /// earlier incarnation.
+    /// </summary>
+    private bool IsOpen => engine.Lifecycle.IsOpen;
+
+    private bool IsReadingFiles => engine.WarmStart is { HasRead: false };
+
+    public static RequestRouter Create(CacheEngine engine)
+    {
+        var (router, routes) = (new RequestRouter(engine.PauseDetector, engine.Membership), new RequestRoutes(engine));
+        routes.AddEntries(router);
+        routes.AddRepair(router);
+        routes.AddNearCopies(router);
+        routes.AddRestart(router);
+        routes.AddMessages(router);
+        return router;
+    }
+
+    private void AddEntries(RequestRouter router)
+    {
+        var replicaWrites = engine.ReplicaWrites;
+        router.Add<ReadRequest>((_, read) => Read(read), SenderIsNotStale);
+        router.Add<TouchRequest>((_, touch) => engine.Accesses.Handle(touch), SenderIsNotStale);
+        router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), SenderIsNotStale);
+        router.AddAwaited<ReplicateRequest>(
+            (from, copy) => replicaWrites.AfterDropsAsync(copy.Entry.Key.Span, replicaWrites.Handle(copy, from.Origin)),
+            SenderIsNotStale
+        );
+        router.AddAwaited<IncrementRequest>(LeadAsync, SenderIsNotStale);
+        router.AddAwaited<CompareAndSetRequest>(LeadAsync, SenderIsNotStale);
+        router.AddAwaited<ChangeCopyRequest>(
+            (_, copy) => replicaWrites.AfterDropsAsync(copy.Entry.Key.Span, replicaWrites.Handle(copy)),
+            SenderIsNotStale
+        );
+        router.Add<ClearRequest>((_, clear) => engine.Cleaner.Handle(clear), SenderIsNotStale);
+        router.Add<ClearedRequest>((_, cleared) => engine.Cleaner.Handle(cleared), SenderIsNotStale);
+    }
+
+    private void AddRepair(RequestRouter router)
+    {
+        router.Add<SlotInventoryRequest>(
+            (_, inventory) => engine.SlotSync.Handle(inventory) with { Silent = engine.Routing.Silent.Report() },
+            WarmStartIsFinished
+        );
+        router.Add<TransferRequest>(
+            (_, transfer) => engine.Rebalancer.Handle(transfer),
+            SenderIsNotStale,
+            WarmStartIsFinished,
+            DataIsValid
+        );
+        router.Add<CompareRequest>((_, compare) => engine.SlotSync.Handle(compare), SenderIsNotStale, WarmStartIsFinished);
+        router.Add<DigestRequest>((_, digest) => engine.SlotSync.Handle(digest), SenderIsNotStale, WarmStartIsFinished);
+    }
+
+    private void AddNearCopies(RequestRouter router)
+    {
+        router.Add<LeaseRequest>(engine.NearDirectory.Grant);
+        router.Add<DropRequest>(engine.NearCopies.Handle);
+        router.Add<RecallRequest>(engine.NearRecall.Handle);
+    }
+
+    private void AddRestart(RequestRouter router)
+    {
+        router.Add<SaveRequest>((_, save) => engine.WarmStart?.Handle(save) ?? WarmStart.NoFolder);
+        router.Add<StartStateRequest>(
+            (_, _) =>
+                engine.WarmStart?.ReportState()
+                ?? new StartStateReply(IsOpen ? StartPhase.Finished : StartPhase.Empty, engine.Routing.Current.View.Self.Name, 0, [])
+        );
+    }
+
+    private void AddMessages(RequestRouter router)
+    {
+        router.Add<PublishRequest>((_, publish) => engine.Messages.Handle(publish));
+        router.Add<KeysChangedRequest>((_, keys) => engine.Messages.Handle(keys));
+        router.Add<LastNumbersRequest>((_, last) => engine.Messages.Handle(last));
+    }
+
+    /// <summary>After a long partition the sender may have entries whose tombstones are gone here.</summary>
+    private PeerFault? SenderIsNotStale(NodeIdentity from) => engine.Departed.IsStale(from) ? PartitionedForTooLong : null;
+
+    private PeerFault? WarmStartIsFinished(NodeIdentity _) => engine.WarmStart is { IsFinished: false } ? StillStarting : null;
+
+    private PeerFault? DataIsValid(NodeIdentity _) => engine.Routing.Current.IsDataPossiblyStale ? PossiblyStale : null;
+
+    private PeerReply Read(ReadRequest read) =>
+        read.AsHolder switch
+        {
+            true when IsReadingFiles => StillStarting,
+            false when !IsOpen => ReadCoordinator.NotMine(engine.Routing.Current),
+            _ => engine.Reads.Handle(read),
+        };
+
+    private ValueTask<PeerReply> WriteAsync(WriteRequest write)
+    {
+        // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed. A slot map
+        // with this node alone proves nothing: each node begins with one.
+        var routing = engine.Routing.Current;
+        var mayCoordinate = IsOpen || (write.SlotMapHash == routing.SlotMap.Hash && routing.Owners.Length > 1 && !IsReadingFiles);
+        return mayCoordinate
+            ? engine.ReplicaWrites.HandleAsync(write)
+            : new(new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
+    }
+
+    private ValueTask<PeerReply> LeadAsync(NodeIdentity _, ChangeRequest change) => engine.Leader.HandleAsync(change, IsOpen);
+}

@@ -1,0 +1,45 @@
+using System.Reflection;
+using DistCache.Diagnostics;
+using DistCache.Engine;
+
+namespace DistCache.Hosting;
+
+/// <summary>Collects the <see cref="NodeStatus"/> of this node.</summary>
+internal sealed class StatusReader(
+    CacheEngine engine,
+    NodeCaches caches,
+    ImbalanceDetector imbalance,
+    RecentEvents events,
+    OperationRecorder operations
+)
+{
+    private static readonly string Release = typeof(Node)
+        .Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()
+        ?.InformationalVersion.Split('+')[0]
+        ?? "";
+
+    /// <param name="eventsAfter">How many log lines the asker knows; null for neither log lines nor counts of operations.</param>
+    public NodeStatus Read(long? eventsAfter)
+    {
+        var numbers = engine.ReadStatistics();
+        var nearCopies = engine.NearStore?.Statistics ?? default;
+        var (count, lines) = eventsAfter is { } known ? events.ReadAfter(known) : default;
+        return new NodeStatus(
+            Release,
+            numbers.Entries - numbers.Tombstones,
+            numbers.UsedBytes,
+            numbers.LimitBytes,
+            numbers.ImportingSlots,
+            nearCopies.Entries,
+            nearCopies.PayloadBytes,
+            nearCopies.Hits,
+            caches.Strict.HeldLocks,
+            caches.PendingWrites,
+            imbalance.Load,
+            imbalance.Problem,
+            eventsAfter is null ? null : operations.Read(),
+            count,
+            lines
+        );
+    }
+}

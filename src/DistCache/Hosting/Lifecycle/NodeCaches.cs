@@ -1,0 +1,107 @@
+using System.Collections.Concurrent;
+using System.Collections.Frozen;
+using DistCache.Caches;
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Hybrid;
+using DistCache.Serialization;
+using DistCache.Sources;
+
+namespace DistCache.Hosting;
+
+/// <summary>Creates the caches that an application gets from one <see cref="CacheEngine"/>: in a real node, in the simulation and in tests.</summary>
+internal sealed class NodeCaches
+{
+    private readonly CacheEngine _engine;
+    private readonly HybridStore _sourceStore;
+    private readonly ConcurrentQueue<ISource> _sources = new();
+
+    /// <param name="engine">The node's engine.</param>
+    /// <param name="recordAge">When the record of an unfinished write counts as abandoned; null for the default.</param>
+    public NodeCaches(CacheEngine engine, TimeSpan? recordAge = null)
+    {
+        _engine = engine;
+        var (options, seams) = (engine.Options, engine.Seams);
+        var operations = new DistributedCache(engine);
+        Strict = new InstrumentedCache(operations, engine.Gate);
+        Distributed =
+            options.Replication.OnWriteFailure == OnWriteFailure.Ignore
+                ? new InstrumentedCache(operations, engine.Gate, new IgnoredWrites(seams.Time, seams.Logger))
+                : Strict;
+        Items = new VersionedCache(engine, Strict, operations);
+        Cluster = new DistCacheCluster(engine);
+
+        var objects = new ObjectMemory(engine.Budget.ForObjects);
+        Hybrid = new HybridStore(engine.Entries, engine.Topology, Distributed, objects, seams.LifetimeTime, options, seams.Logger);
+        _sourceStore = new HybridStore(engine.Entries, engine.Topology, Strict, objects, seams.LifetimeTime, options, seams.Logger);
+        AbandonedWrites = new AbandonedWrites(engine.Entries, engine.Topology, recordAge ?? AbandonedWrites.OldAge);
+        Entrance = new NodeEntrance(engine.Entries, engine.Topology, options, seams.Logger, Cluster, Items, Items.NoticesWithPrefix);
+    }
+
+    /// <summary>The application's <c>IDistributedCache</c>.</summary>
+    public InstrumentedCache Distributed { get; }
+
+    /// <summary>The same entries. A failed write always throws, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
+    public InstrumentedCache Strict { get; }
+
+    /// <summary>The application's <see cref="IDistCache"/>, before it has a prefix and serializers.</summary>
+    public VersionedCache Items { get; }
+
+    public DistCacheCluster Cluster { get; }
+
+    /// <summary>What all HybridCaches and the output cache share.</summary>
+    public HybridStore Hybrid { get; }
+
+    public AbandonedWrites AbandonedWrites { get; }
+
+    public NodeEntrance Entrance { get; }
+
+    /// <summary>The keys whose last value waits for a database.</summary>
+    public int PendingWrites => _sources.Sum(static source => source.Writer.Count);
+
+    /// <summary>Creates the cache in front of a database.</summary>
+    /// <param name="name">Begins its keys on all nodes.</param>
+    /// <param name="calls">Reads and writes the database.</param>
+    /// <param name="options">The validated options of the source.</param>
+    /// <param name="serializers">The application's serializers.</param>
+    /// <param name="commitTime">The clock of what happens at the end of a transaction; null for the node's.</param>
+    public SourcedCache<TKey, TValue> AddSource<TKey, TValue>(
+        string name,
+        SourceCalls<TKey, TValue> calls,
+        SourceOptions options,
+        SerializerTable serializers,
+        TimeProvider? commitTime = null
+    )
+        where TKey : notnull, ISpanParsable<TKey>
+        where TValue : class
+    {
+        var (time, logger) = (_engine.Seams.Time, _engine.Seams.Logger);
+        var mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
+        foreach (var unknown in mayBeLost.Where(static member => !RoundTrip.HasMember(typeof(TValue), member)))
+        {
+            Log.LostMemberUnknown(logger, name, unknown, typeof(TValue));
+        }
+
+        var records = Items.RecordsWithPrefix($"{name}{SourceRecord.EndOfName}");
+        var cache = new SourcedCache<TKey, TValue>(
+            name,
+            CreateSourceCache(name, mayBeLost, serializers),
+            new CachedRows(_sourceStore, PrefixOfSource(name)),
+            serializers.Get<TValue>(),
+            calls,
+            options,
+            commitTime ?? time,
+            logger,
+            (save, forget) =>
+                new SourceWriter(name, records, records.IsAbsentAsync, save, forget, () => AbandonedWrites.Self, options, time, logger)
+        );
+        _sources.Enqueue(cache);
+        return cache;
+    }
+
+    /// <summary>The objects of a source. It caches no value that would lose data, and its failed writes always throw.</summary>
+    public ClusterHybridCache CreateSourceCache(string name, IReadOnlySet<string> mayBeLost, SerializerTable serializers) =>
+        new(_sourceStore, serializers, PrefixOfSource(name), new LossRefusal(name, mayBeLost, _engine.Seams.Logger));
+
+    private static string PrefixOfSource(string name) => $"source/{name}{HybridRegistration.End}";
+}

@@ -1,0 +1,36 @@
+using DistCache.Protocol;
+
+namespace DistCache.Membership;
+
+/// <summary>Who is in the cluster: <see cref="GossipLoop"/> in production and in the simulation, a scripted view in unit tests.</summary>
+internal interface IMembership : IPeerHandler, IAsyncDisposable
+{
+    /// <summary>Raised in order, one at a time and outside all locks. <see cref="View"/> is at least as new as the raised view.</summary>
+    event Action<MembershipView>? ViewChanged;
+
+    MembershipView View { get; }
+
+    /// <summary>A node responds at a seed's address and rejects this one.</summary>
+    bool IsRejected { get; }
+
+    /// <summary>Why no other node was found; null if the seeds lead only to this one.</summary>
+    string? SeedProblem { get; }
+
+    /// <summary>Completes when this node has found the cluster, or has given up waiting for it.</summary>
+    Task JoinAsync(CancellationToken cancellationToken);
+
+    /// <summary>Tells every member that this node is about to leave.</summary>
+    Task LeaveAsync(CancellationToken cancellationToken);
+
+    /// <summary>Tells every member that this node has left.</summary>
+    Task LeftAsync(CancellationToken cancellationToken);
+
+    /// <summary>Takes a new incarnation, which tells the others that this node has cleared its data.</summary>
+    void ResetAndRejoin();
+
+    /// <summary>The member replied on a data connection, which counts as an answered probe.</summary>
+    void Heard(NodeName name);
+
+    /// <summary>Exchanges all member records with the node at this address.</summary>
+    ValueTask ExchangeAsync(PeerAddress address, CancellationToken cancellationToken);
+}

@@ -1,0 +1,64 @@
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// Knows which slot map each member has announced. Leases exist only while all members have announced the same one. Otherwise two nodes may
+/// lead the same slot, and a write at one of them would not invalidate the near copies from the other.
+/// </summary>
+internal sealed class SlotMapAgreement(PeerClient peerClient)
+{
+    private readonly Lock _lock = new();
+
+    /// <summary>The last announcement of each member.</summary>
+    private readonly Dictionary<NodeIdentity, (ulong Number, ulong SlotMapHash)> _announced = [];
+
+    private volatile RoutingSnapshot? _agreed;
+
+    /// <summary>All live members have announced this slot map, and all of them understand leases.</summary>
+    public bool AllowsLeases(RoutingSnapshot routing) => IsAgreed(routing) && peerClient.AllUnderstand(PeerFeatures.NearCopies, routing);
+
+    public void Record(NodeIdentity member, ulong number, ulong slotMapHash)
+    {
+        lock (_lock)
+        {
+            // A late message must not replace a later announcement.
+            if (!_announced.TryGetValue(member, out var last) || last.Number < number)
+            {
+                _announced[member] = (number, slotMapHash);
+                _agreed = null;
+            }
+        }
+    }
+
+    public void Forget(NodeIdentity member)
+    {
+        lock (_lock)
+        {
+            _announced.Remove(member);
+        }
+    }
+
+    private bool IsAgreed(RoutingSnapshot routing)
+    {
+        if (ReferenceEquals(_agreed, routing))
+        {
+            return true;
+        }
+
+        lock (_lock)
+        {
+            foreach (var member in routing.Others)
+            {
+                if (!_announced.TryGetValue(member.Record.Identity, out var last) || last.SlotMapHash != routing.SlotMap.Hash)
+                {
+                    return false;
+                }
+            }
+
+            _agreed = routing;
+            return true;
+        }
+    }
+}

@@ -1,0 +1,117 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+internal enum LoneWrite
+{
+    /// <summary>The write must go to <see cref="WriteCoordinator"/>. This node may have stored it already.</summary>
+    NotAlone,
+
+    Stored,
+
+    TooLarge,
+
+    /// <summary>The present entry has a version too far in the future to write above it.</summary>
+    Unordered,
+}
+
+/// <summary>Writes synchronously and without allocating, while this node is the only member.</summary>
+internal sealed class LoneWriter(
+    RoutingManager routingManager,
+    EntryStore store,
+    WriteCoordinator writes,
+    HintedHandoff hints,
+    NearCopies nearCopies,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options
+)
+{
+    private volatile bool _isClosed;
+
+    /// <summary>From now on each write goes to <see cref="WriteCoordinator"/>.</summary>
+    public void Close() => _isClosed = true;
+
+    public void Reopen() => _isClosed = false;
+
+    public LoneWrite Set(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
+        Write(key, value, expiration, EntryFlags.None);
+
+    public LoneWrite Remove(ReadOnlySpan<byte> key)
+    {
+        if (store.KeepsTombstones)
+        {
+            // A member that joins or returns may have a copy, so this node needs a tombstone.
+            return Write(key, ReadOnlySequence<byte>.Empty, writes.TombstoneTime.ToExpiration(Now), EntryFlags.Tombstone);
+        }
+
+        if (!IsAlone(routingManager.Current) || writes.Order.MustWait(key))
+        {
+            return LoneWrite.NotAlone;
+        }
+
+        while (store.Read(key, [], renew: false, out var info, out _) != LookupOutcome.Miss && !store.Forget(key, info.Version))
+        {
+            // Another thread has written the key in between.
+        }
+
+        nearCopies.Forget(key);
+        writes.ReportWritten(key, isCertain: true);
+        return LoneWrite.Stored;
+    }
+
+    private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    private bool IsAlone(RoutingSnapshot routing) => routing.IsAlone && options.MinimumMembers <= 1 && !_isClosed;
+
+    private LoneWrite Write(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration, EntryFlags flags)
+    {
+        var routing = routingManager.Current;
+        if (!IsAlone(routing) || writes.Order.MustWait(key))
+        {
+            return LoneWrite.NotAlone;
+        }
+
+        while (true)
+        {
+            var info = new EntryInfo(new EntryVersion(clock.Next(), routing.Origin), expiration, Now, flags);
+            switch (store.Apply(key, info, value, out var held))
+            {
+                case ApplyOutcome.Applied:
+                    nearCopies.Forget(key);
+                    AddHints(routing, key, info.Version);
+                    writes.ReportWritten(key, isCertain: true);
+
+                    // A member that joined meanwhile may have imported this node's entries before the new one was stored.
+                    return IsAlone(routingManager.Current) ? LoneWrite.Stored : LoneWrite.NotAlone;
+                case ApplyOutcome.TooLarge:
+                    return LoneWrite.TooLarge;
+                case ApplyOutcome.Older when !clock.TryMerge(held.Clock):
+                    return LoneWrite.Unordered;
+            }
+        }
+    }
+
+    /// <summary>A dead owner may return and finish its import before this node learns of the return.</summary>
+    private void AddHints(RoutingSnapshot routing, ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        if (routing.Owners.Length == 1)
+        {
+            return;
+        }
+
+        var entry = new KeyVersion(key.ToArray(), version);
+        foreach (var owner in routing.SlotMap.Owners(Slot.Of(key)))
+        {
+            if (owner != routing.SelfIndex)
+            {
+                hints.AddHint(routing[owner], entry);
+            }
+        }
+    }
+}

@@ -1,0 +1,55 @@
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Application;
+
+/// <summary>
+/// An application on every node uses <c>HybridCache</c> and <see cref="IDistCache"/>, and cancels calls at random. Times of random faults
+/// alternate with calm times, in which every promise is checked. <see cref="Seeds"/> says which seeds run.
+/// </summary>
+public sealed class ApplicationSwarm
+{
+    private static readonly TimeSpan War = TimeSpan.FromSeconds(12);
+    private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan Calm = TimeSpan.FromSeconds(3);
+
+    /// <summary>After this time owners that could not be reached for a moment have got what they missed.</summary>
+    private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
+
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Calls_ThatAreCancelledAtRandom_KeepThePromisesAndLeaveNothingBehind(int batch) => Seeds.Run(batch, Run, unlessSet: 24);
+
+    /// <summary>Returns what tells one run from another.</summary>
+    internal static string Run(int seed)
+    {
+        var shape = new Random(seed);
+        var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
+        using var cluster = new CacheCluster(shape.Next(1, 6), seed, options: options, hasObjects: true).Form();
+        var faults = new CacheFaults(cluster, withCuts: shape.Next(2) == 0, withLateRequests: true);
+        var simulation = cluster.Simulation;
+        RunCalm(cluster, "before");
+
+        var disturbed = new Workload(cluster, "during", isCalm: false);
+        for (var end = simulation.Elapsed + War; simulation.Elapsed < end; )
+        {
+            faults.InjectOne();
+            simulation.Run(LongestGap * simulation.Random.NextDouble());
+        }
+
+        faults.EndAll();
+        cluster.Settle();
+        disturbed.Stop();
+        simulation.Run(Recovery);
+        disturbed.Check();
+
+        RunCalm(cluster, "after");
+        return cluster.Simulation.Fingerprint;
+    }
+
+    private static void RunCalm(CacheCluster cluster, string name)
+    {
+        var workload = new Workload(cluster, name, isCalm: true);
+        cluster.Simulation.Run(Calm);
+        workload.Stop();
+        workload.Check();
+    }
+}
