@@ -108,7 +108,10 @@ internal sealed class ChangeCoordinator(
             var id = new EntryVersion(clock.Next(), routing.Origin);
             var left = options.Timeout - time.GetElapsedTime(startedAt);
             var target = left > TimeSpan.Zero ? search.Find(routing) : null;
-            if (target is null && await search.TryRestAsync(left, valueLength: 0, cancellationToken).ConfigureAwait(false))
+
+            // A stopping node leads no changes, so if it is alone, asking again would only delay its stop.
+            var isHopeless = runningWrites.IsClosed && routing.IsAlone;
+            if (target is null && !isHopeless && await search.TryRestAsync(left, valueLength: 0, cancellationToken).ConfigureAwait(false))
             {
                 continue;
             }

@@ -209,6 +209,27 @@ internal sealed class ChangeTests
         Assert.That((await IncrementAsync(alone, key)).Outcome, Is.EqualTo(ChangeOutcome.TooFewMembers));
     }
 
+    /// <summary>A stopping node waits for its running changes, so one that asks again and again delays the stop by the time-out.</summary>
+    [Test]
+    public async Task Increment_ThatHasBegunWhenItsNodeCloses_IsRefusedAtOnce()
+    {
+        using var cluster = new InMemoryCluster("a");
+        var engine = cluster.Nodes[0].Engine;
+        cluster.Time.Asked = () =>
+        {
+            if (!engine.Lifecycle.IsIdle)
+            {
+                engine.Lifecycle.RefuseCallers();
+            }
+        };
+
+        var increment = IncrementAsync(cluster.Nodes[0], [1]);
+
+        Assert.That(increment.IsCompleted, "it waits for the clock");
+        Assert.That((await increment).Outcome, Is.EqualTo(ChangeOutcome.Refused));
+        Assert.That(engine.Lifecycle.IsIdle);
+    }
+
     private static Task<ChangeReply> IncrementAsync(InMemoryNode node, byte[] key) =>
         node.Engine.Changes.ChangeAsync(new IncrementRequest(key, 1, RemainingTime.Unlimited, 0), CancellationToken.None);
 
