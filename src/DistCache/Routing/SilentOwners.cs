@@ -48,9 +48,10 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     /// <summary>Why this node cannot be sure that it has all entries of a slot; null if it can.</summary>
     public SlotDoubt? DoubtOf(Slot slot, RoutingSnapshot routing)
     {
-        // An import may have ended only because its source has died. And one that has just begun has not heard the other members yet.
+        // An import may have ended only because its source has died. And a running import has not heard all members yet. That also
+        // concerns slots that it does not import: this node may have "imported" them from a dead member.
         var isUninformed =
-            routing.HasDeadOwners || (routing.Import.IsPending(slot) && routing.Epoch != _informed && routing.View.Members.Any(IsDead));
+            routing.HasDeadOwners || (!routing.Import.IsComplete && routing.Epoch != _informed && routing.View.Members.Any(IsDead));
         if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
         {
             return null;
