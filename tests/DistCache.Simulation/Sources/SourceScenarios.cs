@@ -165,7 +165,9 @@ public sealed class SourceScenarios
         cluster.Nodes[1].Leave();
         cluster.Simulation.Run(Second);
         cluster.Nodes[2].Leave();
-        cluster.Simulation.Run(10 * Second);
+
+        // A node that is not the last one waits a quarter of its shutdown timeout of 30 s.
+        cluster.Simulation.Run(5 * Second);
         cluster.Database.IsAway = false;
         cluster.Simulation.RunUntil(() => !cluster.Simulation.RunningNodes.Any(), 60 * Second, "all have stopped");
         cluster.CheckDatabase();
