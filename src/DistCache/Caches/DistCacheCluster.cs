@@ -147,7 +147,9 @@ public sealed class DistCacheCluster
     {
         if (ViewChanged is not null && Interlocked.Increment(ref _changes) == 1)
         {
+#pragma warning disable RS0030 // Handlers may block. The simulation does not subscribe to this event.
             ThreadPool.UnsafeQueueUserWorkItem(static cluster => cluster.RaiseWhileStale(), this, preferLocal: false);
+#pragma warning restore RS0030
         }
     }
 

@@ -160,7 +160,9 @@ public static class DistCacheExtensions
         {
             if (attempt >= AttemptsAtOnce)
             {
+#pragma warning disable RS0030 // This extends any IDistCache, which offers no clock or Random. The simulation does not call it.
                 await Task.Delay(Random.Shared.Next(LongestDelayMilliseconds), cancellationToken).ConfigureAwait(false);
+#pragma warning restore RS0030
             }
 
             var item = await cache.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);

@@ -40,8 +40,10 @@ internal sealed class HybridStore(
 
     public TimeProvider Time => time;
 
+#pragma warning disable RS0030 // This compares the clock, and does not read it.
     /// <summary>The date and the timestamps of <see cref="Time"/> advance together, so lifetimes can be measured by timestamps.</summary>
     public bool HasSystemTime { get; } = time == TimeProvider.System;
+#pragma warning restore RS0030
 
     public ObjectMemory Objects => objects;
 

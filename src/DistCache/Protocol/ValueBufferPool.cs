@@ -60,7 +60,9 @@ internal static class ValueBufferPool
             source[..SliceBytes].CopyTo(destination);
             source = source[SliceBytes..];
             destination = destination[SliceBytes..];
+#pragma warning disable RS0030 // The work continues on the same thread.
             Thread.Yield();
+#pragma warning restore RS0030
         }
 
         source.CopyTo(destination);

@@ -100,6 +100,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             MaxDegreeOfParallelism = transaction is null ? ManyAtOnce : 1,
             CancellationToken = cancellationToken,
         };
+#pragma warning disable RS0030 // Known gap: these reads run on the thread pool, so the simulation cannot call this method.
         await Parallel
             .ForEachAsync(all, limits, async (one, token) =>
             {
@@ -109,6 +110,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
                 }
             })
             .ConfigureAwait(false);
+#pragma warning restore RS0030
         return found;
     }
 

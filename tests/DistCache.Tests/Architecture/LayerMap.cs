@@ -1,141 +1,201 @@
+using Microsoft.CodeAnalysis;
+
 namespace DistCache.Tests.Architecture;
 
-/// <summary>
-/// Which folder may use which: dependencies point down, siblings are blind to each other. <c>Replication</c> and what stands on it reach
-/// peers through <c>IPeerTransport</c> only, so that they run in the simulation; therefore <c>Transport</c> is for <c>Hosting</c> alone.
-/// </summary>
+/// <summary>Which layer may use which. A layer is a top-level folder of src/DistCache, or the project DistCache.Redis.</summary>
 internal static class LayerMap
 {
-    /// <summary>The folder of the files directly under src/DistCache: the public faces.</summary>
+    /// <summary>The files directly in src/DistCache.</summary>
     public const string Root = "(root)";
 
-    private static readonly string[] BelowSiblings = ["Diagnostics", "Protocol", "Entries"];
-    private static readonly string[] BelowRouting = ["Partitioning", "Membership", "Storage", "Persistence", .. BelowSiblings];
-    private static readonly string[] BelowReplication = ["Near", "Routing", .. BelowRouting];
-    private static readonly string[] BelowRoot = ["Restart", "Messaging", "Replication", .. BelowReplication];
-    private static readonly string[] BelowHybrid = ["Serialization", "Engine", Root, .. BelowRoot];
+    /// <summary>Allows the public types of all lower layers.</summary>
+    public const string PublicTypes = "public types";
 
-    private static readonly Dictionary<string, string[]> MayUse = new()
-    {
-        ["Dashboard"] = ["Hosting", "Sources", "OutputCache", "Hybrid", "Caches", "Transport", .. BelowHybrid],
-        ["Hosting"] = ["Sources", "OutputCache", "Hybrid", "Caches", "Transport", .. BelowHybrid],
-        ["Sources"] = ["Hybrid", "Caches", .. BelowHybrid],
-        ["OutputCache"] = ["Hybrid", .. BelowHybrid],
-        ["Hybrid"] = BelowHybrid,
-        ["Caches"] = BelowHybrid,
-        ["Engine"] = [Root, .. BelowRoot],
-        [Root] = BelowRoot,
-        ["Messaging"] = ["Replication", .. BelowReplication],
-        ["Restart"] = ["Replication", .. BelowReplication],
-        ["Replication"] = BelowReplication,
-        ["Near"] = ["Routing", .. BelowRouting],
-        ["Routing"] = BelowRouting,
-        ["Partitioning"] = BelowSiblings,
-        ["Membership"] = BelowSiblings,
-        ["Storage"] = BelowSiblings,
-        ["Persistence"] = BelowSiblings,
-        ["Transport"] = BelowSiblings,
-        ["Serialization"] = BelowSiblings,
-        ["Diagnostics"] = ["Protocol", "Entries"],
-        ["Protocol"] = ["Entries"],
-        ["Entries"] = [],
-    };
+    private const string Redis = "DistCache.Redis";
 
-    private static readonly string[] ForeignNamespaces = ["Microsoft.Extensions.DependencyInjection", "Microsoft.AspNetCore.Builder"];
+    private static readonly string[] Basics = ["Entries", "Protocol", "Diagnostics"];
+
+    /// <summary>All that a feature may use of the node. <c>TopologyView.Routing</c> is excluded, because its type is not listed.</summary>
+    private static readonly string[] Entrance =
+    [
+        .. Basics,
+        PublicTypes,
+        "Membership.Member",
+        "Engine.IEntries",
+        "Engine.ITopology",
+        "Engine.CertainRead",
+        "Engine.EntryRead",
+        "Engine.EntryVisitor",
+        "Engine.ReadFailurePolicy",
+        "Engine.ReadMode",
+        "Engine.ReadStatus",
+        "Engine.ScannedValue",
+        "Engine.ScanPosition",
+        "Engine.TopologyView",
+    ];
 
     /// <summary>
-    /// Every use that the map forbids, with its remedy. A type in the namespace of a folder can be used only by naming that namespace, in
-    /// a using or in full; those in namespace DistCache, the public ones, are in everybody's sight and are looked for by name.
+    /// The layers from the bottom, each with the layers (<c>Storage</c>) and single types (<c>Membership.Member</c>) that it may use.
+    /// Only Hosting uses Transport: the other layers reach peers through <c>IPeerTransport</c>, so that they run in the simulation.
     /// </summary>
-    public static IEnumerable<string> FindForbiddenUses(IReadOnlyList<SourceFile> files)
+    public static readonly OrderedDictionary<string, string[]> MayUse = new()
     {
-        var foldersOfTypes = files
-            .Where(file => file.Namespace == "DistCache")
-            .SelectMany(file => file.Types, (file, type) => (type.Name, file.Folder))
-            .ToLookup(type => type.Name, type => type.Folder);
-        return files.Where(file => MayUse.ContainsKey(file.Folder)).SelectMany(file => FindForbiddenUses(file, foldersOfTypes));
-    }
+        ["Entries"] = [],
+        ["Protocol"] = ["Entries"],
+        ["Diagnostics"] = ["Protocol"],
 
-    /// <summary>Files in a folder that the map does not know, or in another namespace than their folder says.</summary>
-    public static IEnumerable<string> FindMisplaced(IReadOnlyList<SourceFile> files)
+        // Siblings that do not know each other.
+        ["Partitioning"] = ["Entries", "Protocol"],
+        ["Membership"] = ["Protocol", "Diagnostics"],
+        ["Storage"] = Basics,
+        ["Persistence"] = Basics,
+        ["Transport"] = Basics,
+        ["Serialization"] = ["Diagnostics"],
+
+        // The node.
+        ["Routing"] = [.. Basics, "Partitioning", "Membership", "Storage.EntryStore"],
+        ["Near"] = [.. Basics, "Partitioning", "Membership", "Storage", "Routing"],
+        ["Replication"] = [.. Basics, "Partitioning", "Membership", "Storage", "Routing", "Near"],
+        ["Restart"] = [.. Basics, "Partitioning", "Membership", "Storage", "Persistence", "Routing"],
+        ["Messaging"] = [.. Basics, "Membership", "Routing", "Near.ReceivedNumbers", "Replication"],
+        [Root] = [PublicTypes, "Entries", "Protocol", "Partitioning", "Membership", "Routing"],
+        ["Engine"] =
+        [
+            .. Basics,
+            "Partitioning",
+            "Membership",
+            "Storage",
+            "Persistence",
+            "Routing",
+            "Near",
+            "Replication",
+            "Restart",
+            "Messaging",
+            Root,
+        ],
+        ["Caches"] =
+        [
+            .. Basics,
+            PublicTypes,
+            "Membership.Member",
+            "Serialization",
+            "Routing",
+            "Replication",
+            "Restart.WarmStart",
+            "Messaging.MessageBus",
+            Root,
+            "Engine",
+        ],
+
+        // The features, and Hosting, which composes them. Beyond the entrance, a commit blocks with BlockingWait, and the registration
+        // of the Redis port looks for the service NodeLife.
+        ["Hybrid"] = [.. Entrance, "Serialization"],
+        ["OutputCache"] = [.. Entrance, "Hybrid"],
+        ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait"],
+        ["Hosting"] =
+        [
+            .. Basics,
+            PublicTypes,
+            "Membership",
+            "Storage",
+            "Persistence",
+            "Transport",
+            "Serialization",
+            "Routing",
+            "Restart.WarmStart",
+            Root,
+            "Engine",
+            "Caches",
+            "Hybrid",
+            "OutputCache",
+            "Sources",
+        ],
+        ["Dashboard"] = [.. Entrance, "Caches.NodeEntrance"],
+        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Hosting.NodeLife"],
+    };
+
+    private static readonly string[] PublicNamespaces =
+    [
+        "DistCache",
+        "Microsoft.Extensions.DependencyInjection",
+        "Microsoft.AspNetCore.Builder",
+    ];
+
+    public static IEnumerable<string> FindForbiddenUses(SourceCode code) =>
+        code.Uses.Where(static use => !IsAllowed(use)).Select(Describe).Distinct();
+
+    /// <summary>Types in a folder that is not a layer, or in a namespace that does not match their folder.</summary>
+    public static IEnumerable<string> FindMisplaced(SourceCode code)
     {
-        foreach (var file in files)
+        foreach (var type in TypesIn(code.Compilation.Assembly.GlobalNamespace))
         {
-            if (!MayUse.ContainsKey(file.Folder))
+            foreach (var path in type.Locations.Select(static location => location.SourceTree!.FilePath))
             {
-                yield return $"{file.Path}: the map of the folders does not know {file.Folder}. Top-level folders are the layers of the design: "
-                    + "put the file into one of them, or decide on a new one in LayerMap and in docs/architecture.md.";
-                continue;
-            }
-
-            var internalNamespace = file.Folder == Root ? "DistCache" : $"DistCache.{file.Folder}";
-            foreach (var (name, isPublic) in file.Types)
-            {
-                if (
-                    isPublic
-                        ? file.Namespace != "DistCache" && !ForeignNamespaces.Contains(file.Namespace)
-                        : file.Namespace != internalNamespace
-                )
+                var (layer, actual) = (LayerOf(path), type.ContainingNamespace.ToDisplayString());
+                var expected = type.DeclaredAccessibility == Accessibility.Public ? PublicNamespaces : InternalNamespacesOf(path);
+                if (!MayUse.ContainsKey(layer))
                 {
-                    yield return $"{file.Path}: {name} is in namespace {file.Namespace}; expected {(isPublic ? "DistCache, as of every public type" : internalNamespace)}.";
+                    yield return $"{path}: {layer} is not a layer. Remedy: move the file, or add the layer to LayerMap and docs/architecture.md.";
+                }
+                else if (!expected.Contains(actual))
+                {
+                    yield return $"{path}: {type.Name} is in namespace {actual}. Remedy: move it to namespace {expected[0]}.";
                 }
             }
         }
     }
 
-    private static IEnumerable<string> FindForbiddenUses(SourceFile file, ILookup<string, string> foldersOfTypes)
+    private static bool IsAllowed(TypeUse use)
     {
-        var allowed = MayUse[file.Folder];
-        bool IsForbidden(string folder) => folder != file.Folder && !allowed.Contains(folder);
-
-        for (var i = 0; i < file.Tokens.Count; i++)
+        if (LayerOf(use.Type) is not { } used)
         {
-            var (text, line) = file.Tokens[i];
-            if (IsNamespaceOfFolder(file.Tokens, i))
-            {
-                if (IsForbidden(text))
-                {
-                    yield return Describe(file, line, $"namespace DistCache.{text}", text, allowed);
-                }
-            }
-            else if (foldersOfTypes.Contains(text) && !IsMember(file.Tokens, i) && foldersOfTypes[text].All(IsForbidden))
-            {
-                yield return Describe(file, line, text, foldersOfTypes[text].First(), allowed);
-            }
-            else if (
-                text == "global"
-                && i + 2 < file.Tokens.Count
-                && file.Tokens[i + 1].Text == "using"
-                && file.Tokens[i + 2].Text == "DistCache"
-            )
-            {
-                yield return $"{file.Path}({line}): a global using hides from every other file what it uses. Remedy: say it in the files that need it.";
-            }
-        }
-    }
-
-    /// <summary><c>DistCache.Partitioning</c> anywhere, or <c>Partitioning.</c> at the beginning of a name, which means the same inside DistCache.</summary>
-    private static bool IsNamespaceOfFolder(IReadOnlyList<Token> tokens, int i)
-    {
-        if (!MayUse.ContainsKey(tokens[i].Text))
-        {
-            return false;
+            return true;
         }
 
-        return i >= 2 && tokens[i - 1].Text == "." ? tokens[i - 2].Text == "DistCache" : i + 1 < tokens.Count && tokens[i + 1].Text == ".";
+        var user = LayerOf(use.Path);
+        if (used == user || !MayUse.TryGetValue(user, out var allowed))
+        {
+            return true;
+        }
+
+        return allowed.Contains(used)
+            || allowed.Contains($"{used}.{use.Type.Name}")
+            || (
+                allowed.Contains(PublicTypes)
+                && use.Type.DeclaredAccessibility == Accessibility.Public
+                && MayUse.IndexOf(used) < MayUse.IndexOf(user)
+            );
     }
 
-    /// <summary>What stands behind a dot, unless a namespace stands before it; and a method, which may have the name of a type.</summary>
-    private static bool IsMember(IReadOnlyList<Token> tokens, int i)
+    private static string Describe(TypeUse use)
     {
-        var (before, after) = (i > 0 ? tokens[i - 1].Text : "", i + 1 < tokens.Count ? tokens[i + 1].Text : "");
-        return before == "."
-            ? i >= 2 && tokens[i - 2].Text != "DistCache" && !IsNamespaceOfFolder(tokens, i - 2)
-            : after == "(" && before is not ("new" or ":" or "[");
+        var user = LayerOf(use.Path);
+        var remedy = MayUse[user].Contains("Engine.IEntries")
+            ? "a feature reaches the node only through IEntries and ITopology. Add what it needs to one of them."
+            : "pass the value in from above, or move what both need to a lower layer. For I/O, put an interface into Protocol. "
+                + "If the used layer is lower and not a sibling, you may add it to LayerMap.";
+        return $"{use.Place}: {user} must not use {LayerOf(use.Type)}.{use.Type.Name} (here: {use.Name}). Remedy: {remedy}";
     }
 
-    private static string Describe(SourceFile file, int line, string used, string folder, string[] allowed) =>
-        $"{file.Path}({line}): {file.Folder} uses {used}, which stands in {folder}; it may use {(allowed.Length == 0 ? "no other folder" : string.Join(", ", allowed))}. "
-        + "Remedy: pass the value in from above, or move what both need down to a folder that both may use; if it does I/O, put an interface into Protocol and let Hosting compose; "
-        + "if it is a member that only has the name of a type, give it a better one.";
+    /// <summary>Null for a type of the framework or of a package, and for a type without a name, such as a tuple.</summary>
+    private static string? LayerOf(INamedTypeSymbol type) =>
+        !type.IsAnonymousType && !type.IsTupleType && type.Locations is [{ SourceTree: { } file }, ..] ? LayerOf(file.FilePath) : null;
+
+    private static string LayerOf(string path) =>
+        path.Split('/') switch
+        {
+            ["DistCache", _] => Root,
+            ["DistCache", var folder, ..] => folder,
+            var parts => parts[0],
+        };
+
+    /// <summary>The project and its top-level folder; deeper folders have no namespaces. The Redis project is all one layer.</summary>
+    private static string[] InternalNamespacesOf(string path)
+    {
+        var ofFolder = string.Join('.', path.Split('/').SkipLast(1).Take(2));
+        return LayerOf(path) == Redis ? [ofFolder, Redis] : [ofFolder];
+    }
+
+    private static IEnumerable<INamedTypeSymbol> TypesIn(INamespaceSymbol space) =>
+        space.GetTypeMembers().Concat(space.GetNamespaceMembers().SelectMany(TypesIn));
 }

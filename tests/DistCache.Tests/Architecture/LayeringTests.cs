@@ -2,192 +2,103 @@ namespace DistCache.Tests.Architecture;
 
 internal sealed class LayeringTests
 {
-    [Test]
-    public void Library_Folders_UseOnlyWhatTheMapAllows() => Assert.That(LayerMap.FindForbiddenUses(SourceFile.ReadLibrary()), Is.Empty);
+    /// <summary>A small library, to which each case adds one file.</summary>
+    private static readonly (string, string)[] Sample =
+    [
+        ("DistCache/Protocol/Name.cs", "namespace DistCache.Protocol; record struct Name;"),
+        ("DistCache/Storage/Tier.cs", "namespace DistCache.Storage; class Tier { public const int Size = 1; public class Page; }"),
+        ("DistCache/Storage/Sizes.cs", "namespace DistCache.Storage; static class Sizes { public static int Twice(this int n) => 2 * n; }"),
+        ("DistCache/Storage/Policy.cs", "namespace DistCache; public record Policy(int Number);"),
+        ("DistCache/Transport/Server.cs", "namespace DistCache.Transport; class Server;"),
+        ("DistCache/Routing/Snapshot.cs", "namespace DistCache.Routing; record Snapshot(int Epoch);"),
+        ("DistCache/Options.cs", "namespace DistCache; public record Options;"),
+        ("DistCache/Engine/CacheEngine.cs", "namespace DistCache.Engine; class CacheEngine;"),
+        (
+            "DistCache/Engine/TopologyView.cs",
+            "namespace DistCache.Engine; record TopologyView(Routing.Snapshot Routing, List<Routing.Snapshot> Older, int Count);"
+        ),
+        ("DistCache/Dashboard/Page.cs", "namespace DistCache; public class Page;"),
+    ];
 
     [Test]
-    public void Library_Files_StandWhereTheirNamespaceSays() => Assert.That(LayerMap.FindMisplaced(SourceFile.ReadLibrary()), Is.Empty);
+    public void Library_Layers_UseOnlyWhatTheMapAllows() => Violations.AssertNone(LayerMap.FindForbiddenUses(SourceCode.Library));
 
     [Test]
-    public void Library_Sources_AreFoundWithTheirTypes()
+    public void Library_Types_AreInTheNamespaceOfTheirFolder() => Violations.AssertNone(LayerMap.FindMisplaced(SourceCode.Library));
+
+    /// <summary>Source generators do not run here, so the members that they add to a JSON context are unknown.</summary>
+    [Test]
+    public void Library_Names_AreResolvedExceptGeneratedOnes()
     {
-        var types = SourceFile
-            .ReadLibrary()
-            .SelectMany(file => file.Types, (file, type) => (file.Folder, type.Name, type.IsPublic))
-            .ToList();
         Assert.That(
-            types,
-            Does.Contain(("Partitioning", "SlotMap", false))
-                .And.Contain(("Entries", "EntryVersion", false))
-                .And.Contain(("Protocol", "WriteAck", true))
-                .And.Contain((LayerMap.Root, "DistCacheOptions", true))
+            SourceCode.Library.Uses.Select(static use => use.Path.Split('/')[0]).Distinct(),
+            Is.EquivalentTo(["DistCache", "DistCache.Redis"])
+        );
+        Violations.AssertNone(
+            SourceCode
+                .Library.Unresolved.Where(static code => !code.ToString().Contains("Json.Default", StringComparison.Ordinal))
+                .Select(static code =>
+                    $"{SourceCode.PlaceOf(code.GetLocation())}: {code} is unknown. Remedy: add its assembly to SourceCode."
+                )
         );
     }
 
     [Test]
-    public void Library_Project_HasNoUsingsOfItsOwn() =>
-        Assert.That(
-            File.ReadAllText(Path.Combine(Repository.LibrarySources, "DistCache.csproj")),
-            Does.Not.Contain("<Using "),
-            "A using for all files hides from the map what each of them uses: say it in the files that need it."
+    public void Unresolved_UnknownName_IsFound() =>
+        Assert.That(new SourceCode([("DistCache/A.cs", "class A { int B() => Missing.C(); }")]).Unresolved, Is.Not.Empty);
+
+    [Test]
+    public void Map_EachLayer_UsesOnlyLowerLayers() =>
+        Violations.AssertNone(
+            from layer in LayerMap.MayUse
+            from allowed in layer.Value
+            let index = LayerMap.MayUse.IndexOf(allowed.Split('.')[0])
+            where allowed != LayerMap.PublicTypes && (index < 0 || index >= LayerMap.MayUse.IndexOf(layer.Key))
+            select $"{layer.Key} lists {allowed}, which is not a lower layer."
         );
 
-    // What the map forbids, in every form in which C# lets one say it.
+    [TestCase("DistCache/Partitioning", "using DistCache.Storage; class A { Tier _tier; }", "Storage.Tier")]
+    [TestCase("DistCache/Partitioning", "using static DistCache.Storage.Tier; class A { int _size = Size; }", "Storage.Tier")]
+    [TestCase("DistCache/Partitioning", "using T = DistCache.Storage.Tier; class A : T;", "Storage.Tier")]
+    [TestCase("DistCache/Partitioning", "class A { List<DistCache.Storage.Tier.Page[]> _pages; }", "Storage.Tier")]
+    [TestCase("DistCache/Partitioning", "using DistCache.Storage; class A { int _size = 1.Twice(); }", "Storage.Sizes")]
+    [TestCase("DistCache/Partitioning", "class A { object _policy = new DistCache.Policy(1); }", "Storage.Policy")]
+    [TestCase("DistCache/Partitioning", "class A { string B() => nameof(DistCache.Policy); }", "Storage.Policy")]
+    [TestCase("DistCache/Partitioning", "class A { object B() => typeof(DistCache.Policy); }", "Storage.Policy")]
+    [TestCase("DistCache/Partitioning", "class A { Func<object, bool> B { get; } = c => c is DistCache.Policy; }", "Storage.Policy")]
+    [TestCase("DistCache/Partitioning", "record A() : DistCache.Policy(1);", "Storage.Policy")]
+    [TestCase("DistCache/Entries", "class A(DistCache.Protocol.Name name);", "Protocol.Name")]
+    [TestCase("DistCache/Replication/Reads", "class A(DistCache.Transport.Server server);", "Transport.Server")]
+    [TestCase("DistCache/Storage", "class A(DistCache.Options options);", "(root).Options")]
+    [TestCase("DistCache/Hybrid", "class A(DistCache.Page page);", "Dashboard.Page")]
+    [TestCase("DistCache/Hybrid", "class A(DistCache.Engine.CacheEngine engine);", "Engine.CacheEngine")]
+    [TestCase("DistCache/Sources", "class A { object B(DistCache.Engine.TopologyView view) => view.Routing; }", "Routing.Snapshot")]
+    [TestCase("DistCache/Dashboard", "class A { int B(DistCache.Engine.TopologyView view) => view.Older.Count; }", "Routing.Snapshot")]
     [TestCase(
-        "Partitioning/A.cs",
-        "using DistCache.Storage; namespace DistCache.Partitioning; class A { Tier _tier; }",
-        "Storage",
-        TestName = "Using"
+        "DistCache.Redis/Commands",
+        "class A { bool B(DistCache.Engine.TopologyView view) => view is { Routing.Epoch: 1 }; }",
+        "Routing.Snapshot"
     )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "using static DistCache.Storage.Tier; namespace DistCache.Partitioning; class A;",
-        "Storage",
-        TestName = "Static using"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "using T = DistCache.Storage.Tier; namespace DistCache.Partitioning; class A;",
-        "Storage",
-        TestName = "Alias"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "global using DistCache.Protocol; namespace DistCache.Partitioning; class A;",
-        "global",
-        TestName = "Global using"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A : global::DistCache.Storage.Tier;",
-        "Storage",
-        TestName = "Full name"
-    )]
-    [TestCase("Partitioning/A.cs", "namespace DistCache.Partitioning; class A : Storage.Tier;", "Storage", TestName = "Relative namespace")]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { Policy _policy; }",
-        "Storage",
-        TestName = "Field of a public type"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { object B = Policy.Lru; }",
-        "Storage",
-        TestName = "Value of a public type"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { object B() => new List<Policy>(); }",
-        "Storage",
-        TestName = "Type argument"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { object B() => new Policy(); }",
-        "Storage",
-        TestName = "New"
-    )]
-    [TestCase("Partitioning/A.cs", "namespace DistCache.Partitioning; class A() : Policy(1);", "Storage", TestName = "Base")]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { object B = DistCache.Policy.Lru; }",
-        "Storage",
-        TestName = "Full name of a public type"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { string B() => $\"{nameof(Policy)}\"; }",
-        "Storage",
-        TestName = "Hole of a string"
-    )]
-    [TestCase(
-        "Entries/A.cs",
-        "using DistCache.Protocol; namespace DistCache.Entries; class A { Name _name; }",
-        "Protocol",
-        TestName = "Upwards from the bottom"
-    )]
-    [TestCase(
-        "Protocol/A.cs",
-        "using DistCache.Diagnostics; namespace DistCache.Protocol; class A;",
-        "Diagnostics",
-        TestName = "Values that log"
-    )]
-    [TestCase(
-        "Replication/A.cs",
-        "using DistCache.Transport; namespace DistCache.Replication; class A(Server server);",
-        "Transport",
-        TestName = "Past the seam"
-    )]
-    [TestCase(
-        "Storage/A.cs",
-        "namespace DistCache.Storage; class A { Options _options; }",
-        "(root)",
-        TestName = "The public face from below"
-    )]
-    [TestCase(
-        "A.cs",
-        "using DistCache.Hosting; namespace DistCache; class A { Start _start; }",
-        "Hosting",
-        TestName = "Hosting from the root"
-    )]
-    public void FindForbiddenUses_OneForbiddenUse_IsReportedWithFolderAndRemedy(string path, string source, string named)
-    {
-        var found = LayerMap.FindForbiddenUses([.. Library(), new SourceFile(path, source)]).ToList();
-        Assert.That(found, Is.Not.Empty);
-        Assert.That(found, Has.All.StartsWith($"{path}(1): ").And.All.Contain(named).And.All.Contain("Remedy:"));
-    }
+    public void FindForbiddenUses_ForbiddenUse_IsReportedWithTypeAndRemedy(string folder, string source, string type) =>
+        Assert.That(
+            LayerMap.FindForbiddenUses(new SourceCode([.. Sample, ($"{folder}/A.cs", source)])).ToArray(),
+            Is.Not.Empty.And.All.StartsWith($"{folder}/A.cs(1): ").And.All.Contain(type).And.All.Contain("Remedy:")
+        );
 
+    [TestCase("DistCache/Partitioning", "class A(DistCache.Protocol.Name name);")]
+    [TestCase("DistCache/Partitioning", "/** <see cref=\"DistCache.Policy\"/> */ class A { string Policy => \"Tier\"; }")]
+    [TestCase("DistCache/Hosting", "class A(DistCache.Transport.Server server, DistCache.Options options);")]
     [TestCase(
-        "Partitioning/A.cs",
-        "using DistCache.Protocol; using DistCache.Entries; namespace DistCache.Partitioning; class A { Name _name; Value _value; }",
-        TestName = "Downwards"
+        "DistCache.Redis",
+        "class A { int B(DistCache.Engine.TopologyView view, DistCache.Policy policy) => view.Count + policy.Number; }"
     )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; /// <see cref=\"Policy\"/>\nclass A; // Policy",
-        TestName = "Comment"
-    )]
-    [TestCase("Partitioning/A.cs", "namespace DistCache.Partitioning; class A { string B = \"Policy\"; }", TestName = "String")]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { int B(C c) => c.Policy + c.Memory.Length; }",
-        TestName = "Member of that name"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { int Policy(int b) => b + Policy(1); }",
-        TestName = "Method of that name"
-    )]
-    [TestCase(
-        "Partitioning/A.cs",
-        "namespace DistCache.Partitioning; class A { class Tier; Memory<byte> _memory; }",
-        TestName = "Names of types out of sight"
-    )]
-    [TestCase(
-        "Hosting/A.cs",
-        "using DistCache.Transport; namespace DistCache.Hosting; class A { Policy _policy; Server _server; Options _options; }",
-        TestName = "Hosting"
-    )]
-    public void FindForbiddenUses_AllowedUse_IsNotReported(string path, string source) =>
-        Assert.That(LayerMap.FindForbiddenUses([.. Library(), new SourceFile(path, source)]), Is.Empty);
+    public void FindForbiddenUses_AllowedUse_IsNotReported(string folder, string source) =>
+        Violations.AssertNone(LayerMap.FindForbiddenUses(new SourceCode([.. Sample, ($"{folder}/A.cs", source)])));
 
-    [TestCase("Utils/A.cs", "namespace DistCache.Utils; internal class A;", TestName = "Unknown folder")]
-    [TestCase("Partitioning/A.cs", "namespace DistCache.Entries; internal class A;", TestName = "Namespace of another folder")]
-    [TestCase("Partitioning/A.cs", "namespace DistCache; internal class A;", TestName = "Internal type in the public namespace")]
-    [TestCase("Partitioning/A.cs", "namespace DistCache.Partitioning; public class A;", TestName = "Public type in an internal namespace")]
-    public void FindMisplaced_FileInTheWrongPlace_IsReported(string path, string source) =>
-        Assert.That(LayerMap.FindMisplaced([new SourceFile(path, source)]).ToList(), Has.Count.EqualTo(1).And.All.StartsWith(path));
-
-    private static IEnumerable<SourceFile> Library() =>
-        [
-            new("Entries/Value.cs", "namespace DistCache.Entries; internal readonly record struct Value(int Number);"),
-            new("Protocol/Name.cs", "namespace DistCache.Protocol; internal readonly record struct Name;"),
-            new("Storage/Tier.cs", "namespace DistCache.Storage; internal sealed class Tier { }"),
-            new("Storage/Policy.cs", "namespace DistCache; public record Policy(int Number);"),
-            new("Diagnostics/Log.cs", "namespace DistCache.Diagnostics; internal static partial class Log { }"),
-            new("Transport/Server.cs", "namespace DistCache.Transport; internal delegate void Server(int port);"),
-            new("Hosting/Start.cs", "namespace DistCache.Hosting; internal interface Start { }"),
-            new("Options.cs", "namespace DistCache; public sealed record Options;"),
-        ];
+    [TestCase("DistCache/Utils/A.cs", "namespace DistCache.Utils; internal class A;")]
+    [TestCase("DistCache/Partitioning/A.cs", "namespace DistCache.Entries; internal class A;")]
+    [TestCase("DistCache/Partitioning/A.cs", "namespace DistCache; internal class A;")]
+    [TestCase("DistCache/Partitioning/A.cs", "namespace DistCache.Partitioning; public class A;")]
+    public void FindMisplaced_TypeInTheWrongPlace_IsReported(string path, string source) =>
+        Assert.That(LayerMap.FindMisplaced(new SourceCode([(path, source)])).ToArray(), Has.Length.EqualTo(1).And.All.StartsWith(path));
 }

@@ -1,167 +1,111 @@
+using Microsoft.CodeAnalysis;
+using Microsoft.CodeAnalysis.CSharp;
+
 namespace DistCache.Tests.Architecture;
 
 /// <summary>
-/// What only a machine decides (its clock, its threads, chance) stays outside of what the simulation runs on one thread in virtual
-/// time, and all waiting outside of what decides.
+/// Keeps waiting out of the code that decides, and dangerous APIs in few files. The build bans clocks, randomness and threads:
+/// see <see cref="BannedSymbolsTests"/>.
 /// </summary>
 internal sealed class PurityTests
 {
-    private static readonly string[] Ambient =
-    [
-        "DateTime.UtcNow",
-        "DateTime.Now",
-        "DateTimeOffset.UtcNow",
-        "DateTimeOffset.Now",
-        "Stopwatch",
-        "Environment.TickCount",
-        "Environment.TickCount64",
-        "TimeProvider.System",
-        "Random.Shared",
-        "new Random",
-        "Guid.NewGuid",
-        "Guid.CreateVersion7",
-        "Thread",
-        "ThreadPool",
-        "Timer",
-    ];
+    private const string Clock = "DistCache/Entries/HybridClock.cs";
 
-    /// <summary>Each leaves the thread that awaits it, or starts another.</summary>
-    private static readonly string[] Escaping =
-    [
-        "Task.Run",
-        "Task.Factory",
-        "Task.WhenEach",
-        "Parallel",
-        "Channel.CreateBounded",
-        "Channel.CreateUnbounded",
-        "SemaphoreSlim",
-        "Monitor.Wait",
-        "ManualResetEventSlim",
-    ];
+    private static readonly SyntaxKind[] WaitingKeywords = [SyntaxKind.AsyncKeyword, SyntaxKind.AwaitKeyword, SyntaxKind.LockKeyword];
 
-    private static readonly string[] Waiting =
+    private static readonly Rule[] Rules =
     [
-        "async",
-        "await",
-        "Task",
-        "ValueTask",
-        "TimeProvider",
-        "lock",
-        "Lock",
-        "Monitor",
-        "SemaphoreSlim",
-        "Interlocked",
-        "Volatile",
+        new(
+            Within: ["DistCache/Partitioning/", "DistCache/Entries/", "DistCache/Membership/Swim"],
+            Except: [Clock],
+            WaitingKeywords,
+            static use => IsThreading(use.Type) || use.Type.Name == nameof(TimeProvider),
+            "this code decides without waiting. Take the time and all other input as arguments, and return what is to be done."
+        ),
+        new(
+            Within: [Clock],
+            Except: [],
+            WaitingKeywords,
+            static use => IsThreading(use.Type) && use.Type.Name is not (nameof(Interlocked) or nameof(Volatile)),
+            "every message passes through this clock. Use only Interlocked and Volatile."
+        ),
+        new(
+            Within: ["DistCache/", "DistCache.Redis/"],
+            Except: ["DistCache/Storage/Pages/PageMemory.cs", "DistCache/Storage/Pages/VirtualMemory.cs"],
+            [SyntaxKind.UnsafeKeyword],
+            static use => use.Type.Name is "Marshal" or "NativeMemory" || use.Name is "Unsafe.Add" or "Unsafe.AsPointer",
+            "only PageMemory and VirtualMemory know addresses. Ask them for a reference or a span."
+        ),
+        new(
+            Within: ["DistCache/", "DistCache.Redis/"],
+            Except:
+            [
+                "DistCache/Transport/Codec/BodyReader.cs",
+                "DistCache/Transport/Codec/BodyWriter.cs",
+                "DistCache.Redis/Values/RedisValue.cs",
+            ],
+            [],
+            static use =>
+                use.Type.Name is "MessagePackReader" or "MessagePackWriter" or "MessagePackSerializer" or "MessagePackSerializerOptions",
+            "use BodyReader, which checks what peers send, and BodyWriter. MessagePack's serializers emit code, which native AOT forbids."
+        ),
     ];
 
     [Test]
-    public void Library_ReplicationNearAndPersistence_TouchOnlyTheSeams() =>
-        Assert.That(
-            FindWords(
-                Library("Replication/", "Routing/", "Near/", "Messaging/", "Restart/", "Persistence/")
-                    .Where(static file => file.Path != "Persistence/FolderDisk.cs"),
-                [.. Ambient, .. Escaping],
-                "The simulation runs this on one thread in virtual time: take it from TimeProvider, IPeerTransport or the Random that is passed in."
-            ),
-            Is.Empty
-        );
+    public void Library_Files_KeepTheRules() => Violations.AssertNone(FindViolations(SourceCode.Library));
 
+    /// <summary>After a file was moved, its rule would otherwise check nothing.</summary>
     [Test]
-    public void Library_RingEntriesAndSwim_DecideWithoutWaiting() =>
-        Assert.That(
-            FindWords(
-                Library("Partitioning/", "Entries/", "Membership/Swim").Where(file => file.Path != "Entries/HybridClock.cs"),
-                [.. Ambient, .. Escaping, .. Waiting],
-                "This is pure: take what you need as an argument, now as well, and give back what is to be done."
-            ),
-            Is.Empty
+    public void Rules_Paths_Exist() =>
+        Violations.AssertNone(
+            Rules
+                .SelectMany(static rule => rule.Within.Concat(rule.Except))
+                .Where(static path => !SourceCode.Library.Files.Any(file => file.FilePath.StartsWith(path, StringComparison.Ordinal)))
         );
 
-    [Test]
-    public void Library_HybridClock_NeitherLocksNorWaits() =>
+    [TestCase("DistCache/Partitioning/A.cs", "object B() => Task.CompletedTask;", "without waiting")]
+    [TestCase("DistCache/Entries/A.cs", "void B() { lock (this) { } }", "without waiting")]
+    [TestCase("DistCache/Membership/Swim.cs", "async void B() { }", "without waiting")]
+    [TestCase("DistCache/Membership/Swim.cs", "TimeProvider _time;", "without waiting")]
+    [TestCase(Clock, "Lock _lock;", "only Interlocked")]
+    [TestCase("DistCache/Storage/A.cs", "unsafe void B() { }", "know addresses")]
+    [TestCase("DistCache.Redis/A.cs", "int B(int c) => System.Runtime.CompilerServices.Unsafe.Add(ref c, 1);", "know addresses")]
+    [TestCase("DistCache/Transport/A.cs", "object B() => MessagePack.MessagePackSerializer.Serialize(1);", "use BodyReader")]
+    public void FindViolations_BrokenRule_IsReportedWithItsRemedy(string path, string member, string remedy) =>
         Assert.That(
-            FindWords(
-                Library("Entries/HybridClock.cs"),
-                [.. Ambient, .. Escaping, .. Waiting.Except(["TimeProvider", "Interlocked", "Volatile"])],
-                "Every message passes through this clock: a compare-and-swap is all that it may do."
-            ),
-            Is.Empty
+            FindViolations(new SourceCode([(path, $"class A {{ {member} }}")])).ToArray(),
+            Is.Not.Empty.And.All.StartsWith($"{path}(1): ").And.All.Contain(remedy)
         );
 
-    [Test]
-    public void Library_AddressesOfMemory_AreKnownToTwoTypes() =>
-        Assert.That(
-            FindWords(
-                Library("").Where(file => file.Path is not ("Storage/Pages/PageMemory.cs" or "Storage/Pages/VirtualMemory.cs")),
-                ["unsafe", "Marshal", "NativeMemory", "Unsafe.Add", "Unsafe.AsPointer"],
-                "Only PageMemory and VirtualMemory know addresses: ask them for a reference or a span."
-            ),
-            Is.Empty
-        );
+    [TestCase("DistCache/Partitioning/A.cs", "string Task => \"lock\"; /* await */")]
+    [TestCase("DistCache/Routing/A.cs", "async Task B() => await Task.CompletedTask;")]
+    [TestCase(Clock, "long _now; long B(TimeProvider time) => Interlocked.Exchange(ref _now, time.GetTimestamp());")]
+    [TestCase("DistCache/Storage/Pages/PageMemory.cs", "unsafe void B() { }")]
+    public void FindViolations_AllowedCode_IsNotReported(string path, string member) =>
+        Violations.AssertNone(FindViolations(new SourceCode([(path, $"class A {{ {member} }}")])));
 
-    [Test]
-    public void Library_MessagePack_IsReadAndWrittenInOnePlaceEach() =>
-        Assert.That(
-            FindWords(
-                Library("").Where(file => file.Path is not ("Transport/Codec/BodyReader.cs" or "Transport/Codec/BodyWriter.cs")),
-                ["MessagePackReader", "MessagePackWriter", "MessagePackSerializer", "MessagePackSerializerOptions"],
-                "BodyReader checks what peers send, BodyWriter is its counterpart: use them. The package's serializers emit code at run time, which native AOT cannot."
-            ),
-            Is.Empty
-        );
+    private static IEnumerable<string> FindViolations(SourceCode code) => Rules.SelectMany(rule => rule.FindViolations(code)).Distinct();
 
-    [Test]
-    public void Library_FilesThatMustBePure_AreThere() =>
-        Assert.That(
-            Library("Partitioning/", "Entries/").Select(file => file.Path),
-            Does.Contain("Partitioning/SlotMap.cs").And.Contain("Entries/HybridClock.cs")
-        );
+    private static bool IsThreading(INamedTypeSymbol type) =>
+        type.ContainingNamespace?.ToDisplayString().StartsWith("System.Threading", StringComparison.Ordinal) == true;
 
-    [TestCase("Task.Run(() => 1)", "Task.Run")]
-    [TestCase("await Task\n.Run(B)", "Task.Run")]
-    [TestCase("new SemaphoreSlim(1)", "SemaphoreSlim")]
-    [TestCase("Channel.CreateBounded<int>(1)", "Channel.CreateBounded")]
-    [TestCase("DateTimeOffset.UtcNow", "DateTimeOffset.UtcNow")]
-    [TestCase("System.DateTime.UtcNow", "DateTime.UtcNow")]
-    [TestCase("Random.Shared.Next()", "Random.Shared")]
-    [TestCase("new Thread(B)", "Thread")]
-    [TestCase("$\"{Stopwatch.GetTimestamp()}\"", "Stopwatch")]
-    public void FindWords_ForbiddenOne_IsReportedWithItsRemedy(string code, string word) =>
-        Assert.That(
-            FindWords([new SourceFile("Replication/A.cs", $"class A {{ object B = {code}; }}")], [.. Ambient, .. Escaping], "Remedy.")
-                .Single(),
-            Does.StartWith("Replication/A.cs(").And.Contain(word).And.EndWith("Remedy.")
-        );
-
-    [TestCase("time.GetUtcNow()")]
-    [TestCase("\"Task.Run\" /* Task.Run */")]
-    [TestCase("Task.WhenAll(b)")]
-    [TestCase("b.UtcNow")]
-    [TestCase("random.Next()")]
-    public void FindWords_AllowedOne_IsNotReported(string code) =>
-        Assert.That(
-            FindWords([new SourceFile("Replication/A.cs", $"class A {{ object B = {code}; }}")], [.. Ambient, .. Escaping], "Remedy."),
-            Is.Empty
-        );
-
-    private static IEnumerable<SourceFile> Library(params string[] paths) =>
-        SourceFile.ReadLibrary().Where(file => paths.Any(path => file.Path.StartsWith(path, StringComparison.Ordinal)));
-
-    private static IEnumerable<string> FindWords(IEnumerable<SourceFile> files, string[] words, string remedy)
+    /// <summary>Forbids keywords and uses of types in the files whose paths begin with one of <paramref name="Within"/>.</summary>
+    private sealed record Rule(string[] Within, string[] Except, SyntaxKind[] Keywords, Func<TypeUse, bool> IsForbidden, string Remedy)
     {
-        var sequences = words.Select(word => (Word: word, Tokens: CSharpTokens.Read(word).Select(token => token.Text).ToArray())).ToList();
-        foreach (var file in files)
+        public IEnumerable<string> FindViolations(SourceCode code)
         {
-            for (var i = 0; i < file.Tokens.Count; i++)
-            {
-                foreach (var (word, tokens) in sequences)
-                {
-                    if (file.Tokens.Skip(i).Take(tokens.Length).Select(token => token.Text).SequenceEqual(tokens))
-                    {
-                        yield return $"{file.Path}({file.Tokens[i].Line}): {word}. {remedy}";
-                    }
-                }
-            }
+            var files = code.Files.Where(file => AppliesTo(file.FilePath)).ToHashSet();
+            var keywords = files
+                .SelectMany(static file => file.GetRoot().DescendantTokens())
+                .Where(token => Keywords.Contains(token.Kind()))
+                .Select(token => $"{SourceCode.PlaceOf(token.GetLocation())}: {token.Text}. Remedy: {Remedy}");
+            var uses = code
+                .Uses.Where(use => files.Contains(use.Node.SyntaxTree) && IsForbidden(use))
+                .Select(use => $"{use.Place}: {use.Name}. Remedy: {Remedy}");
+            return keywords.Concat(uses);
         }
+
+        private bool AppliesTo(string path) =>
+            Within.Any(start => path.StartsWith(start, StringComparison.Ordinal)) && !Except.Contains(path);
     }
 }

@@ -5,7 +5,7 @@ internal static class Repository
 {
     public static string Root { get; } = FindRoot();
 
-    public static string LibrarySources => Path.Combine(Root, "src", "DistCache");
+    public static string Sources => Path.Combine(Root, "src");
 
     private static string FindRoot()
     {

@@ -131,7 +131,9 @@ internal sealed class PolledSeedSource(
     private async Task<(ISeedSource Seeds, string? Problem)> TryReadAsync(CancellationToken cancellationToken)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+#pragma warning disable RS0030 // This limits real I/O, such as a DNS lookup. The simulation does not poll for seeds.
         timeout.CancelAfter(Timeout);
+#pragma warning restore RS0030
         try
         {
             // On Linux a running DNS lookup ignores cancellation, and may fail after the timeout. The continuation observes that exception.

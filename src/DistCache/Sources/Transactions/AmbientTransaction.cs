@@ -28,6 +28,7 @@ internal static class AmbientTransaction
     /// <summary>Runs code on another thread, since it may block, with the transaction as the ambient one; with none if it is null.</summary>
     /// <exception cref="TransactionException">The transaction has ended.</exception>
     public static Task<T> RunAsync<T>(Transaction? transaction, Func<ValueTask<T>> call) =>
+#pragma warning disable RS0030 // The call may block, and the simulation has no transactions.
         Task.Run(async () =>
         {
             using var scope = transaction is null
@@ -43,6 +44,7 @@ internal static class AmbientTransaction
                 scope.Complete();
             }
         });
+#pragma warning restore RS0030
 
     /// <summary>Runs code without an ambient transaction, and on this thread if that has none.</summary>
     public static ValueTask<T> RunOutsideAsync<T>(Func<ValueTask<T>> call) =>

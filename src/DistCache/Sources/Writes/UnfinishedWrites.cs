@@ -28,7 +28,9 @@ internal sealed class UnfinishedWrites(
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Finish> _unfinished = [];
+#pragma warning disable RS0030 // Each wait goes through time.Rejoin.
     private readonly SemaphoreSlim _places = new(maximumAtOnce);
+#pragma warning restore RS0030
     private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), time);
     private volatile bool _isStopping;
 

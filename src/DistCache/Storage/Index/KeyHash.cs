@@ -25,7 +25,9 @@ internal readonly struct KeyHash
         }
         else
         {
+#pragma warning disable RS0030 // The secrets must be unpredictable. The simulation passes a seed.
             RandomNumberGenerator.Fill(secrets);
+#pragma warning restore RS0030
         }
 
         // Odd, so that no secret is 0: a factor of 0 would erase the other one.

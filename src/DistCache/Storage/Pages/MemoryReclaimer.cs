@@ -16,8 +16,10 @@ internal struct MemoryReclaimer(StoreState state)
     /// <exception cref="InsufficientMemoryException">This operation has waited for more than ten seconds.</exception>
     public void Wait()
     {
+#pragma warning disable RS0030 // This limits a spin wait for other threads, during which virtual time would stand still.
         _startedWaiting = _startedWaiting == 0 ? Environment.TickCount64 : _startedWaiting;
         if (Environment.TickCount64 - _startedWaiting > MaximumWait.TotalMilliseconds)
+#pragma warning restore RS0030
         {
             throw new InsufficientMemoryException(
                 $"No memory could be freed for the entry within {MaximumWait.TotalSeconds} s: "

@@ -234,11 +234,13 @@ internal sealed class PagePool : IDisposable
         }
 
         _isPreparing = true;
+#pragma warning disable RS0030 // Page faults take real time, so another thread commits the memory before it is used.
         ThreadPool.UnsafeQueueUserWorkItem(
             static work => work.Pool.CommitHugeBlocks(work.First, work.End),
             (Pool: this, First: first, End: end),
             preferLocal: false
         );
+#pragma warning restore RS0030
     }
 
     private void CommitHugeBlocks(int first, int end)
