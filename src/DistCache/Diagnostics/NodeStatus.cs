@@ -6,20 +6,20 @@ namespace DistCache.Diagnostics;
 
 /// <summary>What a node says of itself, for the dashboard and for the detection of uneven load.</summary>
 /// <param name="Release">The release of the library.</param>
-/// <param name="Entries">Entries that it holds, copies for others included.</param>
+/// <param name="Entries">The entries that the node holds, as a primary or as a replica.</param>
 /// <param name="UsedBytes">Memory in use.</param>
 /// <param name="LimitBytes">The memory budget.</param>
 /// <param name="ImportingSlots">Slots that it owns and has not fetched yet.</param>
-/// <param name="NearEntries">Its copies of other nodes' entries.</param>
-/// <param name="NearBytes">The keys and values of these copies.</param>
-/// <param name="NearHits">Reads that they have answered.</param>
+/// <param name="NearEntries">The number of its near copies.</param>
+/// <param name="NearBytes">The keys and values of its near copies.</param>
+/// <param name="NearHits">Reads that its near copies have answered.</param>
 /// <param name="Locks">Locks that its application holds.</param>
-/// <param name="PendingWrites">Keys whose last value waits for a database.</param>
+/// <param name="PendingWrites">Keys whose last value is not yet written to a database.</param>
 /// <param name="Load">Its part of the data and of the reads.</param>
-/// <param name="Imbalance">How far it is from an average member; null if it is near.</param>
+/// <param name="Imbalance">How its load differs from an average member's; null if the difference is small.</param>
 /// <param name="Counts">The operations of its application; null if they were not asked for.</param>
 /// <param name="EventCount">How many lines it has logged.</param>
-/// <param name="Events">The last ones that the asker does not know.</param>
+/// <param name="Events">The latest log lines that the requester does not have yet.</param>
 internal sealed record NodeStatus(
     string Release,
     long Entries,
@@ -54,7 +54,7 @@ internal sealed record NodeStatus(
     public StatusReply ToReply() => new(JsonSerializer.SerializeToUtf8Bytes(this, StatusJson.Default.NodeStatus));
 }
 
-/// <summary>What a node has to hold and to do.</summary>
+/// <summary>The load of a node: the data that it holds and the reads that it answers.</summary>
 /// <param name="Entries">Entries, tombstones included.</param>
 /// <param name="Bytes">Their keys and values.</param>
 /// <param name="Reads">Reads that it answered within a minute, for its own callers and for other nodes.</param>

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Engine;
 
 /// <summary>
-/// Blocks the callers of synchronous methods until their operation has ended. An operation normally ends within its own timeout. If no thread-pool thread is free
-/// to complete it, the wait ends a little later, and a warning says what to do.
+/// Blocks the callers of synchronous methods until their operation has ended. An operation normally ends within its own timeout. If no
+/// thread-pool thread is free to complete it, the wait ends a little later, and a warning says what to do.
 /// </summary>
 /// <param name="timeout">The operation's own timeout: <see cref="ReplicationOptions.Timeout"/>.</param>
 /// <param name="time">The clock that limits how often the warning is logged.</param>
@@ -16,8 +16,8 @@ internal sealed class BlockingWait(TimeSpan timeout, TimeProvider time, ILogger 
     public static readonly TimeSpan Grace = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
-    /// How often a caller yields the processor and checks again before it sleeps. If hundreds of callers block, all others run between two checks, and most replies
-    /// come within a few checks. If no other thread needs the processor, the checks are over at once.
+    /// How often a caller yields the processor and checks again before it sleeps. If hundreds of callers block, all others run between two
+    /// checks, and most replies come within a few checks. If no other thread needs the processor, the checks are over at once.
     /// </summary>
     private const int TurnsBeforeSleep = 16;
 
@@ -30,7 +30,8 @@ internal sealed class BlockingWait(TimeSpan timeout, TimeProvider time, ILogger 
     public TimeSpan Patience { get; } = timeout + Grace;
 
     /// <summary>
-    /// Yields the processor a few times. True if the operation has ended by then. Yielding costs a fraction of sleeping and being woken, and needs no task.
+    /// Yields the processor a few times. True if the operation has ended by then. Yielding costs a fraction of sleeping and being woken,
+    /// and needs no task.
     /// </summary>
     public static bool EndsSoon<T>(in ValueTask<T> operation)
     {
@@ -53,8 +54,8 @@ internal sealed class BlockingWait(TimeSpan timeout, TimeProvider time, ILogger 
     }
 
     /// <summary>
-    /// Blocks until the operation has ended, successfully or not. False after a timeout. Waits on the task and not on a handle, because that tells the thread pool
-    /// that one of its threads is blocked.
+    /// Blocks until the operation has ended, successfully or not. False after a timeout. Waits on the task and not on a handle, because
+    /// that tells the thread pool that one of its threads is blocked.
     /// </summary>
     public static bool Wait(Task operation, TimeSpan limit)
     {

@@ -7,12 +7,14 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Engine;
 
-/// <summary>All that a <see cref="CacheEngine"/> gets from outside. A real node, the simulation and unit tests differ only in these.</summary>
+/// <summary>
+/// All that a <see cref="CacheEngine"/> gets from outside. A real node, the simulation and unit tests differ only in these.
+/// </summary>
 /// <param name="Self">The view of this node before it joins, with itself as the only member.</param>
 /// <param name="Transport">Sends requests to other nodes.</param>
 /// <param name="Clock">Gives versions. The transport sends it with each message.</param>
 /// <param name="Time">The clock for timers and durations.</param>
-/// <param name="Random">The source of chance.</param>
+/// <param name="Random">The source of randomness.</param>
 /// <param name="Logger">The node's log.</param>
 internal sealed record EngineSeams(
     MembershipView Self,
@@ -26,7 +28,9 @@ internal sealed record EngineSeams(
     /// <summary>False for a local cache, which never joins a cluster. It needs neither tombstones nor near copies.</summary>
     public bool MayHavePeers { get; init; } = true;
 
-    /// <summary>The timers of <see cref="Time"/>, with the date by which entries expire. An application's tests may move that date.</summary>
+    /// <summary>
+    /// The timers of <see cref="Time"/>, with the date by which entries expire. An application's tests may move that date.
+    /// </summary>
     public TimeProvider LifetimeTime { get; init; } = Time;
 
     /// <summary>Timers that also tick while the thread pool is starved. They tell a starved process from a paused one.</summary>

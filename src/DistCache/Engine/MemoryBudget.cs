@@ -17,7 +17,7 @@ internal readonly record struct MemoryBudget(long ForEntries, long ForNearCopies
     /// <summary>For each bucket its stamp, and a bit for each member that has near copies of it.</summary>
     public const long NearTableBytes = KeyBucket.Count * (sizeof(uint) + sizeof(long));
 
-    /// <summary>With less for near copies a node keeps none.</summary>
+    /// <summary>A node whose budget for near copies is smaller than this keeps none.</summary>
     public static readonly long SmallestNear = Math.Max(2 << 20, EntryStore.MinimumSizeLimit + NearTableBytes);
 
     public static MemoryBudget Of(DistCacheOptions options, bool mayHavePeers)
@@ -29,7 +29,9 @@ internal readonly record struct MemoryBudget(long ForEntries, long ForNearCopies
         return new MemoryBudget(rest - objects, near == 0 ? 0 : near - NearTableBytes, objects);
     }
 
-    /// <summary>Warns of options for near copies that have no effect. Not in a local cache, which often runs with a cluster's settings.</summary>
+    /// <summary>
+    /// Warns of options for near copies that have no effect. Not in a local cache, which often runs with a cluster's settings.
+    /// </summary>
     public static void WarnIfUnused(DistCacheOptions options, ILogger logger)
     {
         var isSet = options.Near.SizeLimit is not null || options.Near.Expiration != new NearOptions().Expiration;

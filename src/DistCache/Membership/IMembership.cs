@@ -10,10 +10,10 @@ internal interface IMembership : IPeerHandler, IAsyncDisposable
 
     MembershipView View { get; }
 
-    /// <summary>A node responds at a seed's address and rejects this one.</summary>
+    /// <summary>A node responds at a seed's address and rejects this node.</summary>
     bool IsRejected { get; }
 
-    /// <summary>Why no other node was found; null if the seeds lead only to this one.</summary>
+    /// <summary>Why no other node was found; null if the seeds lead only to this node.</summary>
     string? SeedProblem { get; }
 
     /// <summary>Completes when this node has found the cluster, or has given up waiting for it.</summary>

@@ -4,8 +4,9 @@ using DistCache.Protocol;
 namespace DistCache.Messaging;
 
 /// <summary>
-/// Runs the callbacks of subscribers on the thread pool. However many wait, as a million do after a loss, the pool has one work item for them, so that requests do not
-/// wait behind them. The next work item is queued before a callback begins, so that one that blocks delays no other.
+/// Runs the callbacks of subscribers on the thread pool. Only one work item is queued, however many callbacks wait (a million, after a
+/// loss), so that requests do not wait behind the callbacks. The next work item is queued before a callback begins, so that a blocking
+/// callback delays no other callback.
 /// </summary>
 internal sealed class CallbackQueue(TimeProvider time)
 {
@@ -50,7 +51,7 @@ internal sealed class CallbackQueue(TimeProvider time)
                 return;
             }
 
-            // What one subscriber has left in an AsyncLocal is not for the next.
+            // Do not leak one subscriber's AsyncLocal values to the next subscriber.
             if (context is not null)
             {
                 ExecutionContext.Restore(context);

@@ -8,7 +8,10 @@ namespace DistCache.Messaging;
 /// The members that were declared dead but may only be cut off. Such a member can still publish and write, and nothing of that arrives
 /// here. It stops counting when it returns, when it is known to have ended, or after <see cref="LongestAbsence"/>.
 /// </summary>
-/// <remarks>It follows the members also while nothing subscribes, so that a later subscriber gets only the rest of that time.</remarks>
+/// <remarks>
+/// This class follows the members even while nothing subscribes, so that an absence is timed from the death and not from a later
+/// subscription.
+/// </remarks>
 internal sealed class CutOffMembers
 {
     /// <summary>
@@ -17,13 +20,13 @@ internal sealed class CutOffMembers
     /// </summary>
     private static readonly TimeSpan LongestAbsence = TimeSpan.FromMinutes(5);
 
-    /// <summary>The same for a member that had announced its leave. A host ends its process after this time by default.</summary>
+    /// <summary>The limit for a member that had announced its leave. A host ends its process after this time by default.</summary>
     private static readonly TimeSpan LongestAbsenceWhileLeaving = TimeSpan.FromSeconds(30);
 
     /// <summary>Less than the time between two calls of <see cref="AskWhetherEnded"/>, so that requests do not pile up.</summary>
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
 
-    /// <summary>Longer than the time between two reports. An older end concerns no present subscriber.</summary>
+    /// <summary>Longer than the time between two reports. An absence that ended earlier than this concerns no current subscriber.</summary>
     private static readonly TimeSpan LongestUnreportedEnd = TimeSpan.FromSeconds(3);
 
     private readonly Lock _lock = new();
@@ -42,7 +45,9 @@ internal sealed class CutOffMembers
         routingManager.RoutingChanged += Follow;
     }
 
-    /// <summary>Whether any member may have been cut off since the last call. One that has returned or ended meanwhile counts too.</summary>
+    /// <summary>
+    /// Whether any member may have been cut off since the last call. A member that has returned or ended meanwhile counts too.
+    /// </summary>
     public bool TakeReport()
     {
         lock (_lock)

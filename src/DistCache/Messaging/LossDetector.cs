@@ -9,12 +9,14 @@ namespace DistCache.Messaging;
 /// <summary>
 /// Notices within two seconds that messages of another member were lost, while anything on this node subscribes.
 /// <list type="number">
-/// <item>Each member numbers its messages. Every second it is asked for the last number. What has not arrived a moment after the reply counts as lost.</item>
+/// <item>Each member numbers its messages. Every second this node asks each member for its last number. A message that has not arrived
+/// within <c>ArrivalTimeout</c> after the reply counts as lost.</item>
 /// <item>A member that does not answer, or is a member no more, may have sent something before: that counts as a loss too.</item>
 /// <item>A dead member that may only be cut off can send at any time: that counts as a loss every two seconds. See
 /// <see cref="CutOffMembers"/>.</item>
-/// <item>After members were away, or the slot map has changed, owners import entries that they did not have. A read before that may have given an older value, so what was
-/// kept of it must go: that counts as lost changes until the import is over, and a round longer.</item>
+/// <item>After members were away, or the slot map has changed, owners import entries that they did not have. A read before the import may
+/// have returned an older value, which subscribers must not keep. So watchers of keys are notified of a loss in each round until the import
+/// is over, and in one more round.</item>
 /// <item>Numbers begin with 1, and so a member that has sent something before the first contact counts as a loss by the same rule.</item>
 /// </list>
 /// </summary>
@@ -35,15 +37,20 @@ internal sealed class LossDetector(
     ILogger logger
 )
 {
-    // The sum is less than the two seconds that are promised.
+    // The sum of these three times is less than the two seconds within which a loss must be reported.
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
     private static readonly TimeSpan ArrivalTimeout = TimeSpan.FromMilliseconds(300);
 
-    /// <summary>The numbers of a sender that is no member are kept for so long, since it may return, and a message may arrive twice.</summary>
+    /// <summary>
+    /// The numbers of a sender that is no member are kept for so long, since it may return, and a message may arrive twice.
+    /// </summary>
     private const int MaximumRoundsAway = 60;
 
-    /// <summary>Each report makes subscribers drop what they keep, so a cut-off member causes no more than the promise needs.</summary>
+    /// <summary>
+    /// Each report makes subscribers drop what they have cached, so a cut-off member is reported only as often as the limit of two seconds
+    /// requires.
+    /// </summary>
     private const int RoundsPerCutOffReport = 2;
 
     private readonly Lock _lock = new();
@@ -56,7 +63,10 @@ internal sealed class LossDetector(
     private uint _rounds;
     private bool _isClosed;
 
-    /// <summary>One more subscriber. The first one starts the questions, and so does the first one that watches keys: members do not report changes yet.</summary>
+    /// <summary>
+    /// Registers a subscriber. The first subscriber starts the polling of the members. The first watcher of keys causes an immediate poll
+    /// too, because members report keys only to a node that has asked for them.
+    /// </summary>
     public void Enter(bool isFirstWatch)
     {
         BackgroundTasks? started = null;
@@ -71,7 +81,7 @@ internal sealed class LossDetector(
             }
         }
 
-        // It does not belong to the caller who subscribes.
+        // The polling does not belong to the caller who subscribes: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
             if (started is not null || isFirstWatch)
@@ -87,7 +97,7 @@ internal sealed class LossDetector(
         }
     }
 
-    /// <summary>One subscriber less. After the last one nothing runs.</summary>
+    /// <summary>Unregisters a subscriber. The polling stops with the last subscriber.</summary>
     public void Leave()
     {
         lock (_lock)
@@ -110,10 +120,10 @@ internal sealed class LossDetector(
         }
     }
 
-    /// <summary>A published message has arrived. False if it has before.</summary>
+    /// <summary>Records the arrival of a published message. Returns false for a duplicate.</summary>
     public bool TakeMessage(NodeIdentity from, long number) => Take(from, static sender => sender.Messages, number);
 
-    /// <summary>Changed keys have arrived. False if they have before.</summary>
+    /// <summary>Records the arrival of a report of changed keys. Returns false for a duplicate.</summary>
     public bool TakeChanges(NodeIdentity from, long number) => Take(from, static sender => sender.Changes, number);
 
     private bool Take(NodeIdentity from, Func<Sender, ReceivedNumbers> numbersOf, long number)
@@ -173,7 +183,7 @@ internal sealed class LossDetector(
                 (sender.IsMember, sender.RoundsAway) = (true, 0);
             }
 
-            // This node is one of the members: with a new incarnation it has dropped its entries, and subscribers may have kept something of them.
+            // This node counts as a member too: with a new incarnation it has dropped its entries, which subscribers may still have cached.
             isOneGone = HasOneGoneLocked([.. routing.LiveMembers.Select(static member => member.Record.Identity)]);
             isImporting = asksAll && IsImportingLocked(routing.Import);
         }
@@ -246,7 +256,7 @@ internal sealed class LossDetector(
         }
         else if (reply is PeerFault { Kind: FaultKind.Unsupported })
         {
-            // A node of the first release publishes nothing, and does not report what it writes.
+            // A node of release 0.1 publishes nothing, and does not report what it writes.
             areMessagesLost = false;
         }
 

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Messaging;
 
 /// <summary>
-/// Messages between the members, and reports of changed keys. A message goes to each live member in one hop, at most once. A subscriber hears of every loss, and forgets
-/// then what it keeps: see <see cref="LossDetector"/>.
+/// Pub/sub between the members, and reports of changed keys. A message goes to each live member in one hop, at most once. A subscriber is
+/// notified of every loss, so that it can drop what it has cached: see <see cref="LossDetector"/>.
 /// </summary>
 internal sealed class MessageBus
 {
@@ -73,7 +73,10 @@ internal sealed class MessageBus
         }
     }
 
-    /// <summary>Sends a message to all live members, this node included, and waits for those that are likely to answer. False if this node has stopped.</summary>
+    /// <summary>
+    /// Sends a message to all live members, this node included, and waits for those that are likely to answer. False if this node has
+    /// stopped.
+    /// </summary>
     public async ValueTask<bool> PublishAsync(string channel, ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
@@ -159,7 +162,7 @@ internal sealed class MessageBus
             _feed.LastNumberFor(last.Sender, last.Watches)
         );
 
-    /// <summary>The node stops. Subscribers hear nothing from now on, and so a last time that they miss something.</summary>
+    /// <summary>Called when the node stops. Subscribers receive nothing from now on, so they get a last notification of a loss.</summary>
     public void Stop()
     {
         if (Interlocked.Exchange(ref _isStopped, true))
@@ -227,11 +230,14 @@ internal sealed class MessageBus
         }
     }
 
-    /// <summary>No node has a list of the keys that were cleared, so whoever may keep one of them forgets all.</summary>
+    /// <summary>No node has a list of the cleared keys, so each subscriber whose prefix overlaps is notified of a loss.</summary>
     private void DeliverClear(ReadOnlySpan<byte> prefix) =>
         Array.ForEach(_watches.FindOverlapping(Encoding.UTF8.GetString(prefix)), static subscription => subscription.AddLoss());
 
-    /// <summary>Reports a key that a caller on this node has written; again a while later, if the write may still take effect.</summary>
+    /// <summary>
+    /// Reports a key that a caller on this node has written. If the write may still take effect, reports the key again after
+    /// <c>Timeouts.Operation</c>.
+    /// </summary>
     private void ReportWrite(ReadOnlySpan<byte> key, bool hasEnded)
     {
         if (EntryKey.IsPinned(key))

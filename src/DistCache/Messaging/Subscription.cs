@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Messaging;
 
 /// <summary>
-/// Calls one subscriber, on the thread pool and one call at a time, so that a slow one delays only itself. What it has not taken yet waits, up to a bound; beyond that all
-/// of it is dropped, and the subscriber hears that something is missing.
+/// Calls one subscriber, on the thread pool and one call at a time, so that a slow subscriber delays only itself. Undelivered items wait in
+/// a bounded queue. If the queue overflows, all its items are dropped, and the subscriber is notified of a loss.
 /// </summary>
 /// <typeparam name="T">What the subscriber receives.</typeparam>
 internal sealed class Subscription<T>(Action<T> received, Action missed, CallbackQueue callbacks, ILogger logger)
@@ -14,7 +14,7 @@ internal sealed class Subscription<T>(Action<T> received, Action missed, Callbac
     /// <summary>The longest message fits.</summary>
     public const int MaximumWaitingBytes = PeerLimits.MaximumValueBytes;
 
-    /// <summary>What an item takes besides its bytes.</summary>
+    /// <summary>The overhead of a queued item, in bytes.</summary>
     private const int ItemBytes = 64;
 
     private readonly Lock _lock = new();
@@ -27,7 +27,7 @@ internal sealed class Subscription<T>(Action<T> received, Action missed, Callbac
 
     public void Add(T item, int bytes) => Add(new Item(true, item, bytes + ItemBytes));
 
-    /// <summary>Something may be missing. Losses that follow each other are one.</summary>
+    /// <summary>Notifies the subscriber that items may be missing. Consecutive losses are merged into one notification.</summary>
     public void AddLoss() => Add(default);
 
     /// <summary>No further call begins.</summary>
@@ -39,7 +39,7 @@ internal sealed class Subscription<T>(Action<T> received, Action missed, Callbac
         {
             if (item.IsThere && _waitingBytes > 0 && _waitingBytes + item.Bytes > MaximumWaitingBytes)
             {
-                // All that waits, and this item, become one notice of a loss.
+                // Replace all queued items, and this item, with one notification of a loss.
                 _waiting.Clear();
                 (_waitingBytes, _endsWithLoss, item) = (0, false, default);
             }

@@ -2,14 +2,16 @@ using System.Runtime.InteropServices;
 
 namespace DistCache.Messaging;
 
-/// <summary>The subscriptions of one node by name: that of a channel, or the prefix of the keys that are watched. Thread-safe.</summary>
+/// <summary>The subscriptions of one node by name, which is a channel name or a prefix of watched keys. Thread-safe.</summary>
 /// <typeparam name="T">What the subscribers receive.</typeparam>
 internal sealed class SubscriptionTable<T>
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, List<Subscription<T>>> _byName = [];
 
-    /// <summary>How many names there are of each length. So a key is looked up once for each length, and not compared with every prefix.</summary>
+    /// <summary>
+    /// How many names there are of each length. So a key is looked up once for each length, and not compared with every prefix.
+    /// </summary>
     private readonly Dictionary<int, int> _lengths = [];
     private volatile bool _isEmpty = true;
 
@@ -49,7 +51,7 @@ internal sealed class SubscriptionTable<T>
         }
     }
 
-    /// <summary>Those with exactly this name.</summary>
+    /// <summary>The subscriptions with exactly this name.</summary>
     public Subscription<T>[] Find(string name)
     {
         lock (_lock)
@@ -58,7 +60,7 @@ internal sealed class SubscriptionTable<T>
         }
     }
 
-    /// <summary>Those whose name is the key or a prefix of it.</summary>
+    /// <summary>The subscriptions whose name is the key or a prefix of it.</summary>
     public IReadOnlyList<Subscription<T>> FindPrefixesOf(string key)
     {
         List<Subscription<T>> found = [];
@@ -77,7 +79,7 @@ internal sealed class SubscriptionTable<T>
         return found;
     }
 
-    /// <summary>Those that may watch a key with this prefix.</summary>
+    /// <summary>The subscriptions that may watch a key with this prefix.</summary>
     public Subscription<T>[] FindOverlapping(string prefix)
     {
         lock (_lock)

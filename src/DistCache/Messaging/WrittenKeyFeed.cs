@@ -4,26 +4,33 @@ using DistCache.Routing;
 namespace DistCache.Messaging;
 
 /// <summary>
-/// Reports the keys that callers on this node have changed to the members that watch keys. Several changes go in one request. While no member watches, a change costs
-/// no more than a look at a flag.
+/// Reports the keys that callers on this node have written to the members that watch keys. One request carries several keys. While no
+/// member watches, a write only checks a flag.
 /// </summary>
 internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient peerClient, TimeProvider time)
 {
-    /// <summary>A member that watches asks for the last numbers each second. One that has not asked for so long watches no more.</summary>
+    /// <summary>
+    /// A member that watches asks for the last numbers each second. A member that has not asked for this long no longer counts as a
+    /// watcher.
+    /// </summary>
     private static readonly TimeSpan WatchLease = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan SendTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>From one request to the next, unless it is full already. The first change after a rest goes at once.</summary>
+    /// <summary>
+    /// The delay between two requests, unless the next request is already full. The first key after an idle time is sent at once.
+    /// </summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>Fits into a message of the data channel, with a key of any length more.</summary>
+    /// <summary>A request of this size fits into a message of the data channel, even with one more key of maximum length.</summary>
     private const int RequestBytes = 64 << 10;
 
-    /// <summary>Beyond this, changes come faster than they can be sent: all watchers hear that they miss some.</summary>
+    /// <summary>
+    /// Beyond this size, keys are written faster than they can be sent. The queue is dropped, and all watchers are notified of a loss.
+    /// </summary>
     private const int MaximumWaitingBytes = 16 << 20;
 
-    /// <summary>What a key takes besides its bytes.</summary>
+    /// <summary>The overhead of a queued key, in bytes.</summary>
     private const int KeyBytes = 64;
 
     private readonly Lock _lock = new();
@@ -43,7 +50,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
     {
         if (!_isWatched)
         {
-            // Read before written: otherwise each write on each thread would claim the flag's cache line.
+            // Read the flag before setting it: otherwise all writing threads would contend for its cache line.
             if (!_hasUnreported)
             {
                 _hasUnreported = true;
@@ -75,10 +82,10 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
         }
     }
 
-    /// <summary>A member asks for the number of the last request. If it watches, it gets the next ones.</summary>
+    /// <summary>Returns the number of the last request. A member that watches keys also gets the following requests.</summary>
     /// <remarks>
-    /// Changes that were not reported count as one request that got lost. A change that finds the flag unset, just when the first watcher comes, is counted at the
-    /// watcher's next question.
+    /// Writes that were not reported count as one lost request. A write that finds <c>_isWatched</c> unset just as the first watcher
+    /// registers is counted at the watcher's next call.
     /// </remarks>
     public long LastNumberFor(NodeIdentity member, bool watches)
     {
@@ -104,7 +111,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
     {
         while (TakeNext() is var (request, watchers))
         {
-            // Does not wait for the replies: a silent watcher must not delay the others. It finds the gap in the numbers.
+            // Does not wait for the replies: a silent watcher must not delay the others. That watcher later detects the gap in the numbers.
             foreach (var member in routingManager.Current.LiveMembers)
             {
                 if (watchers.Contains(member.Record.Identity))

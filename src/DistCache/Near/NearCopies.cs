@@ -9,22 +9,26 @@ using DistCache.Storage;
 namespace DistCache.Near;
 
 /// <summary>
-/// Keeps copies of other nodes' entries, and answers from them while it has a lease from their primary.
+/// Keeps near copies of other nodes' entries, and serves them while this node has a lease from their primary.
 /// <list type="number">
-/// <item>The copies have a store of their own. To the key of each, two numbers are added: the generation of the lease and the epoch of the key's bucket.</item>
-/// <item>When one of them changes, all copies under the earlier number are out of reach at once, and the store evicts them like anything that is not used.</item>
-/// <item>A read takes both numbers before it asks the primary, so an answer that was overtaken by a change is stored where no later read looks.</item>
-/// <item>What was made from an entry, such as an object, is up to date for as long as both numbers stay. That also goes for entries that this node leads itself.</item>
+/// <item>Near copies have their own store. Two numbers are appended to each key: the generation of the lease and the stamp of the key's
+/// bucket.</item>
+/// <item>When either number changes, all near copies under the earlier number become unreachable at once. The store evicts them like any
+/// unused entry.</item>
+/// <item>A read takes both numbers before it asks the primary. So an answer that a write has overtaken is stored under a key that no later
+/// read uses.</item>
+/// <item>Anything derived from an entry, such as a deserialized object, is up to date while both numbers stay the same. That also holds for
+/// entries that this node leads itself.</item>
 /// </list>
-/// <see cref="NearCopyDirectory"/> is the other side.
+/// <see cref="NearCopyDirectory"/> is the primary's side of this protocol.
 /// </summary>
 /// <param name="routingManager">Knows the primaries.</param>
 /// <param name="agreement">Says whether there may be leases.</param>
 /// <param name="peerClient">Reaches the primaries.</param>
-/// <param name="store">Holds the copies; null if this node keeps none.</param>
+/// <param name="store">Holds the near copies; null if this node keeps none.</param>
 /// <param name="time">The clock.</param>
 /// <param name="timeouts">Has the length of a lease.</param>
-/// <param name="longestLife">How long a copy is used at most.</param>
+/// <param name="longestLife">How long a near copy is used at most.</param>
 internal sealed class NearCopies(
     RoutingManager routingManager,
     SlotMapAgreement agreement,
@@ -37,7 +41,9 @@ internal sealed class NearCopies(
 {
     private const int NumberBytes = 2 * sizeof(uint);
 
-    /// <summary>After a refusal or an answer that cannot be used yet, the next request waits for this part of a lease.</summary>
+    /// <summary>
+    /// After a refusal or an answer that cannot be used yet, the next request waits for <c>Timeouts.Lease</c> divided by this number.
+    /// </summary>
     private const int RetriesPerLease = 8;
 
     private readonly uint[] _bucketStamps = new uint[KeyBucket.Count];
@@ -83,7 +89,7 @@ internal sealed class NearCopies(
         return store.Read(numbered, destination, renew: true, out info, out valueLength);
     }
 
-    /// <summary>Called before a read is sent to the primary. A write from here on ends the ticket.</summary>
+    /// <summary>Called before a read is sent to the primary. Any later write invalidates the ticket.</summary>
     public NearTicket Begin(ReadOnlySpan<byte> key, Slot slot, RoutingSnapshot routing)
     {
         var primary = routing.SlotMap.Owners(slot)[0];
@@ -107,7 +113,10 @@ internal sealed class NearCopies(
         return new NearTicket(term.Holder, term.Generation, Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]));
     }
 
-    /// <summary>Keeps the primary's answer, unless the ticket has ended. <paramref name="age"/> is the time since the request.</summary>
+    /// <summary>
+    /// Keeps the primary's answer as a near copy, unless the ticket is invalid by now. <paramref name="age"/> is the time since the
+    /// request.
+    /// </summary>
     public void Keep(in NearTicket ticket, ReadOnlySpan<byte> key, ReadReply reply, TimeSpan age)
     {
         if (
@@ -119,7 +128,7 @@ internal sealed class NearCopies(
             return;
         }
 
-        // Its times count from the question, so that the copy does not outlive the entry.
+        // Count the expiration from the time of the request, so that the near copy does not outlive the entry.
         var askedAt = time.GetUtcNow().ToUnixTimeMilliseconds() - (long)age.TotalMilliseconds;
         var info = new EntryInfo(
             reply.Version,
@@ -132,10 +141,10 @@ internal sealed class NearCopies(
         store.Apply(numbered, info, new ReadOnlySequence<byte>(reply.Value), out _);
     }
 
-    /// <summary>Called before this node reads an entry of which it is the primary. The ticket ends when the entry is written.</summary>
+    /// <summary>Called before this node reads an entry of which it is the primary. A write of the entry invalidates the ticket.</summary>
     public EntryTicket BeginLocal(ReadOnlySpan<byte> key)
     {
-        // In this order: a change of the slots after the role was seen ends the generation.
+        // Read the generation before the role: if the slot map changes after the role was checked, that generation is invalid.
         var routing = routingManager.Current;
         var generation = LeasesOf(routing).Generation;
         return !_isClosed && (routing.IsAlone || routing.RoleOf(Slot.Of(key)) == SlotRole.Primary)
@@ -143,7 +152,9 @@ internal sealed class NearCopies(
             : default;
     }
 
-    /// <summary>Whether the entry that was read under this ticket is still the current one, at the timestamp <paramref name="now"/>.</summary>
+    /// <summary>
+    /// Whether the entry that was read under this ticket is still the current one, at the timestamp <paramref name="now"/>.
+    /// </summary>
     public bool IsCurrent(in EntryTicket ticket, long now)
     {
         if (
@@ -185,7 +196,7 @@ internal sealed class NearCopies(
 
     public Ack Handle(NodeIdentity from, DropRequest drop)
     {
-        // The copies go first: the number says that they have gone.
+        // Invalidate the near copies first: recording the number of the drop means that they are gone.
         Interlocked.Increment(ref _bucketStamps[drop.Bucket % KeyBucket.Count]);
         _leases?.Find(from)?.Hear(drop);
         return Ack.Instance;
@@ -203,7 +214,8 @@ internal sealed class NearCopies(
         }
         else if (recall.SlotMapHash == routing.SlotMap.Hash)
         {
-            // It leads the same slots as before, and others may have done so for a while. With another slot map there was no lease until now.
+            // The sender leads the same slots as before, but other nodes may have led them for a while. If the sender had another slot map,
+            // there was no lease until now.
             LeasesOf(routing).Find(from)?.Block(time.GetTimestamp());
         }
         else
@@ -212,7 +224,7 @@ internal sealed class NearCopies(
         }
     }
 
-    /// <summary>This node stops, and hears of no more writes.</summary>
+    /// <summary>Disables near copies and tickets: this node stops, and learns of no more writes.</summary>
     public void Close() => _isClosed = true;
 
     private EntryTicket TicketOf(ReadOnlySpan<byte> key, ushort primary, uint generation)
@@ -293,8 +305,8 @@ internal sealed class NearCopies(
     }
 
     /// <param name="Epoch">The leases are valid only in this routing epoch.</param>
-    /// <param name="Generation">That of the entries that this node leads.</param>
-    /// <param name="ByOwner">By the primary's index in the slot map.</param>
+    /// <param name="Generation">The generation of the tickets for entries that this node leads.</param>
+    /// <param name="ByOwner">The leases, by the primary's index in the slot map.</param>
     private sealed record Leases(RoutingEpoch Epoch, uint Generation, PeerLease[] ByOwner)
     {
         public PeerLease? Find(NodeIdentity owner) => Array.Find(ByOwner, lease => lease.Owner == owner);

@@ -7,12 +7,15 @@ using DistCache.Routing;
 namespace DistCache.Near;
 
 /// <summary>
-/// Knows which members may keep copies of the entries that this node leads, as the directory of a cache-coherence protocol does.
+/// Knows which members may keep near copies of the entries that this node leads, as the directory of a cache-coherence protocol does.
 /// <list type="number">
-/// <item>A member with a lease (see <see cref="LeaseRequest"/>) names its number in its reads. The answer marks the key's bucket for it.</item>
-/// <item>A write to a marked bucket tells those members to drop their copies. It is acknowledged when they have answered or their lease has ended.</item>
-/// <item>The messages to each member are numbered, and each lease names the last one: a member that lacks one cannot use the lease.</item>
-/// <item>A node that begins to lead asks first: see <see cref="NearCopyRecall"/>.</item>
+/// <item>A member with a lease (see <see cref="LeaseRequest"/>) sends its holder number with each read. This node marks the key's bucket
+/// for that member before it answers.</item>
+/// <item>A write to a marked bucket tells the marked members to drop their near copies. The write is acknowledged when each of these
+/// members has answered or its lease has ended.</item>
+/// <item>The drops for each member are numbered, and each lease carries the last number. A member that has missed a drop cannot use the
+/// lease.</item>
+/// <item>A node that begins to lead slots first recalls the near copies from the previous primary: see <see cref="NearCopyRecall"/>.</item>
 /// </list>
 /// </summary>
 internal sealed class NearCopyDirectory(
@@ -25,7 +28,7 @@ internal sealed class NearCopyDirectory(
     Timeouts timeouts
 )
 {
-    /// <summary>One bit of a mark for each.</summary>
+    /// <summary>A bucket's mark has one bit for each lease holder.</summary>
     private const int MaximumHolders = 64;
 
     private readonly Lock _lock = new();
@@ -38,7 +41,7 @@ internal sealed class NearCopyDirectory(
     private int _dropping;
     private ulong _lastSession;
 
-    /// <summary>Gives a member a lease, or none.</summary>
+    /// <summary>Grants a member a lease, or refuses it.</summary>
     public LeaseReply Grant(NodeIdentity to, LeaseRequest request)
     {
         var routing = routingManager.Current;
@@ -68,7 +71,7 @@ internal sealed class NearCopyDirectory(
 
             if (_holders[number] is not { } known || known.Identity != to || known.Epoch != routing.Epoch)
             {
-                // The mark of the one before stays, which costs at most a message in vain.
+                // The marks of the previous holder with this number stay. Each costs at most one unnecessary drop.
                 _holders[number] = known = new Holder(to, member.Address, routing.Epoch, ++_lastSession);
             }
 
@@ -77,7 +80,7 @@ internal sealed class NearCopyDirectory(
         }
     }
 
-    /// <summary>Called before the entry is read for a member that may keep it: a write that comes later finds the mark.</summary>
+    /// <summary>Called before the entry is read for a member that may keep a near copy, so that any later write finds the mark.</summary>
     public void Mark(ReadOnlySpan<byte> key, uint holder)
     {
         if (holder is 0 or > MaximumHolders || _marks is not { } marks)
@@ -96,10 +99,10 @@ internal sealed class NearCopyDirectory(
     /// <summary>Called after this node has stored a write. Completes when no member can serve an older value.</summary>
     /// <param name="key">The key.</param>
     /// <param name="slot">Its slot.</param>
-    /// <param name="isLeading">This node coordinates the write, and perhaps in place of a silent primary.</param>
+    /// <param name="isLeading">This node coordinates the write, possibly in place of a silent primary.</param>
     public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading)
     {
-        // Whoever reads the entry here from now on finds the new version, so what was made from an earlier one ends.
+        // Local reads find the new version from now on, so invalidate this node's tickets for earlier versions.
         nearCopies.Forget(key);
         if (routingManager.Current is not { LiveMembers.Length: > 1, SelfIndex: >= 0 } routing)
         {
@@ -122,7 +125,8 @@ internal sealed class NearCopyDirectory(
             return Task.CompletedTask;
         }
 
-        // The store's lock has made the new version visible to all threads: a reader that marks later finds that. Whoever clears a mark counts itself before.
+        // The store's lock has made the new version visible to all threads, so a reader that marks the bucket later reads the new version.
+        // A thread that clears a mark increments _dropping first.
         var bucket = KeyBucket.Of(key);
         return Volatile.Read(ref marks[bucket]) == 0 && Volatile.Read(ref _dropping) == 0
             ? Task.CompletedTask
@@ -152,7 +156,7 @@ internal sealed class NearCopyDirectory(
                     continue;
                 }
 
-                // One without a lease is not told: by the number in its next one it knows that it missed something.
+                // A holder whose lease has ended gets no drop. The number in its next lease shows that it missed one.
                 holder.Drops++;
                 if (holder.LeaseEnd > now)
                 {
@@ -177,7 +181,7 @@ internal sealed class NearCopyDirectory(
         }
     }
 
-    /// <summary>Completes when the holder has dropped its copies, or may not use them any more.</summary>
+    /// <summary>Completes when the holder has dropped its near copies, or may not use them any more.</summary>
     private async Task TellAsync(Holder holder, DropRequest request, long leaseEnd)
     {
         if (
@@ -188,7 +192,7 @@ internal sealed class NearCopyDirectory(
         {
             Metrics.NearWaited();
 
-            // A timer may ring a little early.
+            // A timer may fire a little early.
             while (Left() is var rest && rest > TimeSpan.Zero)
             {
                 await Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(rest.TotalMilliseconds)), time).ConfigureAwait(false);
@@ -205,7 +209,7 @@ internal sealed class NearCopyDirectory(
     {
         public ulong Drops { get; set; }
 
-        /// <summary>By this node's clock.</summary>
+        /// <summary>When the lease ends, by this node's clock.</summary>
         public long LeaseEnd { get; set; }
     }
 }

@@ -5,8 +5,9 @@ using DistCache.Routing;
 namespace DistCache.Near;
 
 /// <summary>
-/// A node that begins to lead slots does not know which members have copies from the node before it. So it tells all of them to drop those, and acknowledges no write
-/// before they have answered or every earlier lease has ended.
+/// A node that begins to lead slots does not know which members have near copies from the previous primary. So it sends all members an
+/// announcement that makes them drop these near copies. It acknowledges no write until all members have answered or every earlier lease has
+/// ended.
 /// <para>This announcement and its reply each carry the hash of a slot map, for <see cref="SlotMapAgreement"/>.</para>
 /// </summary>
 internal sealed class NearCopyRecall(
@@ -25,13 +26,15 @@ internal sealed class NearCopyRecall(
 
     private ulong _lastNumber;
 
-    /// <summary>This node relies on a ban of leases for half of its time, counted from sending it.</summary>
+    /// <summary>
+    /// How long this node relies on a ban of leases, counted from sending the ban. It is well within <c>Timeouts.LeaseBan</c>.
+    /// </summary>
     private TimeSpan BanRenewal => timeouts.LeaseBan / 2;
 
-    /// <summary>Completes when no member uses copies that it got by an earlier slot map, or before this node was paused.</summary>
+    /// <summary>Completes when no member uses near copies that it got under an earlier slot map, or before this node was paused.</summary>
     public Task AnnounceAsync() => CurrentAnnouncement().Done;
 
-    /// <summary>Tells members that are new what the others know already, and forgets those that are gone.</summary>
+    /// <summary>Sends the current announcement to new members, and forgets the members that are gone.</summary>
     public void FollowMembers()
     {
         var announcement = CurrentAnnouncement();
@@ -57,7 +60,7 @@ internal sealed class NearCopyRecall(
         }
     }
 
-    /// <summary>Completes when no member uses copies from this silent primary.</summary>
+    /// <summary>Completes when no member uses near copies from this silent primary.</summary>
     public Task SkipAsync(RoutingSnapshot routing, Member primary)
     {
         TaskCompletionSource done;
@@ -73,7 +76,7 @@ internal sealed class NearCopyRecall(
             _skipped[identity] = (time.GetTimestamp(), done.Task);
         }
 
-        // This node may have copies from that primary too.
+        // This node may have near copies from that primary too.
         var startedAt = time.GetTimestamp();
         var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
         nearCopies.Recall(routing.View.Self.Record.Identity, recall);
@@ -93,7 +96,7 @@ internal sealed class NearCopyRecall(
 
         var announcement = CurrentAnnouncement();
 
-        // Last, so that no lease is granted or taken after the near copies are gone.
+        // This step comes last, so that no lease is granted or taken after the near copies are gone.
         nearCopies.Recall(from, request);
         return new RecallReply(announcement.Request.Number, announcement.Request.SlotMapHash);
     }
@@ -157,14 +160,14 @@ internal sealed class NearCopyRecall(
                     return;
             }
 
-            // A fault that comes at once says nothing about the copies there.
+            // An immediate fault does not prove that the member has dropped its near copies, so wait and try again.
             await rest.ConfigureAwait(false);
         } while (isNeeded() && routingManager.Current.LiveMembers.Any(other => other.Record.Identity == member.Record.Identity));
     }
 
     /// <param name="Epoch">Each routing epoch has an announcement of its own.</param>
     /// <param name="Request">What the members are told.</param>
-    /// <param name="Done">Completes when no earlier copy is used.</param>
+    /// <param name="Done">Completes when no earlier near copy is used.</param>
     /// <param name="Told">The members that have been told, or will be.</param>
     private sealed record Announcement(RoutingEpoch Epoch, RecallRequest Request, Task Done, HashSet<NodeIdentity> Told);
 }

@@ -3,12 +3,12 @@ using DistCache.Protocol;
 namespace DistCache.Near;
 
 /// <summary>
-/// This node's lease from one primary, and which of that primary's messages have come. A lease counts from when it was asked for, and only once all drops that it names
-/// have arrived.
+/// This node's lease from one primary, and which of that primary's drops have arrived. A lease runs from the time of its request, and is
+/// usable only when all drops up to its number have arrived.
 /// </summary>
 /// <param name="owner">The primary.</param>
 /// <param name="nextGeneration">Returns a number that no lease of this node has had.</param>
-/// <param name="longestLife">How long copies may be used at most, in ticks of the clock.</param>
+/// <param name="longestLife">How long near copies may be used at most, in ticks of the clock.</param>
 internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, long longestLife)
 {
     private readonly Lock _lock = new();
@@ -27,10 +27,13 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     /// <summary>The term that runs now; null if there is none.</summary>
     public Term? At(long now) => _term is { } term && now < term.End ? term : null;
 
-    /// <summary>Whether this read is one of several in a short time, so that copies are worth a lease.</summary>
+    /// <summary>Whether this read is one of several in a short time, so that near copies are worth a lease.</summary>
     public bool IsPopular(long now, long within) => now - Interlocked.Exchange(ref _lastRead, now) < within;
 
-    /// <summary>Whether the caller shall ask for a lease now. It must call <see cref="EndAsking"/> then; until that no next request is due.</summary>
+    /// <summary>
+    /// Whether the caller should request a lease now. If so, it must call <see cref="EndAsking"/> afterwards; no other request is due until
+    /// then.
+    /// </summary>
     public bool TryAsk(long now) =>
         Volatile.Read(ref _nextRequest) is var next
         && now >= next
@@ -52,7 +55,7 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
                 return;
             }
 
-            // A message that was lost shows as a lease that cannot be used: when the last one has ended, all copies go.
+            // A lost drop makes each new lease unusable. When the last usable lease has ended, discard all near copies and start again.
             if (reply.Session > _session || (reply.Drops > (ulong)_drops.UpTo && At(now) is null))
             {
                 _drops = reply.Session > _session ? new() : _drops;
@@ -77,7 +80,7 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
         }
     }
 
-    /// <summary>Records a drop, whose copies have gone.</summary>
+    /// <summary>Records a drop whose near copies are already invalidated.</summary>
     public void Hear(DropRequest drop)
     {
         lock (_lock)
@@ -94,7 +97,7 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
         }
     }
 
-    /// <summary>Ends the lease. Until this time there is no other.</summary>
+    /// <summary>Ends the lease, and accepts no new lease until the given timestamp.</summary>
     public void Block(long until)
     {
         lock (_lock)
@@ -104,8 +107,8 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     }
 
     /// <param name="Holder">This node's number at the primary.</param>
-    /// <param name="Generation">Copies of an earlier generation are not found any more.</param>
+    /// <param name="Generation">Near copies of an earlier generation are not found any more.</param>
     /// <param name="RenewAt">When the next use asks for a new term.</param>
-    /// <param name="End">From here on no copy may be used.</param>
+    /// <param name="End">From this timestamp on no near copy may be used.</param>
     internal sealed record Term(uint Holder, uint Generation, long RenewAt, long End);
 }

@@ -3,19 +3,19 @@ namespace DistCache.Near;
 /// <summary>Which of a sender's numbered messages have arrived. They may overtake each other, and arrive twice. Not thread-safe.</summary>
 internal sealed class ReceivedNumbers
 {
-    /// <summary>So many messages that count as lost are still taken if they arrive after all, as large ones may.</summary>
+    /// <summary>How many messages that count as lost are still accepted if they arrive after all, as large messages may.</summary>
     private const int MaximumLate = 1_024;
 
     /// <summary>The numbers above <see cref="UpTo"/> that have arrived.</summary>
     private readonly HashSet<long> _early = [];
 
-    /// <summary>The numbers up to <see cref="UpTo"/> that have not.</summary>
+    /// <summary>The numbers up to <see cref="UpTo"/> that have not arrived.</summary>
     private readonly HashSet<long> _late = [];
 
-    /// <summary>Up to here each message has arrived, or counts as lost.</summary>
+    /// <summary>Each message up to this number has arrived, or counts as lost.</summary>
     public long UpTo { get; private set; }
 
-    /// <summary>A message has arrived. False if it has before.</summary>
+    /// <summary>Records the arrival of a message. Returns false for a duplicate.</summary>
     public bool Add(long number)
     {
         if (number <= UpTo)
@@ -32,7 +32,10 @@ internal sealed class ReceivedNumbers
         return true;
     }
 
-    /// <summary>All messages up to this one have had the time to arrive. True if one has not, which counts as lost from now on.</summary>
+    /// <summary>
+    /// Records that all messages up to this number have had time to arrive. Returns true if any is missing. A missing message counts as
+    /// lost from now on.
+    /// </summary>
     public bool Settle(long last)
     {
         if (last <= UpTo)

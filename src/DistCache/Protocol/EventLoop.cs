@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace DistCache.Protocol;
 
-/// <summary>A clock that also runs all work, on one thread: that of the simulation.</summary>
+/// <summary>The clock of the simulation, which also runs all work on one thread.</summary>
 internal interface IEventLoop
 {
     /// <summary>Completes in a later event of the loop, after <paramref name="task"/> has ended. It never fails.</summary>
@@ -46,7 +46,9 @@ internal static class EventLoop
         }
     }
 
-    /// <summary><see cref="Task.Delay(TimeSpan, TimeProvider, CancellationToken)"/>, which continues on the thread pool if it is cancelled.</summary>
+    /// <summary>
+    /// <see cref="Task.Delay(TimeSpan, TimeProvider, CancellationToken)"/>, which continues on the thread pool if it is cancelled.
+    /// </summary>
     public static Task DelayAsync(this TimeProvider time, TimeSpan delay, CancellationToken cancellationToken) =>
         time.Rejoin(Task.Delay(delay, time, cancellationToken));
 

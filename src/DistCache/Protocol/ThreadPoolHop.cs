@@ -1,8 +1,8 @@
 namespace DistCache.Protocol;
 
 /// <summary>
-/// Runs an action on another thread, by means of a timer that is due at once. Used for application code, which may block, when the current thread must not.
-/// The simulation runs the timer as its next event, which a direct use of the thread pool would not allow.
+/// Runs an action on another thread, by means of a timer that is due at once. Use it for application code, which may block, when the
+/// current thread must not block. The simulation runs the timer as its next event, which a direct use of the thread pool would not allow.
 /// </summary>
 internal static class ThreadPoolHop
 {

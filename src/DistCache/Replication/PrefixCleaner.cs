@@ -10,9 +10,12 @@ namespace DistCache.Replication;
 /// <summary>
 /// Removes all entries whose keys begin with a prefix, or all objects with a tag, on all members at once.
 /// <list type="number">
-/// <item>Each member is asked for its clock. The owners of an acknowledged write have seen its version, so this node's clock is above it then.</item>
-/// <item>Each member is told the prefix, with a version above all of these. It serves no older entry from now on, and accepts none.</item>
-/// <item>A member that does not answer is told every second by all that know, until it has answered. One that joins asks them first.</item>
+/// <item>This node asks each member for its clock. The owners of an acknowledged write have seen its version, so afterwards this node's
+/// clock is above that version.</item>
+/// <item>This node sends each member the prefix, with a version above all these clocks. From then on the member neither serves nor accepts
+/// an older entry with the prefix.</item>
+/// <item>Every member that knows of the clear resends it every second to a member that has not confirmed it. A joining node first asks the
+/// members for their clears.</item>
 /// </list>
 /// </summary>
 internal sealed class PrefixCleaner(
@@ -28,13 +31,13 @@ internal sealed class PrefixCleaner(
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Fits into a message of the data channel, with a prefix of any length more.</summary>
+    /// <summary>A batch of this size fits into a message of the data channel, even with one more prefix of maximum length.</summary>
     private const int BatchBytes = 48 << 10;
 
-    /// <summary>What a clear takes besides its prefix, at most.</summary>
+    /// <summary>The maximum size of a clear, without its prefix.</summary>
     private const int ClearBytes = 24;
 
-    /// <summary>The number of the last clear that each member has confirmed, with all before it.</summary>
+    /// <summary>For each member, the number up to which it has confirmed all clears.</summary>
     private Dictionary<NodeIdentity, long> _confirmed = [];
 
     /// <summary>Raised for each prefix that this node has cleared, for a caller or because another member said so.</summary>
@@ -46,7 +49,7 @@ internal sealed class PrefixCleaner(
     public Task<IReadOnlyList<Member>> ClearAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
         ClearAsync([prefix], cancellationToken);
 
-    /// <summary>The same for several prefixes, or tags.</summary>
+    /// <summary>Clears several prefixes or tags. Returns the members that have not confirmed that in time.</summary>
     public async Task<IReadOnlyList<Member>> ClearAsync(IEnumerable<ReadOnlyMemory<byte>> prefixes, CancellationToken cancellationToken)
     {
         await order.WaitForAllAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -115,7 +118,8 @@ internal sealed class PrefixCleaner(
 
         var isNews = store.Clear(clear);
 
-        // Later: until then what is read may be an entry that goes. And also if it is no news, since another thread may be between both.
+        // Invalidate near copies and tickets after the store: until the store is cleared, a read may still return an entry with the prefix.
+        // Do so for a known clear too, since another thread may be between the two steps.
         nearCopies.Clear(clear);
         if (isNews)
         {
@@ -123,7 +127,7 @@ internal sealed class PrefixCleaner(
         }
     }
 
-    /// <summary>A member that does not answer tells this node later.</summary>
+    /// <summary>Fetches the clears that a member knows. A member that does not answer sends its clears later.</summary>
     private async Task LearnAsync(Member member, CancellationToken cancellationToken)
     {
         var reply = await SendAsync(member, new ClearedRequest(0), cancellationToken).ConfigureAwait(false);
@@ -145,7 +149,7 @@ internal sealed class PrefixCleaner(
         return others.Where((_, i) => replies[i] is not ClearReply);
     }
 
-    /// <summary>Tells each member what it may not have heard.</summary>
+    /// <summary>Sends each member the clears that it has not confirmed.</summary>
     private async Task TellAllAsync()
     {
         if (store.Cleared is not { IsEmpty: true, Tags.IsEmpty: true })

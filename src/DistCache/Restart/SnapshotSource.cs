@@ -26,7 +26,7 @@ internal sealed class SnapshotSource : IScanVisitor
             );
         }
 
-        // All slots, because one that is empty now may not be so when the scan comes to it.
+        // Scan all slots, because a slot that is empty now may have entries when the scan reaches it.
         var (slots, cursor) = (SlotSet.All(), default(ScanCursor));
         for (var isEnd = false; !isEnd; )
         {

@@ -5,8 +5,8 @@ using DistCache.Routing;
 namespace DistCache.Restart;
 
 /// <summary>
-/// Keeps a node from answering while others still read the entries that they saved: "not found" would be wrong until then, and callers would write over entries that are
-/// still on their way.
+/// Keeps a node from answering while other members still read their saved entries. Until then "not found" would be wrong, and callers would
+/// overwrite entries that are not restored yet.
 /// </summary>
 internal sealed class StartBarrier(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, bool hasFolder)
 {
@@ -14,20 +14,22 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// Reading takes no longer than this, or the entries do not count. The other members wait for as long. It is not longer than the shortest lifetime of tombstones: what
-    /// the others remove after that must not come back.
+    /// The time limit for reading saved entries; after it they are discarded. The other members wait equally long. The limit must not
+    /// exceed the shortest lifetime of tombstones, or entries that the other members remove after their wait could come back.
     /// </summary>
     public static readonly TimeSpan ReadTimeout = ReplicationOptions.SmallestTombstoneLifetime;
 
     public static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// How long this node waits at most until the slot map has all members. It is longer than three settle windows, after which they are in it. Until then each of the
-    /// first nodes would import the entries of all others.
+    /// The longest wait until the slot map has all members. It is longer than three settle windows, after which all members are in the slot
+    /// map. Without the wait each of the first nodes would import the entries of all other nodes.
     /// </summary>
     private static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(15);
 
-    /// <summary>How long members that are alive and do not answer are waited for. A node that starts may be too busy for some seconds.</summary>
+    /// <summary>
+    /// How long members that are alive and do not answer are waited for. A node that starts may be too busy for some seconds.
+    /// </summary>
     private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(30);
 
     private long? _silentSince;
@@ -44,13 +46,13 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
         long? haveAllReadAt = null;
         while (true)
         {
-            // While a member is silent, one without a folder can tell too that the cluster runs.
+            // While a member is silent, also ask members without a folder: they too can report that the cluster is running.
             var others = await AskAsync(member => IsReplyAwaited || MayHaveFolder(member), cancellationToken).ConfigureAwait(false);
             var isAnyBusy =
                 others.Any(static other => other.State?.Phase is StartPhase.Deciding or StartPhase.Reading)
                 || (IsReplyAwaited && !IsAnyRunning(others) && IsAnyFolderKnown());
 
-            // A check has a limit of its own, and the time for reading begins after it.
+            // The check of the files has its own time limit, and the time for reading begins after the check.
             startedAt = others.Any(static other => other.State is { IsChecking: true }) ? time.GetTimestamp() : startedAt;
             if (!isAnyBusy || time.GetElapsedTime(startedAt) > ReadTimeout)
             {
@@ -66,7 +68,10 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
         }
     }
 
-    /// <summary>Asks the other live members how far they are. Members of earlier releases have no files, and do not wait for those of others.</summary>
+    /// <summary>
+    /// Asks the other live members for their start phase. Members of earlier releases have no files, and do not wait for the files of other
+    /// members.
+    /// </summary>
     public async Task<IReadOnlyList<(NodeName Name, StartStateReply? State)>> AskAsync(
         Func<Member, bool> isAsked,
         CancellationToken cancellationToken
@@ -99,7 +104,10 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
     public static bool IsAnyRunning(IReadOnlyList<(NodeName Name, StartStateReply? State)> others) =>
         others.Any(static other => other.State?.Phase == StartPhase.Finished);
 
-    /// <summary>Without one there is nothing to wait for, and silent members do not hold up a start.</summary>
+    /// <summary>
+    /// Whether any member is known to have a persistence folder. If not, there is nothing to wait for, and silent members do not delay a
+    /// start.
+    /// </summary>
     private bool IsAnyFolderKnown() =>
         hasFolder
         || routingManager.Current.LiveMembers.Any(member => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence) == true);

@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Restart;
 
 /// <summary>
-/// Reads the entries back that this node saved, if the whole cluster starts. No node answers a read before all have read their files: "not found" would be wrong until
-/// then, and callers would write over entries that are still on their way.
+/// Restores the entries that this node saved, if the whole cluster starts. No node answers a read before all nodes have read their files.
+/// Until then "not found" would be wrong, and callers would overwrite entries that are not restored yet.
 /// <code>
 /// Deciding → Reading → Read → Finished    the files count: see <see cref="RestartRule"/>
 /// Deciding → Empty → Finished             they do not
@@ -31,13 +31,15 @@ internal sealed class WarmStart(
     /// <summary>How long a stopping node waits for its disk.</summary>
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>How often this node looks for members without a folder. An upgrade that turns persistence on has time to reach them.</summary>
+    /// <summary>
+    /// How often this node looks for members without a folder. An upgrade that turns persistence on has time to reach them.
+    /// </summary>
     private static readonly TimeSpan FolderCheckInterval = TimeSpan.FromMinutes(1);
 
     /// <summary>How long nodes that stop after a save keep their entries.</summary>
     private static readonly TimeSpan KeepTime = TimeSpan.FromMinutes(10);
 
-    /// <summary>A save fails if a member does not answer for this long. One that writes all its entries may be busy.</summary>
+    /// <summary>A save fails if a member does not answer for this long. A member that is writing all its entries may be busy.</summary>
     private static readonly TimeSpan SaveReplyTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>How often a start that takes long logs how far it is.</summary>
@@ -77,7 +79,10 @@ internal sealed class WarmStart(
             _ => "waits until the other members have read their saved entries",
         };
 
-    /// <summary>Begins to record changes, and to check the files. The node joins meanwhile: the others wait for a member, but not for a node that they cannot see.</summary>
+    /// <summary>
+    /// Begins to journal writes, and to check the files. The node joins meanwhile, because the other nodes wait only for a node that they
+    /// know as a member.
+    /// </summary>
     public void Open()
     {
         store.Journal = log.Buffer;
@@ -127,19 +132,24 @@ internal sealed class WarmStart(
     {
         _phase = StartPhase.Finished;
 
-        // Before the first round on the disk: this node may be about to leave.
+        // Record the members before the first write to the disk: this node may be about to leave.
         _lastAlive = LiveNames();
         log.Begin(() => (routingManager.Members.Self.Name.ToString(), Alive()));
         _tasks.Repeat(nameof(WarmStart), FolderCheckInterval, WarnOfMissingFolders);
     }
 
-    /// <summary>All nodes are about to stop: this one keeps its entries on disk, instead of handing them over to others that stop as well.</summary>
+    /// <summary>
+    /// All nodes are about to stop: this one keeps its entries on disk, instead of handing them over to others that stop as well.
+    /// </summary>
     public bool KeepsEntries =>
         _save is { IsCompletedSuccessfully: true, Result: true }
         && log is { Problem: null, Stall: null }
         && time.GetElapsedTime(_savedAt) < KeepTime;
 
-    /// <summary>Writes the entries of all members to their disks. Returns the first problem, or null. After a problem the nodes hand over as usual when they stop.</summary>
+    /// <summary>
+    /// Writes the entries of all members to their disks. Returns the first problem, or null. After a problem the nodes hand their entries
+    /// over as usual when they stop.
+    /// </summary>
     public async Task<string?> SaveAllAsync(CancellationToken cancellationToken)
     {
         var isSaved = false;
@@ -174,7 +184,7 @@ internal sealed class WarmStart(
                 return null;
             }
 
-            // Another call has failed or was cancelled.
+            // If a concurrent save has failed or was cancelled, it has cancelled this save too. Start again with a new number.
             request = replies.Contains(SaveReply.TakenBack) ? new SaveRequest(clock.Next()) : request;
             await Task.Delay(StartBarrier.Interval, time, CancellationToken.None).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
@@ -232,12 +242,15 @@ internal sealed class WarmStart(
         }
     }
 
-    /// <summary>This node leaves. Others that leave at the same time stay in its files, because the whole cluster may be stopping.</summary>
+    /// <summary>
+    /// Called when this node leaves. Members that leave at the same time stay in the member list of its files, because the whole cluster
+    /// may be stopping.
+    /// </summary>
     public void Leave() => _isLeaving = true;
 
     /// <summary>
-    /// Writes the last changes. If this node has handed over everything to a member that stays, its entries are deleted from the disk: when it starts again, that member has
-    /// the later ones.
+    /// Writes the last records to the disk. If this node has handed over everything to a member that stays, its entries are deleted from
+    /// the disk: when this node starts again, that member has the later versions.
     /// </summary>
     public Task CloseAsync(bool isHandedOver)
     {
@@ -247,7 +260,10 @@ internal sealed class WarmStart(
         return log.CloseAsync(IsFinished && hasHeir, CloseTimeout);
     }
 
-    /// <summary>Files that do not count are told too: the others need to know that this node had some.</summary>
+    /// <summary>
+    /// Reports the start phase and the saved files. Discarded files are reported too, because the other members need to know that this node
+    /// had files.
+    /// </summary>
     public StartStateReply ReportState() =>
         _saved is { } saved && !IsFinished
             ? new StartStateReply(
@@ -280,22 +296,22 @@ internal sealed class WarmStart(
 
     private RestartDecision Decide(IReadOnlyList<(NodeName Name, StartStateReply? State)> others, bool isChecked, bool isTimeUp)
     {
-        // In a running cluster callers need this member, so it waits neither for its check nor for others.
+        // In a running cluster callers need this member, so it waits neither for the check of its files nor for other members.
         var isRunning = StartBarrier.IsAnyRunning(others);
         if (!isRunning && (!isChecked || _saved is null))
         {
             return default;
         }
 
-        // A member that has not told yet what its files say is not missing: they may be the latest, or make the majority.
+        // A member that has not reported its files yet does not count as missing: its files may be the latest, or complete the majority.
         var isAnyAwaited = !isRunning && (barrier.IsReplyAwaited || others.Any(static other => other.State is { IsChecking: true }));
         var decision = RestartRule.Decide(routingManager.Current.View.Self.Name, ReportState(), others, isTimeUp && !isAnyAwaited);
         return isAnyAwaited && decision.Counts == false ? default : decision;
     }
 
     /// <summary>
-    /// The members for which the next start waits. Those that stop after a save hand nothing over, so they stay among them for as long as their files could count beside
-    /// this node's.
+    /// The members for which the next start waits. Members that stop after a save hand nothing over. They stay in this list for as long as
+    /// their files could still be restored together with this node's files.
     /// </summary>
     private IReadOnlyCollection<string> Alive()
     {
@@ -313,7 +329,7 @@ internal sealed class WarmStart(
     private string[] LiveNames() =>
         [.. routingManager.Members.Members.Where(RoutingManager.CanHoldData).Select(static member => member.Name.ToString())];
 
-    /// <summary>Names each member once.</summary>
+    /// <summary>Warns of members without a persistence folder, once for each member.</summary>
     private void WarnOfMissingFolders()
     {
         string[] names =
@@ -368,7 +384,7 @@ internal sealed class WarmStart(
             Log.SavedEntriesDamaged(logger, log.Folder, exception.Message);
         }
 
-        // What was read may lack the removals that come after it.
+        // The entries that were restored so far may lack removals that come later in the files.
         store.Clear();
         Discard();
     }

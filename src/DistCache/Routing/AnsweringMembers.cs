@@ -5,22 +5,25 @@ using DistCache.Protocol;
 namespace DistCache.Routing;
 
 /// <summary>
-/// Counts the members that have answered this node within the last lease. Where <see cref="ReplicationOptions.MinimumMembers"/> is set, only that many may acknowledge a
-/// write: so the smaller side of a partition stops long before it has noticed that the others are gone. While writes go on, the members are asked once in a lease.
+/// Counts the members that have answered this node within the last <c>Timeouts.Lease</c>. A write is acknowledged only if at least
+/// <see cref="ReplicationOptions.MinimumMembers"/> have answered. So the smaller side of a partition stops writing long before it declares
+/// the other members dead. While writes go on, the members are pinged at least once per <c>Timeouts.Lease</c>.
 /// </summary>
 internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time, ReplicationOptions options)
 {
     private readonly Lock _lock = new();
 
-    /// <summary>When the last request was sent that each member has answered.</summary>
+    /// <summary>For each member, the send time of the last ping that it answered.</summary>
     private readonly ConcurrentDictionary<NodeIdentity, long> _askedAt = new();
 
-    /// <summary>As long as the lease of near copies.</summary>
+    /// <summary>How long an answer counts.</summary>
     private readonly TimeSpan _lease = options.Timeouts.Lease;
 
     private Task _asking = Task.CompletedTask;
 
-    /// <summary>Whether enough members have answered lately. If that will soon be too long ago, asks them again.</summary>
+    /// <summary>
+    /// Whether enough members have answered recently. Pings the members again in the background before their answers expire.
+    /// </summary>
     public bool AreEnough(RoutingSnapshot routing)
     {
         if (options.MinimumMembers <= 1)
@@ -36,12 +39,12 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
         return AnsweredWithin(routing, routing.LiveMembers, _lease) >= options.MinimumMembers;
     }
 
-    /// <summary>How many of these members answer, this node included. Asks them if those that have answered lately are too few.</summary>
+    /// <summary>How many of these members answer, this node included. Pings the members if too few have answered recently.</summary>
     public async ValueTask<int> CountAsync(RoutingSnapshot routing, IReadOnlyCollection<Member> members)
     {
         if (AnsweredWithin(routing, members, _lease) < options.MinimumMembers)
         {
-            // A task of its own for each caller: of several that await the same one the runtime continues all but one on other threads.
+            // Each caller awaits its own task. If several callers await the same task, the runtime continues all but one on other threads.
             await Task.WhenAll(AskAsync(routing), Task.CompletedTask).ConfigureAwait(false);
         }
 
@@ -58,7 +61,10 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
             )
         );
 
-    /// <summary>Completes when enough members have answered, or none is left that may: a silent one delays no write for which the others suffice.</summary>
+    /// <summary>
+    /// Completes when enough members have answered, or all pings have ended. So a silent member delays no write for which the other members
+    /// suffice.
+    /// </summary>
     private Task AskAsync(RoutingSnapshot routing)
     {
         TaskCompletionSource done;
@@ -103,7 +109,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
             }
             finally
             {
-                // Changes count the members of the slot map only, so these must be enough.
+                // Atomic operations count only the members in the slot map, so enough of these members must have answered.
                 if (Interlocked.Decrement(ref left) == 0 || AnsweredWithin(routing, routing.Owners, _lease) >= options.MinimumMembers)
                 {
                     done.TrySetResult();

@@ -17,7 +17,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
 
     public void Stop() => _stopping.Cancel();
 
-    /// <summary>Repeats a round that does not wait.</summary>
+    /// <summary>Repeats a synchronous round.</summary>
     public void Repeat(string part, TimeSpan interval, Action round) => _ = RepeatAsync(part, interval, async () => round());
 
     /// <summary>
@@ -32,7 +32,8 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     }
 
     /// <summary>
-    /// Begins an attempt on the caller's thread, and repeats it with growing delays until it returns true, the time is over or the node stops.
+    /// Begins an attempt on the caller's thread, and repeats it with growing delays until it returns true, the time is over or the node
+    /// stops.
     /// </summary>
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt)
     {
@@ -40,7 +41,10 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
         _ = RetryAsync(part, within, attempt);
     }
 
-    /// <summary>Ticks on the timer's own thread, and does not wait for the last tick to end. Ticks are many, so the same failure is logged once.</summary>
+    /// <summary>
+    /// Calls <paramref name="tick"/> on the timer's own thread, without waiting for the previous call to end. Ticks are frequent, so a
+    /// repeated failure is logged only once.
+    /// </summary>
     public void Tick(string part, TimeSpan interval, Action tick, TimeProvider timers)
     {
         using var flow = ExecutionContext.SuppressFlow();
@@ -92,7 +96,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
         using var timer = new PeriodicTimer(interval, time);
         using var stop = Stopping.Register(timer.Dispose);
 
-        // The garbage collector ends the timer too, when nothing refers to its clock any more.
+        // The loop also ends if the garbage collector finalizes the timer, when nothing refers to its TimeProvider any more.
         for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false); )
         {
             try

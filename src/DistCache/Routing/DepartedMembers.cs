@@ -5,17 +5,18 @@ using DistCache.Storage;
 namespace DistCache.Routing;
 
 /// <summary>
-/// The members that were declared dead and may return with old data, after a partition or a pause. Until the tombstones that were made
-/// meanwhile have gone, no version counts as confirmed, since a departed member may have an older copy of any entry. A member that returns
-/// later than that is <em>stale</em>: each side may have deleted entries of the other and dropped the tombstones. It is excluded until one
-/// side has reset and rejoined (<c>SplitBrainResolver</c>). A member that restarted or left has no old data.
+/// The members that were declared dead and may return with old data, after a partition or a pause. No version counts as confirmed until the
+/// tombstones from the time of a departure have expired, since the departed member may have an older copy of any entry. A member that
+/// returns later than that is <em>stale</em>: each side may have deleted entries of the other side and dropped the tombstones. A stale
+/// member is excluded until one side has reset and rejoined (<c>SplitBrainResolver</c>). A member that restarted or left has no old data.
 /// <para>
-/// Members tell each other about departed ones, so that a node also knows of those that it never saw. If a node has met no other since its
-/// start, it assumes that there are some.
+/// Members report departed members to each other, so that a node also knows of departed members that it never saw. A node that has met no
+/// other node since its start assumes that some members have departed.
 /// </para>
 /// <para>
-/// Only the time for which this node runs counts, since it deletes nothing while it is paused. Only the others know whether they did. So
-/// after a pause that was so long that they may have dropped tombstones, this node's data is possibly stale until they have answered.
+/// Only the time for which this node runs counts, since it deletes nothing while it is paused. Only the other members know whether they
+/// deleted entries meanwhile. So after a pause that was long enough for them to drop tombstones, this node's data is possibly stale until
+/// they have answered.
 /// </para>
 /// </summary>
 internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
@@ -23,13 +24,16 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     /// <summary>The maximum number of members in a cluster. If there are more, the one that departed first is forgotten.</summary>
     private const int MaximumDeparted = 256;
 
-    /// <summary>How often in succession a side must lose. Longer than it takes until all members have learned of each other, which happens one by one.</summary>
+    /// <summary>
+    /// How many rounds in succession a side must lose before it yields. Members learn of each other one by one, and these rounds must take
+    /// longer than that.
+    /// </summary>
     private const int RoundsToLose = 10;
 
     /// <summary>
-    /// A gap of this length between two readings of the clock is a pause and does not count. The limit is longer than the one after which the
-    /// store prolongs its tombstones, so that the store leaves out each pause that is left out here. A gap between both limits counts here
-    /// and not in the store, where tombstones then live longer than necessary.
+    /// A gap of this length between two readings of the clock is a pause, and does not count as active time. The store extends the lifetime
+    /// of its tombstones after a shorter gap already, so the store skips every pause that this class skips. A gap between the two limits
+    /// counts here but not in the store, whose tombstones then live longer than necessary.
     /// </summary>
     private static readonly TimeSpan Uncounted = 3 * EntryStore.SweepInterval;
 
@@ -43,11 +47,16 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
 
     private TimeSpan _lifetime = lifetime;
 
-    /// <summary>For how long this node has been running, in ticks of the monotonic clock, at the reading <see cref="_readAt"/> of that clock.</summary>
+    /// <summary>
+    /// For how long this node has been running, in ticks of the monotonic clock, at the reading <see cref="_readAt"/> of that clock.
+    /// </summary>
     private long _activeTime;
     private long _readAt = time.GetTimestamp();
 
-    /// <summary>The longest of the pauses about which members are awaited, and when the last one ended, by both clocks.</summary>
+    /// <summary>
+    /// The longest pause for which answers of members are still awaited. The next field is the end of the last pause, in active time and as
+    /// a timestamp.
+    /// </summary>
     private TimeSpan _pauseLength;
     private (long ActiveTime, long Timestamp) _pauseEnd;
     private int _lostRounds;
@@ -76,7 +85,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
 
     /// <summary>
     /// A member that was away for this long is stale when it returns. This is shorter than the lifetime of tombstones, since a member is
-    /// silent for a while before it is declared dead: an eighth of the shortest lifetime is longer than that takes.
+    /// silent for a while before it is declared dead. The margin, at least 75 s, is longer than that silence.
     /// </summary>
     public static TimeSpan TooLong(TimeSpan tombstoneLifetime) => tombstoneLifetime * 7 / 8;
 
@@ -178,8 +187,8 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     }
 
     /// <summary>
-    /// Records what another member knows. True if more members are stale now, or if an awaited member has answered. A stale member's
-    /// answer does not count, and a member that calls one of this side stale is stale itself.
+    /// Records another member's report. Returns true if more members are stale now, or if an awaited member has answered. A stale member's
+    /// report is ignored. A member that reports a node of this side as stale becomes stale itself.
     /// </summary>
     /// <param name="from">The member that answered.</param>
     /// <param name="report">Its answer.</param>
@@ -241,12 +250,12 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     /// <item>A node that was paused while others went on yields at once, since it accepted no writes meanwhile. The others do not count it
     /// while it says that it was paused.</item>
     /// </list>
-    /// Two sides never both lose: no node counts more members on another side than that side counts itself. If only a part of a side answers,
-    /// it looks smaller than it is. At worst no side loses, and the next round decides.
+    /// Two sides never both lose: no node counts more members on another side than that side counts itself. If only a part of a side
+    /// answers, it looks smaller than it is. At worst no side loses, and the next round decides.
     /// </summary>
     /// <remarks>
-    /// Members that crash between the decisions of two sides can reverse the order. Then the data is lost that the crash of those members and of
-    /// the yielding side would have lost.
+    /// Members that crash between the decisions of two sides can reverse which side is larger. The data loss is then the same as if those
+    /// members and the yielding side had crashed.
     /// </remarks>
     /// <param name="told">What the members answered in this round; empty if no member is stale.</param>
     /// <param name="view">All members, including stale ones.</param>
@@ -318,8 +327,8 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     }
 
     /// <summary>
-    /// True for this node. Also true for a node in its slot map if the sender is not in it: the sender has then reset and rejoined on
-    /// another side.
+    /// Whether a node that the sender reports as stale belongs to this node's side. True for this node. Also true for a node in this node's
+    /// slot map if the sender is not in that slot map: the sender has then reset and rejoined on another side.
     /// </summary>
     private bool IsOfThisSideLocked(NodeIdentity identity, NodeIdentity saidBy, RoutingSnapshot routing, MembershipView view) =>
         identity == view.Self.Record.Identity || (!routing.Knows(saidBy) && routing.Knows(identity) && !IsTooLateLocked(identity));
@@ -342,7 +351,9 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
 
     private TimeSpan SinceLocked(long activeTime) => time.GetElapsedTime(activeTime, _activeTime);
 
-    /// <summary>The active time at this age before now; it may lie before the start. A negative age means now.</summary>
+    /// <summary>
+    /// The active time that lies <paramref name="age"/> in the past, possibly before this node's start. A negative age means now.
+    /// </summary>
     private long AgoLocked(TimeSpan age) => _activeTime - (age < TimeSpan.Zero ? 0 : (long)(age.TotalSeconds * time.TimestampFrequency));
 
     /// <summary>
@@ -358,7 +369,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
         _isDataPossiblyStale = _isResetting;
     }
 
-    /// <summary>Only present members are awaited.</summary>
+    /// <summary>Only awaited members that are present make this node's data possibly stale.</summary>
     private void UpdateStalenessLocked(MembershipView view) =>
         _isDataPossiblyStale = _isResetting || OthersIn(view).Any(member => _awaited.Contains(member.Name));
 
@@ -369,7 +380,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     private bool IsCountedLocked(SlotInventoryReply reply, NodeIdentity identity) =>
         !Names(reply, identity) || (reply.IsWhole && _isDataPossiblyStale && IsPauseTooLongLocked());
 
-    /// <summary>The reply says that this node was away for too long. A node says that about itself if it was paused.</summary>
+    /// <summary>Whether the reply reports the given node as away for too long. A node reports itself if it was paused.</summary>
     private static bool Names(SlotInventoryReply reply, NodeIdentity identity) =>
         reply.Missing.Any(absence => absence.IsTooLate && absence.Identity == identity);
 

@@ -5,8 +5,9 @@ namespace DistCache.Routing;
 /// have skipped it meanwhile and coordinated writes to its slots. It must not answer alone until
 /// <see cref="RoutingManager.RequireRevalidation"/> has recorded the pause, so each answer checks for one, and not only a timer.
 /// <para>
-/// There are two signals. The heartbeat is an ordinary timer: if it is late, so are the connections, and other nodes get no answers.
-/// Activity is anything that runs at all, an answer or a timer with a thread of its own: without any, the whole process was paused.
+/// There are two signals. The heartbeat is a thread-pool timer: if it is late, the connections are stalled too, and other nodes get no
+/// answers. Activity is any code that runs, such as an answer or a timer with its own thread: if there was no activity, the whole process
+/// was paused.
 /// </para>
 /// </summary>
 /// <param name="routingManager">Starts the revalidation after a pause.</param>
@@ -50,7 +51,7 @@ internal sealed class PauseDetector(
         tasks.Tick(nameof(PauseDetector), ActivityInterval, CheckForPause, wallTime);
     }
 
-    /// <summary>Must come before the timers stop: without heartbeats each check would find a pause.</summary>
+    /// <summary>Must be called before the timers stop: without heartbeats each check would detect a pause.</summary>
     public void Stop() => _isRunning = false;
 
     /// <summary>
@@ -64,7 +65,7 @@ internal sealed class PauseDetector(
         }
     }
 
-    /// <summary>The same for a caller that has just read the clock.</summary>
+    /// <summary>Checks for a pause, with a timestamp that the caller has just read.</summary>
     public void CheckForPause(long now)
     {
         if (!_isRunning)
@@ -123,9 +124,9 @@ internal sealed class PauseDetector(
         || time.GetElapsedTime(Volatile.Read(ref _lastHeartbeat), now) > _heartbeatGap;
 
     /// <summary>
-    /// The length of the pause; null if there was none. The monotonic clock stops while a virtual machine is suspended, the wall clock does
-    /// not. If the wall clock was set forward without a pause, the revalidation was unnecessary. If the wall clock is behind as well after
-    /// the suspension, neither clock shows it, and in a split brain this node counts like any other.
+    /// The length of the pause; null if there was none. The monotonic clock stops while a virtual machine is suspended, but the wall clock
+    /// does not. Setting the wall clock forward therefore causes an unnecessary revalidation. If the wall clock also lags after a
+    /// suspension, the pause goes undetected, and the resolution of a split brain treats this node as one that kept running.
     /// </summary>
     private TimeSpan? Lateness(long now, long wall)
     {

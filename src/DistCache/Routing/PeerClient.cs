@@ -13,7 +13,7 @@ namespace DistCache.Routing;
 /// </summary>
 /// <remarks>
 /// A reply carries only the hash of its sender's slot map. The members themselves travel on the control channel: otherwise each request
-/// would carry the whole list both ways during a change, when the cluster is busiest.
+/// would carry the whole list both ways while the membership changes, when the cluster is busiest.
 /// </remarks>
 /// <param name="transport">Carries the requests.</param>
 /// <param name="time">The clock.</param>
@@ -27,7 +27,7 @@ internal sealed class PeerClient(
     /// <summary>How long a member is skipped after it failed to answer, before requests try it again.</summary>
     public static readonly TimeSpan BreakerOpenTime = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>While slot maps differ every reply shows it; one exchange in this time is enough.</summary>
+    /// <summary>While slot maps differ, every reply shows the difference. One exchange of members per interval is enough.</summary>
     private static readonly TimeSpan ExchangeInterval = TimeSpan.FromMilliseconds(200);
 
     private static readonly TimeSpan SmallestTellingTimeout = TimeSpan.FromMilliseconds(5);
@@ -44,7 +44,7 @@ internal sealed class PeerClient(
     /// </summary>
     private ImmutableDictionary<NodeIdentity, long> _failedAt = ImmutableDictionary<NodeIdentity, long>.Empty;
 
-    /// <summary>What all members of the last routing are known to understand.</summary>
+    /// <summary>The features that all members support, cached for the last routing snapshot.</summary>
     private volatile Tuple<RoutingSnapshot, PeerFeatures>? _common;
 
     /// <summary>A member answered a request.</summary>
@@ -56,10 +56,10 @@ internal sealed class PeerClient(
     /// <summary>Whether this member is this node, or likely to answer.</summary>
     public bool IsReachable(Member member, RoutingSnapshot routing) => routing.IsSelf(member) || IsUsable(member);
 
-    /// <summary>What the member said that it understands; null if it has not said anything yet.</summary>
+    /// <summary>The features that the member has reported; null if it has reported none yet.</summary>
     public PeerFeatures? FeaturesOf(Member member) => transport.FeaturesOf(member.Address);
 
-    /// <summary>Whether all other live members have said that they understand this.</summary>
+    /// <summary>Whether all other live members have reported that they support this feature.</summary>
     public bool AllUnderstand(PeerFeatures feature, RoutingSnapshot routing)
     {
         if (_common is (var known, var common) && known == routing && common.HasFlag(feature))
@@ -140,7 +140,7 @@ internal sealed class PeerClient(
         Close(to.Record.Identity);
         Heard?.Invoke(to.Name);
 
-        // A refused request waits for the exchange, since it is retried. An answered one does not.
+        // A refused request waits for the exchange, since it is retried. An answered request does not wait.
         if (SlotMapOf(reply) is var (hash, isNotMine) && hash != routing.SlotMap.Hash && (isNotMine || IsExchangeDue(to.Record.Identity)))
         {
             var exchange = exchangeMembers(to.Address, CancellationToken.None).AsTask();
@@ -214,8 +214,8 @@ internal sealed class PeerClient(
         && time.GetElapsedTime(failedAt) < BreakerOpenTime;
 
     /// <summary>
-    /// Whether a fault opens the circuit breaker. A slow large value says nothing about small requests, and a caller with hardly any time
-    /// left says nothing about the member. Another node at the member's address means that the member is unreachable.
+    /// Whether a fault opens the circuit breaker. A time-out does not if the value was large, or if the caller had hardly any time left:
+    /// the member may still answer ordinary requests. Another node at the member's address means that the member is unreachable.
     /// </summary>
     private static bool Opens(PeerFault fault, PeerChannel channel, TimeSpan timeout) =>
         fault.Kind switch

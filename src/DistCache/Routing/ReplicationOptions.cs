@@ -5,7 +5,8 @@ namespace DistCache;
 /// <summary>How many copies of an entry exist, and how many of them a read or a write waits for.</summary>
 public sealed class ReplicationOptions
 {
-    // An eighth of it (75 s) must be longer than it takes to declare a member dead in a cluster of 256.
+    // The margin between this lifetime and DepartedMembers.TooLong (75 s) must be longer than it takes to declare a member dead in a
+    // cluster of 256.
     internal static readonly TimeSpan SmallestTombstoneLifetime = TimeSpan.FromMinutes(10);
 
     /// <summary>
@@ -25,8 +26,8 @@ public sealed class ReplicationOptions
     public OnReadFailure OnReadFailure { get; set; } = OnReadFailure.Throw;
 
     /// <summary>
-    /// What happens when a set or refresh fails because the cluster did not acknowledge it. The default is <see cref="OnWriteFailure.Throw"/>. A failed removal
-    /// always throws.
+    /// What happens when a set or refresh fails because the cluster did not acknowledge it. The default is
+    /// <see cref="OnWriteFailure.Throw"/>. A failed removal always throws.
     /// </summary>
     public OnWriteFailure OnWriteFailure { get; set; } = OnWriteFailure.Throw;
 
@@ -83,8 +84,8 @@ public enum OnWriteFailure
     Throw,
 
     /// <summary>
-    /// Nothing: the failure is logged and counted, and the application continues. The cache may keep the earlier value. This suits values that the application can
-    /// load again, and not sessions, which lose what they stored.
+    /// Nothing: the failure is logged and counted, and the application continues. The cache may keep the earlier value. This suits values
+    /// that the application can load again, and not sessions, which lose what they stored.
     /// </summary>
     Ignore,
 }

@@ -34,7 +34,10 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// <summary>Whether this node still uses the slot map of <paramref name="routing"/>.</summary>
     public bool IsCurrent(RoutingSnapshot routing) => ReferenceEquals(_current.SlotMap, routing.SlotMap);
 
-    /// <summary>Records which members another member misses; it was asked at the timestamp <paramref name="askedAt"/>.</summary>
+    /// <summary>
+    /// Records the departed members and silent owners that another member reports. <paramref name="askedAt"/> is the timestamp of the
+    /// request.
+    /// </summary>
     public void MergeReport(NodeIdentity from, SlotInventoryReply report, long askedAt)
     {
         if (report.Silent.Count > 0 && !departed.IsStale(from))
@@ -51,7 +54,9 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         }
     }
 
-    /// <summary>Rebuilds the routing: for a new view, or for the same members after some of them may have become stale or been accepted.</summary>
+    /// <summary>
+    /// Rebuilds the routing: for a new view, or for the same members after some of them may have become stale or been accepted.
+    /// </summary>
     public void Update(MembershipView? newView = null)
     {
         RoutingSnapshot old;
@@ -220,8 +225,9 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
             : next.OwnSlots();
         var taken = next.IsTemporaryReplica ? held : [.. held.Where(IsTaken)];
 
-        // Members that are not in the slot map yet are asked only for what they own in a slot map of such members alone, and for the rest
-        // when they enter. After a long partition they may be half of the cluster, and each read would ask all of them until then.
+        // A member that is not in the slot map yet is asked only for the slots that it would own in a slot map of such members alone. It is
+        // asked for the other slots when it enters the slot map. After a long partition such members may be half of the cluster, and each
+        // read would otherwise ask all of them until then.
         List<Member> waiting = revalidatesAll || old.MissingOwners > 0 ? [] : [.. next.LiveMembers.Where(IsWaiting)];
         var theirMap = waiting.Count == 0 ? slotMap : BuildSlotMap(waiting, replicaCount);
         return new SlotImportState(

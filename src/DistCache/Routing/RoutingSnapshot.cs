@@ -64,7 +64,9 @@ internal sealed class RoutingSnapshot
     /// <summary>The origin in versions that this node creates.</summary>
     public uint Origin { get; }
 
-    /// <summary>The origin in versions of changes that this node leads. It tells them from the plain writes of this node's callers.</summary>
+    /// <summary>
+    /// The origin in the versions of atomic operations that this node leads. It distinguishes them from the writes of this node's callers.
+    /// </summary>
     public uint ChangeOrigin => ~Origin;
 
     /// <summary>The members in the slot map, by their index there. A member that died recently may be among them.</summary>

@@ -8,35 +8,40 @@ namespace DistCache.Routing;
 /// Knows the slots whose entries may exist only at members that went silent. Their new owners have imported nothing, so a miss there does
 /// not prove that a key is absent: a counter would begin again at zero, and a lock would get a second holder.
 /// <list type="number">
-/// <item>This node remembers its last slot maps. A slot is in doubt if, in one of them, an owner is dead and no owner is still a member.</item>
+/// <item>This node remembers its last slot maps. A slot is in doubt if, in one of them, an owner is dead and no owner is still a
+/// member.</item>
 /// <item>Members tell each other when they import, so that a node which has just started knows too.</item>
-/// <item>The doubt ends when an owner is back in the slot map, when all are known to have lost their memory, or after <see cref="Limit"/>.</item>
+/// <item>The doubt ends when an owner is back in the slot map, when all owners are known to have lost their memory, or after
+/// <see cref="Limit"/>.</item>
 /// </list>
 /// A node has no doubt about a slot that it has imported completely and owned ever since.
 /// </summary>
 internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
 {
     /// <summary>
-    /// How long a dead member is waited for. Most partitions and pauses end sooner, and a machine that has lost power never says so. It is
-    /// shorter than the time after which the smaller side of a partition drops its entries.
+    /// How long this node waits for a dead member. Most partitions and pauses end sooner, and a machine that has lost power never refuses a
+    /// connection. The limit is shorter than the time after which the smaller side of a partition drops its entries.
     /// </summary>
     public static readonly TimeSpan Limit = TimeSpan.FromMinutes(5);
 
-    /// <summary>Enough for a rolling deployment of a few nodes at a time. The latest slot maps matter most: older ones were imported from.</summary>
+    /// <summary>
+    /// Enough for a rolling deployment of a few nodes at a time. The latest slot maps matter most, because their owners have imported the
+    /// entries of earlier owners.
+    /// </summary>
     private const int RememberedSlotMaps = 32;
 
     private readonly Lock _lock = new();
     private readonly List<(RoutingSnapshot Routing, long ReplacedAt)> _earlier = [];
     private readonly List<Absence> _absences = [];
 
-    /// <summary>The slots that this node has imported completely and owned ever since. Replaced and never changed.</summary>
+    /// <summary>The slots that this node has imported completely and owned ever since. The set is replaced, never modified.</summary>
     private volatile SlotSet _imported = [];
     private volatile bool _hasAbsences;
 
-    /// <summary>The import for which all other members have told this node what they know.</summary>
+    /// <summary>The routing epoch in which all other members have reported their silent owners to this node.</summary>
     private volatile RoutingEpoch? _informed;
 
-    /// <summary>The members that are waited for.</summary>
+    /// <summary>The dead members that this node still waits for.</summary>
     public IReadOnlyList<SilentOwner> Report()
     {
         lock (_lock)
@@ -48,8 +53,8 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     /// <summary>Why this node cannot be sure that it has all entries of a slot; null if it can.</summary>
     public SlotDoubt? DoubtOf(Slot slot, RoutingSnapshot routing)
     {
-        // An import may have ended only because its source has died. And a running import has not heard all members yet. That also
-        // concerns slots that it does not import: this node may have "imported" them from a dead member.
+        // An import may have ended only because its source has died. And a running import has not heard from all members yet. That also
+        // affects slots outside of the running import: this node may have "imported" them from a dead member.
         var isUninformed =
             routing.HasDeadOwners || (!routing.Import.IsComplete && routing.Epoch != _informed && routing.View.Members.Any(IsDead));
         if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
@@ -97,7 +102,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         }
     }
 
-    /// <summary>Takes over what another member knows.</summary>
+    /// <summary>Adds the silent owners that another member has reported.</summary>
     public void Merge(IReadOnlyList<SilentOwner> told, RoutingSnapshot routing)
     {
         lock (_lock)
@@ -123,7 +128,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         }
     }
 
-    /// <summary>The member's address does not answer at all. True if that is news.</summary>
+    /// <summary>Records that the member's address does not answer at all. Returns true the first time.</summary>
     public bool IsSilent(NodeIdentity identity)
     {
         lock (_lock)
@@ -154,7 +159,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         return imported;
     }
 
-    /// <summary>The same slot map with a restarted owner counts as another one: the new incarnation has none of the entries.</summary>
+    /// <summary>
+    /// Remembers the old slot map if it was replaced, or if one of its owners has restarted: the new incarnation has none of the entries.
+    /// </summary>
     private void RememberLocked(RoutingSnapshot old, RoutingSnapshot next)
     {
         if (old.SlotMap != next.SlotMap || old.Owners.Any(owner => !next.Knows(owner.Record.Identity)))
@@ -167,8 +174,8 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     }
 
     /// <summary>
-    /// Forgets other slot maps than the present one when this node has imported its slots from all members. A member whose import lags behind
-    /// still remembers them, and tells.
+    /// Forgets all slot maps except the current one when this node has imported its slots from all members. A member whose import lags
+    /// behind still remembers the earlier slot maps, and reports their silent owners.
     /// </summary>
     private void ForgetImportedLocked(RoutingSnapshot routing)
     {
@@ -178,7 +185,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         }
     }
 
-    /// <summary>Finds the slots that had only owners which are gone now. An owner that has left gracefully has handed its entries over.</summary>
+    /// <summary>
+    /// Finds the slots that had only owners which are gone now. An owner that has left gracefully has handed its entries over.
+    /// </summary>
     private void FindLocked(RoutingSnapshot routing, MembershipView view)
     {
         var states = routing.Owners.Select(owner => StateOf(owner.Record.Identity, view)).ToArray();
@@ -205,7 +214,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         }
     }
 
-    /// <summary>News of a member that is known to be absent add slots, but no time.</summary>
+    /// <summary>A further report about a known absent member adds slots, but does not extend the wait.</summary>
     private void AddLocked(SilentOwner owner)
     {
         if (_absences.Find(absence => absence.Owner.Identity == owner.Identity) is { } known)
@@ -227,7 +236,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             var (identity, address) = (absence.Owner.Identity, absence.Owner.Address);
             if (IsBack(identity, routing))
             {
-                // The owners import from it now, so the other absent members are not needed for its slots either.
+                // The owners now import from the returned member, so its slots no longer need the other absent members.
                 _absences.Remove(absence);
                 _absences.ForEach(other =>
                     other.Owner = other.Owner with { Slots = [.. other.Owner.Slots.Where(slot => !absence.Owner.Slots.Contains(slot))] }
@@ -235,7 +244,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             }
             else if (time.GetElapsedTime(absence.NotedAt) > 3 * Limit)
             {
-                // Not sooner: a slot map that is still remembered would bring it back with a new time.
+                // Do not remove the absence sooner: a slot map that is still remembered would add it again and restart the wait.
                 _absences.Remove(absence);
             }
             else
@@ -288,7 +297,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
 
     private sealed record Absence(long NotedAt)
     {
-        /// <summary>With the time that was left at <see cref="NotedAt"/>. Its slots are replaced and never changed.</summary>
+        /// <summary>
+        /// The absent member, with the waiting time that was left at <see cref="NotedAt"/>. Its set of slots is replaced, never modified.
+        /// </summary>
         public required SilentOwner Owner { get; set; }
 
         public bool IsSilent { get; set; }
@@ -299,6 +310,8 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
 
 /// <summary>Why a node may lack entries of a slot.</summary>
 /// <param name="Owners">The former owners, each of which has all entries.</param>
-/// <param name="Since">A version above this reading of the hybrid clock was written without them, and so is the present one.</param>
-/// <param name="IsConfirmed">One of them is known to be silent. Otherwise the doubt may end in a moment.</param>
+/// <param name="Since">
+/// A hybrid clock value. A version above it was written after these owners went silent, so that version is current.
+/// </param>
+/// <param name="IsConfirmed">One of these owners is known to be silent. Otherwise the doubt may end in a moment.</param>
 internal sealed record SlotDoubt(IReadOnlyList<NodeIdentity> Owners, ulong Since, bool IsConfirmed);

@@ -5,16 +5,16 @@ using DistCache.Protocol;
 namespace DistCache.Routing;
 
 /// <summary>
-/// The slots that this node owns but has not imported completely, and the members that may still have entries of them. At first a member
-/// may have entries of each slot; after its answer, of those that it listed; after a complete import or its death, of none. A slot is
-/// imported when no member is left for it.
+/// The slots that this node owns but has not imported completely, and the members that may still have entries of these slots. At first a
+/// member may have entries of any slot. After its answer only the slots that it listed remain, and after a complete import or its death
+/// none remain. A slot is imported when it remains at no member.
 /// </summary>
 internal sealed class SlotImportState
 {
     private readonly Lock _lock = new();
     private readonly (Member Member, SlotSet Remaining)[] _sources;
 
-    /// <summary>Replaced and never changed, so that reads need no lock. Null when all slots are imported.</summary>
+    /// <summary>The set is replaced, never modified, so that reads need no lock. Null when all slots are imported.</summary>
     private volatile SlotSet? _pending;
 
     /// <param name="sources">The members that may have entries, and the slots to import from each.</param>
@@ -27,7 +27,7 @@ internal sealed class SlotImportState
     /// <summary>An import that is complete from the start.</summary>
     public static SlotImportState Nothing() => new([]);
 
-    /// <summary>The epoch that begins with this import.</summary>
+    /// <summary>The routing epoch that begins with this import.</summary>
     public RoutingEpoch Epoch { get; } = new();
 
     /// <summary>All slots are imported.</summary>
@@ -47,7 +47,9 @@ internal sealed class SlotImportState
         }
     }
 
-    /// <summary>Records that one of the sources has nothing to import outside of these slots. Returns what remains to import from it.</summary>
+    /// <summary>
+    /// Records that one of the sources has nothing to import outside of these slots. Returns what remains to import from it.
+    /// </summary>
     public SlotSet Narrow(Member member, SlotSet slots)
     {
         lock (_lock)

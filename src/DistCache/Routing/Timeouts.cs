@@ -11,16 +11,18 @@ namespace DistCache.Routing;
 ///        PrimaryReply               ReplicaReply               ReplicaReply
 /// </code>
 /// </summary>
-/// <param name="Operation">The whole time of a read, a write or a change. Also the limit of one request of background work.</param>
+/// <param name="Operation">
+/// The total time limit of a read, a write or an atomic operation. Also the limit of one request of background work.
+/// </param>
 internal readonly record struct Timeouts(TimeSpan Operation)
 {
-    /// <summary>A large value gets at least this long in all, which is how long the usual Redis client waits.</summary>
+    /// <summary>The minimum total time for writing a large value. It equals the default time-out of the usual Redis client.</summary>
     private static readonly TimeSpan ShortestLargeWrite = TimeSpan.FromSeconds(5);
 
     /// <summary>With a shorter limit an ordinary scheduling delay would count as a pause.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>How long a caller waits for the primary. The other half of the time is for the next owner.</summary>
+    /// <summary>How long a caller waits for the primary. The remaining time is for the next owner.</summary>
     public TimeSpan PrimaryReply => Operation / 2;
 
     /// <summary>
@@ -29,7 +31,10 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// </summary>
     public TimeSpan ReplicaReply => Operation / 4;
 
-    /// <summary>A leader begins no further attempt at a change after this time. The rest is for replacing what earlier attempts stored.</summary>
+    /// <summary>
+    /// A leader begins no further attempt at an atomic operation after this time. The remaining time is for replacing what earlier attempts
+    /// stored.
+    /// </summary>
     public TimeSpan ChangeAttempts => Operation / 2;
 
     /// <summary>A read that notices its own time-out this much too late was paused, and starts again once.</summary>
@@ -39,7 +44,7 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     public TimeSpan Lease => Operation / 6;
 
     /// <summary>
-    /// How long the primary counts a lease: a tenth more than its holder, because clocks drift. It is shorter than
+    /// How long the primary treats a lease as valid: 10 % longer than the holder does, because clocks drift. This is shorter than
     /// <see cref="ReplicaReply"/>, so waiting for a silent holder does not make a write fail.
     /// </summary>
     public TimeSpan LeaseAtPrimary => 1.1 * Lease;
@@ -63,8 +68,8 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     public TimeSpan LongestRead => Operation + PeerLimits.TimeForLargeReply;
 
     /// <summary>
-    /// No write is in flight for longer: the time of its writer, and that of a coordinator for which the writer no longer waits. The value
-    /// may be the largest one, or a large one that waits in a queue.
+    /// The longest time that a write is in flight: the time limit of its writer, plus the time limit of a coordinator for which the writer
+    /// no longer waits. It covers the largest value, and a large value that waits in a queue.
     /// </summary>
     public TimeSpan LongestInFlight => Longer((2 * Operation) + TransferTimeOf(PeerLimits.MaximumValueBytes), 2 * ShortestLargeWrite);
 

@@ -3,8 +3,8 @@ using DistCache.Membership;
 namespace DistCache.Routing;
 
 /// <summary>
-/// Gives each member a <em>lane</em>: the low bits of the fencing tokens that it makes. Without one, the leaders on two sides of a split
-/// would make the same token in the same millisecond, and the resource could not refuse one of the two holders.
+/// Gives each member a <em>lane</em>: the low bits of the fencing tokens that it makes. Without lanes, the leaders on two sides of a split
+/// brain would make the same token in the same millisecond, and the protected resource could not reject one of the two lock holders.
 /// </summary>
 internal static class TokenLanes
 {
@@ -12,7 +12,8 @@ internal static class TokenLanes
 
     /// <summary>
     /// The lane of this node: 16 bits of the hash of its identity. Members that know each other, dead ones included, differ in the low
-    /// byte. Of two with the same one the younger takes the next free one, so that a member which joins changes no other's lane.
+    /// byte. If two low bytes collide, the younger member takes the next free value, so that a joining member never changes another
+    /// member's lane.
     /// </summary>
     public static ushort Of(MembershipView view)
     {

@@ -1,8 +1,9 @@
 namespace DistCache.Engine;
 
 /// <summary>
-/// Marks a read on which a change depends. If no owner answers, it throws whatever <see cref="ReplicationOptions.OnReadFailure"/> says:
-/// "unanswered" must not be taken for "absent". The mark flows with the call, so it also passes an application's wrapper around the cache.
+/// Marks a read on which an atomic operation depends. If no owner answers, the read throws regardless of
+/// <see cref="ReplicationOptions.OnReadFailure"/>: "unanswered" must not be taken for "absent". The mark flows with the call, so it also
+/// passes an application's wrapper around the cache.
 /// </summary>
 internal sealed class CertainRead
 {
@@ -10,7 +11,9 @@ internal sealed class CertainRead
 
     private volatile bool _isOver;
 
-    /// <summary>The present code runs for such a read. Work that the read has started and that outlives it does not.</summary>
+    /// <summary>
+    /// Whether the calling code runs inside such a read. False for work that the read has started and that outlives the read.
+    /// </summary>
     public static bool IsRunning => Current.Value is { _isOver: false };
 
     public static async ValueTask<T> RunAsync<T>(Func<ValueTask<T>> read)

@@ -61,7 +61,9 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
         return await (continuesInline ? new(reply) : LeaveLeaderAsync(reply, _time)).ConfigureAwait(false);
     }
 
-    /// <summary>Awaits a change, and then leaves the thread that makes the changes of its key, which the caller's code might block.</summary>
+    /// <summary>
+    /// Awaits a change, and then leaves the thread that makes the changes of its key, which the caller's code might block.
+    /// </summary>
     public static async ValueTask<ChangeReply> LeaveLeaderAsync(Task<ChangeReply> change, TimeProvider time)
     {
         var hasWaited = !change.IsCompleted;

@@ -64,7 +64,9 @@ internal readonly record struct EntryRead(
     EntryTicket Ticket = default
 )
 {
-    /// <summary>Why it is not known whether there is an entry; null if that is known. Pass it to <see cref="ReadFailurePolicy.Apply"/>.</summary>
+    /// <summary>
+    /// Why it is not known whether there is an entry; null if that is known. Pass it to <see cref="ReadFailurePolicy.Apply"/>.
+    /// </summary>
     public DistCacheUnavailableException? Failure { get; init; }
 
     public bool IsHit => Status == ReadStatus.Hit;

@@ -70,7 +70,7 @@ internal sealed class EntryReader(
             return false;
         }
 
-        // The ticket of an own entry is taken before the lookup, so that a write in between ends it.
+        // The ticket of an own entry is taken before the lookup, so that a write in between invalidates the ticket.
         var ownTicket = isOwn && mode.UsesNearCopies ? nearCopies.BeginLocal(key.Span) : default;
         LookupOutcome outcome;
         EntryInfo info;

@@ -26,7 +26,9 @@ internal interface IEntries
     /// <summary>This node holds records of unfinished writes to databases. Cheaper than a scan that finds none.</summary>
     bool HoldsRecords { get; }
 
-    /// <summary>Reads an entry from this node's memory, from a near copy or from its owners. "No answer" is a result, not an exception.</summary>
+    /// <summary>
+    /// Reads an entry from this node's memory, from a near copy or from its owners. "No answer" is a result, not an exception.
+    /// </summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     ValueTask<EntryRead> ReadAsync(ReadOnlyMemory<byte> key, ReadMode mode, CancellationToken cancellationToken);
 
@@ -36,10 +38,14 @@ internal interface IEntries
     /// </summary>
     /// <param name="ticket">The entry's ticket.</param>
     /// <param name="now">The present timestamp of the node's clock.</param>
-    /// <param name="reportedRound">Kept by the caller beside the ticket, beginning with -1. With it only one use a round hashes the key.</param>
+    /// <param name="reportedRound">
+    /// The caller keeps this value beside the ticket, starting at -1. It ensures that the key is hashed only once per round of use reports.
+    /// </param>
     bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound);
 
-    /// <summary>The key's only copies may be at silent members. A miss then proves nothing, and only a change can say that it is absent.</summary>
+    /// <summary>
+    /// The key's only copies may be at silent members. A miss then proves nothing, and only a change can say that it is absent.
+    /// </summary>
     bool HasSilentOwners(ReadOnlySpan<byte> key);
 
     /// <summary>Stores an entry at once if this node has started and is the only member. False if nothing was stored for certain.</summary>

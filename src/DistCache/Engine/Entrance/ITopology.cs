@@ -6,7 +6,9 @@ using DistCache.Routing;
 
 namespace DistCache.Engine;
 
-/// <summary>The members and the slot map. With <see cref="IEntries"/> it is all that features use of a node. It never starts the node.</summary>
+/// <summary>
+/// The members and the slot map. With <see cref="IEntries"/> it is all that features use of a node. It never starts the node.
+/// </summary>
 internal interface ITopology
 {
     /// <summary>Raised on a thread of the node, which a handler must not block.</summary>
@@ -18,7 +20,7 @@ internal interface ITopology
     /// <summary>Whether the member is this node, or is likely to answer.</summary>
     bool IsReachable(Member member);
 
-    /// <summary>The numbers of this node.</summary>
+    /// <summary>The statistics of this node.</summary>
     NodeStatistics ReadStatistics();
 
     /// <summary>Asks a member, which may be this node, for its status. Null if it does not answer, or runs release 0.1.</summary>
@@ -63,7 +65,7 @@ internal readonly record struct TopologyView(RoutingSnapshot Routing)
     /// <summary>The share of the slots of which the member is the primary, from 0 to 1.</summary>
     public double ShareOf(Member member) => Routing.SlotMap.IndexOf(member.Name) is >= 0 and var index ? Routing.SlotMap.ShareOf(index) : 0;
 
-    /// <summary>How many times the copies of an average owner the member has; 1 if it is not in the slot map.</summary>
+    /// <summary>The member's number of copies relative to an average owner; 1 if the member is not in the slot map.</summary>
     public double RelativeLoadOf(Member member) =>
         Routing.SlotMap.IndexOf(member.Name) is >= 0 and var index ? Routing.SlotMap.ShareOfCopies(index) * Owners.Length : 1;
 }

@@ -2,7 +2,9 @@ using DistCache.Storage;
 
 namespace DistCache.Engine;
 
-/// <summary>The value of an entry in a scan, in this node's memory or in another node's reply. Nothing is copied until it is asked for.</summary>
+/// <summary>
+/// The value of an entry in a scan, in this node's memory or in another node's reply. Nothing is copied until it is asked for.
+/// </summary>
 internal readonly ref struct ScannedValue
 {
     private readonly StoredValue _stored;

@@ -11,7 +11,9 @@ internal sealed class EngineLifecycle(CacheEngine engine)
     /// <summary>How often a stopping node checks whether all operations have ended.</summary>
     private static readonly TimeSpan DrainPoll = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>How long a stopping node waits for changes that were cancelled. An answer takes a millisecond, unless its leader is silent.</summary>
+    /// <summary>
+    /// How long a stopping node waits for changes that were cancelled. An answer takes a millisecond, unless the leader is silent.
+    /// </summary>
     private static readonly TimeSpan LongestWaitForReleases = TimeSpan.FromSeconds(1);
 
     private readonly TimeProvider _time = engine.Seams.Time;
@@ -102,7 +104,8 @@ internal sealed class EngineLifecycle(CacheEngine engine)
         var isHandedOver = false;
         if (engine.Membership.Current is { } membership && !Interlocked.Exchange(ref _isStopping, true))
         {
-            // The stop may have cancelled a call that was taking a lock. Its release waits behind it, and must begin before the node refuses.
+            // The stop may have cancelled a call that was acquiring a lock. The release of that lock waits for the cancelled change, and
+            // must begin before the node refuses new operations.
             var cancelledChanges = engine.Writes.Order.WaitForAllAsync();
             await cancelledChanges
                 .WaitAsync(limit < LongestWaitForReleases ? limit : LongestWaitForReleases, _time)
@@ -110,7 +113,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
             RefuseCallers();
             await DrainAsync(limit).ConfigureAwait(false);
 
-            // Only now: callers may have written since the hand-over, while the others stopped as well.
+            // Check this only now: callers may have written since the hand-over, while the others stopped as well.
             isHandedOver = _handOver is { IsComplete: true };
             _handOver?.Report();
             if (_hasAnnouncedLeave)
@@ -125,7 +128,9 @@ internal sealed class EngineLifecycle(CacheEngine engine)
         await (engine.WarmStart?.CloseAsync(isHandedOver) ?? Task.CompletedTask).ConfigureAwait(false);
     }
 
-    /// <summary>A step of the stop: callers get no more answers from other nodes, and their writes are refused. Running ones continue.</summary>
+    /// <summary>
+    /// A step of the stop: callers get no more answers from other nodes, and their writes are refused. Running operations continue.
+    /// </summary>
     public void RefuseCallers()
     {
         engine.Reads.Close();

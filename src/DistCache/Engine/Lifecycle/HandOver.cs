@@ -88,7 +88,9 @@ internal sealed class HandOver(
         }
     }
 
-    /// <summary>A LeaveTimeout that the application has set limits the whole hand-over. The default limits the time without progress.</summary>
+    /// <summary>
+    /// A LeaveTimeout that the application has set limits the whole hand-over. The default limits the time without progress.
+    /// </summary>
     private bool HasTimeLeft()
     {
         if (options.ExplicitLeaveTimeout is { } timeout)

@@ -7,12 +7,15 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Sends a change of a caller on this node to the node that leads the key: the first owner in ring order that is likely to answer.
+/// Sends an atomic operation (a change) of a caller on this node to the node that leads the key: the first owner in ring order that is
+/// likely to answer.
 /// <list type="bullet">
-/// <item>It asks again only if the request never left, or was refused before anything was stored. A second increment would count.</item>
+/// <item>The request is retried only if it was never sent, or was refused before anything was stored. Otherwise an increment could be
+/// applied twice.</item>
 /// <item>The request has a <see cref="ChangeRequest.Deadline"/>. If no answer comes, the caller learns of that only after the deadline, so
 /// each write that begins afterwards has a higher version than the change can get.</item>
-/// <item>A caller that cancels does not wait for that. This node's next writes of the key do: see <see cref="WriteOrder"/>.</item>
+/// <item>A caller that cancels does not wait for the deadline. This node's next writes of the key wait instead: see
+/// <see cref="WriteOrder"/>.</item>
 /// </list>
 /// </summary>
 internal sealed class ChangeCoordinator(
@@ -68,7 +71,7 @@ internal sealed class ChangeCoordinator(
         }
     }
 
-    /// <summary>Cancellation prevents the next request. It does not end the wait for one that was sent.</summary>
+    /// <summary>Cancellation prevents the next request. It does not end the wait for a request that was already sent.</summary>
     private async Task<ChangeReply> RunAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
@@ -104,7 +107,7 @@ internal sealed class ChangeCoordinator(
             cancellationToken.ThrowIfCancellationRequested();
             var routing = routingManager.Current;
 
-            // The clock before the time that is left: a pause between the two makes the deadline earlier, not later.
+            // Read the clock before the remaining time: a pause between the two then makes the deadline earlier, not later.
             var id = new EntryVersion(clock.Next(), routing.Origin);
             var left = options.Timeout - time.GetElapsedTime(startedAt);
             var target = left > TimeSpan.Zero ? search.Find(routing) : null;
@@ -136,7 +139,7 @@ internal sealed class ChangeCoordinator(
                     // The leader's clock is ahead. Its reply has advanced this node's clock, so the next deadline lies in its future.
                     break;
                 case ChangeReply { Outcome: ChangeOutcome.NotMine or ChangeOutcome.Refused } refusal:
-                    // It has another slot map, or lacks an answer of another member. Both may change in a moment.
+                    // The leader has another slot map, or lacks an answer of another member. Both are usually transient.
                     search.Refuses(target, routing, refusal.SlotMapHash);
                     break;
                 case ChangeReply answer:
@@ -170,7 +173,9 @@ internal sealed class ChangeCoordinator(
         }
     }
 
-    /// <summary>A request may outlive its connection, in the buffers of a proxy or of a paused leader.</summary>
+    /// <summary>
+    /// Waits until the request is past its deadline. A request may outlive its connection, in the buffers of a proxy or of a paused leader.
+    /// </summary>
     private async Task WaitForDeadlineAsync(ChangeRequest sent, long startedAt)
     {
         var left = options.Timeout + sent.ExtraTime - time.GetElapsedTime(startedAt);
@@ -179,7 +184,7 @@ internal sealed class ChangeCoordinator(
             await Task.Delay(left, time).ConfigureAwait(false);
         }
 
-        // The hybrid clock stands still while it is ahead of the wall clock, so it has not passed the deadline by itself in every case.
+        // The hybrid clock stands still while it is ahead of the wall clock, so it may not have passed the deadline yet.
         clock.TryMerge(sent.Deadline);
     }
 }

@@ -4,7 +4,7 @@ using DistCache.Protocol;
 
 namespace DistCache.Replication;
 
-/// <summary>An entry, or that there is none, as the input and the result of a change.</summary>
+/// <summary>An entry or its absence, as the input and the result of an atomic operation.</summary>
 /// <param name="Version">The version of the entry or its tombstone; default if nothing is known of the key.</param>
 /// <param name="Exists">There is an entry.</param>
 /// <param name="Expiration">When it expires, by this node's clock.</param>
@@ -29,7 +29,10 @@ internal static class ChangeFunction
     /// <param name="held">The present entry.</param>
     /// <param name="version">The version of the new entry.</param>
     /// <param name="now">This node's time in milliseconds since 1970.</param>
-    /// <returns>The next state, which is <paramref name="held"/> unless the outcome is <see cref="ChangeOutcome.Changed"/>; and the sum of an increment.</returns>
+    /// <returns>
+    /// The next state, which is <paramref name="held"/> unless the outcome is <see cref="ChangeOutcome.Changed"/>; and the sum of an
+    /// increment.
+    /// </returns>
     public static (ChangeState Next, ChangeOutcome Outcome, long Number) Apply(
         ChangeRequest request,
         in ChangeState held,
@@ -68,7 +71,7 @@ internal static class ChangeFunction
         return (new ChangeState(version, Exists: true, expiration, text.AsMemory(0, length)), ChangeOutcome.Changed, sum);
     }
 
-    /// <summary>Only what an increment writes is a number, as in Redis: <c>+1</c> and <c>007</c> are text.</summary>
+    /// <summary>Only the form that an increment writes counts as a number, as in Redis: <c>+1</c> and <c>007</c> are text.</summary>
     private static bool TryParse(ReadOnlySpan<byte> text, out long number)
     {
         Span<byte> written = stackalloc byte[ChangeState.LongestNumber];
@@ -98,8 +101,8 @@ internal static class ChangeFunction
 
         if (request is { Condition: ChangeCondition.Nothing, Remove: true, LockId.IsEmpty: true })
         {
-            // Only a question: a new tombstone would replace what owners have that are away. The release of a lock needs just that, because
-            // an owner that is away may have stored the lock.
+            // This request only asks whether the key is absent. Write no tombstone, because it would replace the copies of owners that are
+            // away. The release of a lock does need the tombstone, because an owner that is away may have stored the lock.
             return (held, ChangeOutcome.Changed, 0);
         }
 

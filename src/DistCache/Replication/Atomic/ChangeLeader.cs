@@ -4,18 +4,18 @@ using DistCache.Routing;
 
 namespace DistCache.Replication;
 
-/// <summary>A change that waits for its turn, and then for its reply.</summary>
+/// <summary>An atomic operation that waits for its turn, and then for its reply.</summary>
 internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSource<ChangeReply>
 {
     public ChangeRequest Request { get; } = request;
 
-    /// <summary>What the last attempt came to. It is passed on when the attempt has succeeded.</summary>
+    /// <summary>The result of the last attempt. The caller gets it when the round has ended.</summary>
     public ChangeReply? Reply { get; set; }
 }
 
 /// <summary>
-/// Leads changes of the keys that this node owns, one batch for each key at a time: see <see cref="ChangeRound"/>. Those that arrive meanwhile are the next batch,
-/// so a hot counter costs no more copies than a cold one.
+/// Leads the atomic operations on keys that this node owns, one batch per key at a time: see <see cref="ChangeRound"/>. Operations that
+/// arrive meanwhile form the next batch, so a hot counter costs no more copies than a cold counter.
 /// </summary>
 internal sealed class ChangeLeader(
     Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf,
@@ -26,12 +26,14 @@ internal sealed class ChangeLeader(
     private readonly Lock _lock = new();
     private readonly RecentVersions<Task<ChangeReply>> _recent = new();
 
-    /// <summary>The keys of which a batch runs, with the changes that wait for it to end.</summary>
+    /// <summary>The keys with a running batch, each with the changes that wait for that batch to end.</summary>
     private readonly Dictionary<string, List<PendingChange>> _waiting = [];
 
     /// <summary>Makes a change for a caller on another node, once. A request that arrives again gets the same reply.</summary>
     /// <param name="request">The change.</param>
-    /// <param name="isOpen">This node has joined. If not it refuses, and does so again later: the sender has asked another node since.</param>
+    /// <param name="isOpen">
+    /// This node has joined. Otherwise it refuses the request, and any duplicate that comes later: the sender has asked another node since.
+    /// </param>
     public async ValueTask<PeerReply> HandleAsync(ChangeRequest request, bool isOpen)
     {
         var change = new PendingChange(request);
@@ -46,7 +48,7 @@ internal sealed class ChangeLeader(
             change.SetResult(new ChangeReply(ChangeOutcome.NotMine, routingManager.Current.SlotMap.Hash));
         }
 
-        // A task of its own: of several callers that wait for one task, only one continues on the thread that completes it.
+        // Each caller awaits its own task. If several callers await the same task, only one continues on the thread that completes it.
         return await (await Task.WhenAny(first).ConfigureAwait(false)).ConfigureAwait(false);
     }
 

@@ -9,14 +9,18 @@ using DistCache.Storage;
 namespace DistCache.Replication;
 
 /// <summary>
-/// One batch of changes of a key, at the node that leads it.
+/// One batch of atomic operations (changes) on a key, at the node that leads the key.
 /// <list type="number">
-/// <item>The slot's primary reads the present entry from its own memory. Any other leader asks all live members, and takes the highest version.</item>
-/// <item>It computes the new entry, with a version above the one that it read. It refuses a change whose deadline is below that version.</item>
-/// <item>A leader that is not the primary first sends the new entry to the first owner before it that answered: callers that reach that one change the key there.</item>
-/// <item>It stores the new entry, unless a write came in between.</item>
-/// <item>It sends the new entry to the other owners, with the version that it was made from.</item>
-/// <item>If a member has another node's later version, the leader takes that one and makes the changes again on top of it, under a new version.</item>
+/// <item>The slot's primary reads the present entry from its own memory. Any other leader asks all live members, and takes the highest
+/// version.</item>
+/// <item>The leader computes the new entry, with a version above the one that it read. It refuses a change whose deadline is below that
+/// version.</item>
+/// <item>A leader that is not the primary first sends the new entry to the first preceding owner that answered, because callers that reach
+/// that owner send their changes there.</item>
+/// <item>The leader stores the new entry, unless a write came in between.</item>
+/// <item>The leader sends the new entry to the other owners, with the version from which the entry was computed.</item>
+/// <item>If a member has another node's later version, the leader takes that version and recomputes the changes on top of it, under a new
+/// version.</item>
 /// </list>
 /// </summary>
 internal sealed class ChangeRound(
@@ -33,37 +37,45 @@ internal sealed class ChangeRound(
     ReplicationOptions options
 )
 {
-    /// <summary>A bound for a loop that ends by time: each attempt after a refusal takes at least one answer of another node.</summary>
+    /// <summary>
+    /// A safety bound. The loop normally ends by time, since each attempt after a refusal waits for at least one answer of another node.
+    /// </summary>
     private const int MaximumAttempts = 100;
 
     private readonly ReadOnlyMemory<byte> _key = batch[0].Request.Key.ToArray();
     private readonly Slot _slot = Slot.Of(batch[0].Request.Key.Span);
     private readonly long _startedAt = time.GetTimestamp();
 
-    /// <summary>The versions of earlier attempts. They must be replaced, and nothing may be made from them.</summary>
+    /// <summary>The versions of abandoned attempts. They must be replaced, and no entry may be computed from them.</summary>
     private readonly List<EntryVersion> _undone = [];
 
-    /// <summary>The highest version that is no attempt of this round.</summary>
+    /// <summary>The entry with the highest known version, apart from the attempts of this round.</summary>
     private ChangeState _held = new(default, Exists: false, Expiration.None, default);
 
     /// <summary>The members that have a version which this node lacks.</summary>
     private IReadOnlyList<Member> _ahead = [];
 
     /// <summary>
-    /// The first owner before this node that answered. It must store the new entry before any other node does: callers that reach it change the key there.
+    /// The first owner before this node in ring order that answered. That owner must store the new entry before any other node does,
+    /// because callers that reach it send their changes there.
     /// </summary>
     private Member? _first;
 
-    /// <summary>This node has the slot as its primary, but lacks a write: a caller knows of a higher version.</summary>
+    /// <summary>This node is the slot's primary, but lacks a write: a caller knows of a higher version.</summary>
     private bool _isBehind;
 
-    /// <summary>The time is over, or whether the changes were made is unknown. What earlier attempts have left is replaced, and the changes are not made again.</summary>
+    /// <summary>
+    /// <c>Timeouts.ChangeAttempts</c> has passed, or the outcome of an attempt is unknown. The next attempt only replaces what earlier
+    /// attempts have stored, and does not apply the changes again.
+    /// </summary>
     private bool _isGivenUp;
 
     /// <summary>Why the key may have an entry that this node could not read; null if <see cref="_held"/> is the present one.</summary>
     private SlotDoubt? _doubt;
 
-    /// <summary>A version above all attempts and within the deadline, under which they can be undone however late that happens.</summary>
+    /// <summary>
+    /// A version above all attempts and within the deadline. The attempts can be undone under this version, however late that happens.
+    /// </summary>
     private EntryVersion _spare;
 
     public async Task RunAsync()
@@ -128,12 +140,16 @@ internal sealed class ChangeRound(
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.</summary>
+    /// <summary>
+    /// Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.
+    /// </summary>
     private async ValueTask<bool> HasTooFewMembersAsync(RoutingSnapshot routing) =>
         options.MinimumMembers > 1
         && await replicaWrites.Answering.CountAsync(routing, routing.Owners).ConfigureAwait(false) < options.MinimumMembers;
 
-    /// <summary>The entry in this node's memory. Of a value that is too long for a number only the version matters.</summary>
+    /// <summary>
+    /// The entry in this node's memory. A value that is too long for a number is left out, since only its version matters.
+    /// </summary>
     private ChangeState ReadLocal()
     {
         Span<byte> text = stackalloc byte[ChangeState.LongestNumber];
@@ -147,9 +163,9 @@ internal sealed class ChangeRound(
     }
 
     /// <summary>
-    /// The copies that a change needs: at least a majority, also where a plain write is acknowledged by its primary alone, because the next change is made from it.
-    /// A member that has not answered lately still counts until the membership suspects it. Otherwise two nodes that are slow to answer each other could both go on
-    /// alone.
+    /// The copies that a change needs: at least a majority, even with <c>WriteAck.Primary</c>, because the next change is computed from the
+    /// result. A member that has not answered recently still counts until the membership suspects it. Otherwise two nodes that are slow to
+    /// answer each other could both go on alone.
     /// </summary>
     private int CopiesNeeded(RoutingSnapshot routing)
     {
@@ -180,7 +196,7 @@ internal sealed class ChangeRound(
         var position = Array.IndexOf(owners, (ushort)routing.SelfIndex);
         var earlier = owners.Take(position).Select(owner => routing[owner]).ToArray();
 
-        // Also a member that has not answered lately: only the membership can say that it leads no changes any more.
+        // Also ask members that have not answered recently: only the membership can say that a member no longer leads changes.
         var members = routing.LiveMembers.Where(member =>
             !routing.IsSelf(member)
             && (member.State == MemberState.Alive || peerClient.IsUsable(member) || holders.Contains(member.Address))
@@ -194,11 +210,11 @@ internal sealed class ChangeRound(
             || answered.Exists(answer => answer.SlotMapHash != routing.SlotMap.Hash)
         )
         {
-            // By another slot map, another node may lead the key at the same time.
+            // Under another slot map, another node may lead the key at the same time.
             return false;
         }
 
-        // As with a read that the primary did not answer: one of these owners has each acknowledged write.
+        // As in a read that the primary did not answer: enough owners must have answered that each acknowledged write is at one of them.
         var complete = 1 + answered.Count(static answer => answer.Role is SlotRole.Primary or SlotRole.Replica);
         var copies = Math.Min(Quorum.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
         return position == 0 || complete + copies > owners.Length;
@@ -275,15 +291,15 @@ internal sealed class ChangeRound(
             change.Reply = new ChangeReply(outcome, routing.SlotMap.Hash, next.Version, number);
         }
 
-        // What an earlier attempt has stored must go, even if nothing is to be changed any more.
+        // Replace what an earlier attempt has stored, even if this attempt changes nothing.
         return next.Version == _held.Version && _undone.Count > 0 && _held.IsWhole ? next with { Version = NewVersion(routing) } : next;
     }
 
     private EntryVersion NewVersion(RoutingSnapshot routing) => new(clock.Next(), routing.ChangeOrigin);
 
     /// <summary>
-    /// Whether the change must wait for silent owners. A release that finds no lock always does: it would leave its own lock with them, or its
-    /// tombstone would erase another holder's when they return.
+    /// Whether the change must wait for silent owners. A release that finds no lock always waits. Otherwise the caller's lock would remain
+    /// at the silent owners, or the tombstone would erase another holder's lock when these owners return.
     /// </summary>
     private bool IsInDoubt(ChangeRequest request, in ChangeState held) =>
         _doubt is not null
@@ -292,15 +308,15 @@ internal sealed class ChangeRound(
 
     private static bool IsRelease(ChangeRequest request) => request is CompareAndSetRequest { LockId.IsEmpty: false };
 
-    /// <summary>The clock in the version of a lock is its fencing token.</summary>
+    /// <summary>Whether the request acquires a lock. The clock in the version of a lock is its fencing token.</summary>
     private static bool TakesLock(ChangeRequest request, in ChangeState held) =>
         !held.Exists
         && EntryKey.IsPinned(request.Key.Span)
         && request is CompareAndSetRequest { Condition: ChangeCondition.Nothing, Remove: false };
 
     /// <summary>
-    /// The deadline bounds the version, not the moment of storing. So this node may be paused at any point, and its wall clock may be wrong:
-    /// what it stores still loses against each write that began after the deadline.
+    /// The deadline bounds the version, not the moment of storing. So this node may be paused at any point, and its wall clock may be
+    /// wrong: what it stores still loses against each write that began after the deadline.
     /// </summary>
     private bool IsInTime(PendingChange change, EntryVersion version)
     {
@@ -323,8 +339,8 @@ internal sealed class ChangeRound(
     }
 
     /// <summary>
-    /// Refuses all changes, and replaces what earlier attempts have left. A new version must not be used for that: with it the old value would
-    /// replace writes that were acknowledged since.
+    /// Refuses all changes, and replaces what earlier attempts have stored. This must not use a new version: the old value would then
+    /// overwrite writes that were acknowledged since.
     /// </summary>
     private async Task EndLateAsync(RoutingSnapshot routing)
     {
@@ -375,8 +391,8 @@ internal sealed class ChangeRound(
         {
             if (copies.HasFailed || copies.Stored > 1)
             {
-                // It may have the new entry, and callers may have seen it there. So the change is neither made again, which could count twice, nor undone. But what earlier
-                // attempts have left must be replaced.
+                // The preceding owner may have the new entry, and callers may have seen it there. So the change is neither repeated, which
+                // could apply it twice, nor undone. But what earlier attempts have stored must still be replaced.
                 if (_undone.Count == 0)
                 {
                     End(ChangeOutcome.Unknown, routing);
@@ -394,7 +410,7 @@ internal sealed class ChangeRound(
         switch (store.Apply(_key.Span, info, new ReadOnlySequence<byte>(copies.Entry.Value), condition, out _))
         {
             case ApplyOutcome.TooLarge:
-                // The owner before this one may have had room for it.
+                // The preceding owner may have had room for the entry.
                 End(copies.Stored > 1 ? ChangeOutcome.Unknown : ChangeOutcome.TooLarge, routing);
                 return true;
             case ApplyOutcome.Older when _first is null:
@@ -403,7 +419,7 @@ internal sealed class ChangeRound(
 
         var dropped = nearDirectory.DropAsync(_key.Span, _slot, isLeading: true);
 
-        // The earlier attempts are in it too.
+        // This version also replaces the abandoned attempts of this round.
         replicaWrites.MadeFrom.GetOrAdd(next.Version, _undone.Append(_held.Version).Max());
         if (isAlone && routingManager.Current.IsAlone)
         {
@@ -441,7 +457,7 @@ internal sealed class ChangeRound(
         return true;
     }
 
-    /// <summary>Lets the next attempt replace what this one has stored anywhere.</summary>
+    /// <summary>Abandons this attempt, so that the next attempt replaces its entry on all nodes.</summary>
     private bool Undo(EntryVersion version, IReadOnlyList<Member> ahead)
     {
         _undone.Add(version);
@@ -449,7 +465,7 @@ internal sealed class ChangeRound(
         return false;
     }
 
-    /// <summary>Gives all changes the same outcome; an unknown one if an earlier attempt may have left something.</summary>
+    /// <summary>Gives all changes the same outcome. The outcome is unknown if an earlier attempt may have stored its entry.</summary>
     private void End(ChangeOutcome outcome, RoutingSnapshot routing)
     {
         foreach (var change in batch)

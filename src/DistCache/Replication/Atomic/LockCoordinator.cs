@@ -6,8 +6,8 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Acquires and releases locks, and leaves none behind that no caller holds. A lock is an entry whose value is the id of the call that took
-/// it. So a call that was cancelled or got no answer can release its lock without knowing whether it has one.
+/// Acquires and releases locks, and leaves no orphaned lock behind. A lock is an entry whose value is the id of the call that acquired it.
+/// So a call that was cancelled or got no answer can release its lock without knowing whether it holds the lock.
 /// </summary>
 internal sealed class LockCoordinator(
     RoutingManager routingManager,
@@ -27,7 +27,9 @@ internal sealed class LockCoordinator(
         return new CompareAndSetRequest(key, ChangeCondition.Nothing, default, Remove: false, KeepsExpiration: false, remaining, id, 0);
     }
 
-    /// <summary>Tries to take a lock once. If the caller cancels or the outcome is unknown, the lock is released in the background.</summary>
+    /// <summary>
+    /// Tries to take a lock once. If the caller cancels or the outcome is unknown, the lock is released in the background.
+    /// </summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task<ChangeReply> AcquireAsync(CompareAndSetRequest acquire, CancellationToken cancellationToken)
     {
@@ -43,16 +45,19 @@ internal sealed class LockCoordinator(
         {
             if (outcome == ChangeOutcome.Unknown)
             {
-                // The release cannot overtake the acquire: that is past its deadline, or the release waits for it in the WriteOrder.
+                // The release cannot overtake the acquire: either the acquire is past its deadline, or the release waits for it in
+                // WriteOrder.
                 ReleaseInBackground(ReleaseOf(acquire, ChangeCondition.Nothing, default), acquire);
             }
         }
     }
 
-    /// <summary>Releases a lock that was acquired with this version. If this attempt fails, further ones follow in the background.</summary>
+    /// <summary>
+    /// Releases a lock that was acquired with this version. If this attempt fails, further ones follow in the background.
+    /// </summary>
     public async Task<ChangeReply> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
     {
-        // By the version too, because a leader of release 0.2 does not compare the id.
+        // Compare the version too, because a leader of release 0.2 does not compare the id.
         var release = ReleaseOf(acquire, ChangeCondition.Version, version);
         var reply = await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false);
         if (!IsFinal(reply))

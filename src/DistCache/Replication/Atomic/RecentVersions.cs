@@ -3,10 +3,10 @@ using DistCache.Entries;
 
 namespace DistCache.Replication;
 
-/// <summary>Remembers something about each of the last versions that it was asked about. Thread-safe.</summary>
+/// <summary>A bounded map from recent versions to values, which drops the oldest version first. Thread-safe.</summary>
 internal sealed class RecentVersions<T>
 {
-    /// <summary>More changes, copies or refused writes than one node gets in the time that a message can be under way twice.</summary>
+    /// <summary>More changes, copies or refused writes than one node receives between a message and its duplicate.</summary>
     private const int Capacity = 4_096;
 
     private readonly Lock _lock = new();
@@ -21,7 +21,7 @@ internal sealed class RecentVersions<T>
         }
     }
 
-    /// <summary>What was remembered first of this version: <paramref name="value"/>, if it is new.</summary>
+    /// <summary>Returns the value that was first stored for this version; <paramref name="value"/> if the version is new.</summary>
     public T GetOrAdd(EntryVersion version, T value)
     {
         lock (_lock)

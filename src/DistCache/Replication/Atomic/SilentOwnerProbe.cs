@@ -8,9 +8,10 @@ namespace DistCache.Replication;
 /// <summary>
 /// Asks what <see cref="SilentOwners"/> needs to know.
 /// <list type="bullet">
-/// <item>It dials the members that are waited for. One whose address refuses the connection has lost its memory. One that does not answer at
-/// all is named in a warning.</item>
-/// <item>When an import begins, it asks all members at once which ones they wait for. The import itself asks only a few at a time.</item>
+/// <item>It pings the dead members that this node waits for. A member whose address refuses the connection has lost its memory. A member
+/// that does not answer at all is named in a warning.</item>
+/// <item>When an import begins, it asks all members at once which dead members they wait for. The import itself asks only a few at a
+/// time.</item>
 /// </list>
 /// </summary>
 internal sealed class SilentOwnerProbe(

@@ -10,15 +10,18 @@ namespace DistCache.Replication;
 /// <summary>
 /// Tells the other owners and the temporary replicas, in batches, which entries are used here.
 /// <list type="bullet">
-/// <item>For expiration: of an entry with sliding expiration, the first use in each tenth of its window. After a fail-over it may expire
+/// <item>For expiration: the first use of an entry in each tenth of its sliding window is reported. After a fail-over the entry may expire
 /// up to a tenth of its window early, and never late. Owners that were away get these uses later: see <see cref="CatchUpAsync"/>.</item>
-/// <item>For eviction: of every entry, one use in each of the <see cref="UseRounds"/>. An owner that gets no reads would otherwise
-/// evict just the hottest entries. These uses are sent once, since an entry that stays in use is in the next round too.</item>
+/// <item>For eviction: one use of every entry is reported in each of the <see cref="UseRounds"/>. An owner that gets no reads would
+/// otherwise evict precisely the hottest entries. These reports are not retried, since an entry that stays in use is in the next round
+/// too.</item>
 /// </list>
 /// </summary>
 internal sealed class AccessSync
 {
-    /// <summary>How long uses are collected before they are sent. This is short against a tenth of any window that waits for it.</summary>
+    /// <summary>
+    /// How long uses are collected before they are sent. This is short compared with a tenth of the shortest window whose uses are batched.
+    /// </summary>
     public static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(200);
 
     private const int PartsOfWindow = 10;
@@ -26,7 +29,7 @@ internal sealed class AccessSync
     /// <summary>Each use of an entry with a shorter window than this is sent at once. In milliseconds.</summary>
     private const long ShortWindow = 10_000;
 
-    /// <summary>The number of uses of entries with sliding expiration that are sent at once.</summary>
+    /// <summary>A batch of uses of entries with sliding expiration is sent as soon as it has this many.</summary>
     private const int MaximumBatch = 1_024;
 
     /// <summary>A member may have been silent for this long before it is declared dead. In milliseconds.</summary>
@@ -67,7 +70,7 @@ internal sealed class AccessSync
 
     public void Start() => _ = _tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync);
 
-    /// <summary>A dead member misses all uses from now on, and has missed those just before.</summary>
+    /// <summary>A dead member misses all uses from now on, and has missed the uses just before it was declared dead.</summary>
     public void Follow(MembershipView view)
     {
         foreach (var member in view.Members.Where(static member => member.State == MemberState.Dead))
@@ -96,7 +99,7 @@ internal sealed class AccessSync
 
     /// <summary>
     /// Records a use of a near copy, or of an object that was made from an entry. This node may be an owner too, and its store has not seen
-    /// that use. <paramref name="before"/> is the state of the copy before the use.
+    /// that use. <paramref name="before"/> is the state of the near copy before the use.
     /// </summary>
     public void UsedCopy(ReadOnlySpan<byte> key, in EntryInfo before)
     {
@@ -145,7 +148,9 @@ internal sealed class AccessSync
             && (window < ShortWindow || before.LastAccess / (window / PartsOfWindow) != at / (window / PartsOfWindow));
     }
 
-    /// <summary>The use of a near copy is told also where there are no replicas.</summary>
+    /// <summary>
+    /// Whether another node may hold a copy of the entry. That includes the primary of a near copy, even if there are no replicas.
+    /// </summary>
     private bool HasOtherHolders(ReadOnlySpan<byte> key) =>
         _routingManager.Current is { IsAlone: false } routing
         && (routing.SlotMap.OwnerCount > 1 || routing.HasTemporaryReplicas || routing.SlotMap.Owners(Slot.Of(key))[0] != routing.SelfIndex);
@@ -217,8 +222,8 @@ internal sealed class AccessSync
     }
 
     /// <summary>
-    /// Tells owners that were away which entries with sliding expiration were used meanwhile, as soon as they are in the slot map again. They
-    /// have the entries in the same version, so nothing else would update them, and their copies would expire early.
+    /// Tells owners that were away which entries with sliding expiration were used meanwhile, as soon as they are in the slot map again.
+    /// They have the entries in the same version, so nothing else would update them, and their copies would expire early.
     /// </summary>
     private async Task CatchUpAsync()
     {
@@ -253,7 +258,9 @@ internal sealed class AccessSync
         }
     }
 
-    /// <summary>If the member does not confirm the uses, it later gets all from <paramref name="since"/> on.</summary>
+    /// <summary>
+    /// Sends uses to a member. If the member does not confirm them, it later gets all uses from <paramref name="since"/> on.
+    /// </summary>
     private async Task<bool> TryTellAsync(Member holder, List<EntryUse> uses, long since, RoutingSnapshot routing)
     {
         if (

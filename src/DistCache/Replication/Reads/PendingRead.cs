@@ -25,8 +25,8 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     private volatile bool _isFollowing;
 
     /// <summary>
-    /// Reply and hedge timer race: the first one that resets this ends the wait. A later use of the object has another timestamp, so a hedge
-    /// for an earlier one changes nothing.
+    /// The reply and the hedge timer race to reset this timestamp, and the winner ends the wait. A later read that reuses the object has
+    /// another timestamp, so a hedge for an earlier read changes nothing.
     /// </summary>
     private long _waitingSince = NotWaiting;
 
@@ -36,10 +36,10 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
 
     public long StartedAt { get; private set; }
 
-    /// <summary>Under which the answer may be kept as a near copy.</summary>
+    /// <summary>The ticket under which the answer may be kept as a near copy.</summary>
     public NearTicket Ticket { get; set; }
 
-    /// <summary>The primary has announced a large value, so no other owner needs to be asked.</summary>
+    /// <summary>The primary has signalled that a large value follows, so no other owner needs to be asked.</summary>
     public bool IsFollowing => _isFollowing;
 
     /// <summary>The reply that was late for the hedge timer. It still counts when it comes.</summary>
@@ -59,7 +59,9 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
         (Slot, StartedAt, _isFollowing) = (slot, startedAt, false);
     }
 
-    /// <summary>Asks the primary. Completes with its reply; or with null after the hedge delay, and then <see cref="Late"/> has the reply.</summary>
+    /// <summary>
+    /// Asks the primary. Completes with its reply; or with null after the hedge delay, and then <see cref="Late"/> has the reply.
+    /// </summary>
     public ValueTask<PeerReply?> AskAsync(
         Member primary,
         ulong slotMapHash,
@@ -70,8 +72,8 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
     {
         (_request.SlotMapHash, _request.Holder) = (slotMapHash, Ticket.Holder);
 
-        // A full fence: this code begins to wait before it checks whether the read is watched. The timer does the reverse, so a read
-        // either finds itself unwatched, or is found waiting there.
+        // A full fence: this code sets _waitingSince before it checks _isWatched, and the timer does the reverse. So either this code sees
+        // that the read is not watched, or the timer sees that the read is waiting.
         Interlocked.Exchange(ref _waitingSince, StartedAt);
         Watch();
         peerClient.Send(primary, this, timeout, cancellationToken);
@@ -96,7 +98,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
             return false;
         }
 
-        // Before the wait ends: a reply that finds itself late uses it at once.
+        // Create the task before the wait ends: a late reply completes it at once.
         _late = new TaskCompletionSource<PeerReply>();
         return Interlocked.CompareExchange(ref _waitingSince, NotWaiting, since) == since;
     }

@@ -4,9 +4,9 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>
-/// The reusable objects of remote reads, and the one timer that hedges them. All reads wait equally long, and hardly any still waits when the
-/// hedge delay is over. So they stand in one queue, which the timer scans while it is not empty. A read that ends stays in the queue, and its
-/// object can be reused meanwhile.
+/// The pool of <c>PendingRead</c> objects, and the single timer that hedges remote reads. All reads have the same hedge delay, and hardly
+/// any read still waits when the delay is over. So the reads share one queue, which the timer scans while it is not empty. A read that ends
+/// stays in the queue, and its object can be reused meanwhile.
 /// </summary>
 internal sealed class PendingReads
 {
@@ -22,7 +22,9 @@ internal sealed class PendingReads
     private readonly ITimer _timer;
     private int _made;
 
-    /// <summary>The thread that counts this up from zero starts the timer, which goes on until it has counted it down to zero.</summary>
+    /// <summary>
+    /// The thread that increments this count from zero starts the timer. The timer runs until it has decremented the count to zero.
+    /// </summary>
     private int _watchedCount;
 
     public PendingReads(TimeProvider time)

@@ -11,11 +11,11 @@ namespace DistCache.Replication;
 /// <item>Owners that are likely to answer come first, in ring order; then the others, except dead ones.</item>
 /// <item>The next owner is asked too when one fails, gives an answer that does not settle the read, or is silent for
 /// <see cref="HedgeDelay"/>.</item>
-/// <item>The primary's answer settles the read alone. A replica's hit does when so many owners have answered that one of them has each
-/// acknowledged write.</item>
+/// <item>The primary's answer settles the read alone. A replica's hit settles the read when so many owners have answered that each
+/// acknowledged write is at one of them.</item>
 /// <item>Otherwise a hit or tombstone beats a miss, and the higher version wins.</item>
 /// <item>If the owner with the best answer is still importing, the members that it imports from are asked too.</item>
-/// <item>Owners with an older answer get the best one: see <see cref="ReadRepair"/>.</item>
+/// <item>Owners with an older answer get the best answer: see <see cref="ReadRepair"/>.</item>
 /// <item>If no owner answers and one refuses the slot, the owners in the newest slot map are asked; in the end all live members.</item>
 /// </list>
 /// </summary>
@@ -40,7 +40,7 @@ internal sealed class QuorumRead(
     private readonly List<(Member Owner, Task<PeerReply> Reply)> _asked = [];
     private readonly List<(Member Owner, EntryVersion Version)> _heard = [];
 
-    /// <summary>The owners that have used up their time. A retry would spend the rest of it on them.</summary>
+    /// <summary>The owners that have timed out. A retry skips them, or it would spend the rest of the read's time on them.</summary>
     private readonly List<NodeIdentity> _silent = [];
 
     private long _startedAt = pending.StartedAt;
@@ -52,7 +52,9 @@ internal sealed class QuorumRead(
 
     /// <summary>The best answer; null if there was none.</summary>
     /// <param name="primary">The slot's primary.</param>
-    /// <param name="reply">Its reply, if it was asked already. That is still missing if it was silent for the hedge delay.</param>
+    /// <param name="reply">
+    /// The primary's reply, if the primary was asked already. The task is still running if the primary was silent for the hedge delay.
+    /// </param>
     public async ValueTask<ReadReply?> RunAsync(Member primary, Task<PeerReply>? reply)
     {
         if (reply is not null)
@@ -73,8 +75,8 @@ internal sealed class QuorumRead(
 
                 if (!(RestartAfterPause() || wasPaused || _wasDisowned) || retry == MaximumRetries)
                 {
-                    // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died meanwhile.
-                    // And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
+                    // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died
+                    // meanwhile. And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
                     return _wasDisowned || routing.HasTemporaryReplicas ? await AskEverybodyAsync().ConfigureAwait(false) : null;
                 }
 
@@ -107,8 +109,8 @@ internal sealed class QuorumRead(
     private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeouts.PrimaryReply ? left : options.Timeouts.PrimaryReply;
 
     /// <summary>
-    /// No read takes much more than its time, unless the process was paused in the middle of it. Then the other nodes had no time to answer,
-    /// and the read starts again, once.
+    /// Restarts the read, once, if it has overrun its time limit by more than <c>Timeouts.ReadOverrun</c>. That happens only if the process
+    /// was paused during the read, and then the other nodes had no time to answer.
     /// </summary>
     private bool RestartAfterPause()
     {
@@ -173,7 +175,7 @@ internal sealed class QuorumRead(
         await AskHoldersAsync(holders[true]).ConfigureAwait(false);
         if (_best?.Outcome == ReadOutcome.Miss)
         {
-            // A silent member costs the whole timeout, so ask those only if nothing was found.
+            // A silent member costs the whole timeout, so ask silent members only if nothing was found.
             await AskHoldersAsync(holders[false]).ConfigureAwait(false);
         }
     }
@@ -233,8 +235,8 @@ internal sealed class QuorumRead(
         };
 
     /// <summary>
-    /// The owners that have answered and those that must store a write for its acknowledgement are more than all owners together, so at
-    /// least one answer includes each acknowledged write.
+    /// The read quorum and the write quorum overlap: the owners that have answered plus the owners that must store a write exceed the
+    /// number of owners. So each acknowledged write is in at least one answer.
     /// </summary>
     /// <remarks>
     /// Not exact if a temporary replica's copy counted for the acknowledgement instead of an owner's: until the hint is replayed, a hedged
@@ -247,8 +249,9 @@ internal sealed class QuorumRead(
 
     /// <summary>
     /// Asks all live members, because no owner in the slot map has answered. A member may have the entry because it owns the slot under
-    /// another slot map, owned it before, or is a temporary replica. A miss counts only from an owner with the same slot map, which has
-    /// refused before because it is still starting; and not from a single owner, which has that map before it knows any member.
+    /// another slot map, owned it before, or is a temporary replica. A miss counts only from an owner with the same slot map, which refused
+    /// earlier because it is still starting. A miss does not count if the slot map has a single node, because a node has such a slot map
+    /// before it knows any member.
     /// </summary>
     private async ValueTask<ReadReply?> AskEverybodyAsync()
     {

@@ -37,7 +37,7 @@ internal sealed class ReadCoordinator(
     private readonly PendingReads _pool = new(time);
     private volatile bool _isClosed;
 
-    /// <summary>No read of a caller on this node waits for other nodes: no object is in use.</summary>
+    /// <summary>No read of a caller on this node waits for other nodes: no pooled <c>PendingRead</c> is in use.</summary>
     public bool IsIdle => _pool.IsIdle;
 
     /// <summary>Later reads ask no other node. Reads in progress continue.</summary>
@@ -45,7 +45,7 @@ internal sealed class ReadCoordinator(
     {
         _isClosed = true;
 
-        // A read takes its object before it checks the flag, so IsIdle sees each read that is not refused.
+        // A read takes its PendingRead before it checks the flag, so IsIdle sees each read that is not refused.
         Interlocked.MemoryBarrier();
     }
 
@@ -62,10 +62,11 @@ internal sealed class ReadCoordinator(
         return CanReadLocally(slot);
     }
 
-    /// <summary>The same for any key of a slot.</summary>
+    /// <summary>Whether this node may answer from its own memory for any key of a slot.</summary>
     public bool CanReadLocally(Slot slot)
     {
-        // Spares the check for a pause, which reads the clock: no pause makes this node an owner, and leases of near copies end by themselves.
+        // Skip the check for a pause, which reads the clock. A pause never makes this node an owner, and leases for near copies expire by
+        // themselves.
         if (routingManager.Current is { IsAlone: false } current && current.RoleOf(slot) == SlotRole.NonOwner)
         {
             return false;
@@ -102,7 +103,9 @@ internal sealed class ReadCoordinator(
         return outcome;
     }
 
-    /// <summary>Reads a key that this node does not answer itself. Null if no owner has answered: see <see cref="WhyUnanswered"/>.</summary>
+    /// <summary>
+    /// Reads a key that this node does not answer itself. Null if no owner has answered: see <see cref="WhyUnanswered"/>.
+    /// </summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public ValueTask<ReadReply?> ReadAsync(
         ReadOnlySpan<byte> key,
@@ -157,8 +160,8 @@ internal sealed class ReadCoordinator(
         }
         finally
         {
-            // Before the caller continues: it may block until no read is in progress. Other owners may still use the key of a read that
-            // asked them.
+            // Do this before the caller continues: the caller may block until no read is in progress. A read that has asked other owners is
+            // not reusable, since these requests may still use its key.
             _pool.Return(read, isReusable);
         }
     }
@@ -166,7 +169,10 @@ internal sealed class ReadCoordinator(
     /// <summary>The reason why no owner answered.</summary>
     public string WhyUnanswered => _isClosed ? "this node has stopped" : "no owner of the key could be reached";
 
-    /// <summary>Evaluates the primary's reply and keeps a near copy, also of one that came after the hedge delay: a busy node needs copies most.</summary>
+    /// <summary>
+    /// Evaluates the primary's reply and keeps a near copy, even if the reply came after the hedge delay: a busy node needs near copies
+    /// most.
+    /// </summary>
     private Task RecordAsync(
         PeerReply reply,
         PendingRead read,

@@ -22,12 +22,17 @@ namespace DistCache.Replication;
 /// <param name="send">Sends a batch of uses to the other owners.</param>
 internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
 {
-    /// <summary>The uses of one batch. With <see cref="MaximumBatchKeyBytes"/>, its message does not count as a large one.</summary>
+    /// <summary>
+    /// The maximum number of uses in one batch. Together with <see cref="MaximumBatchKeyBytes"/> it keeps the message below the size of a
+    /// large message.
+    /// </summary>
     public const int MaximumBatchUses = 1_024;
 
     public const int BatchesPerTick = 4;
 
-    /// <summary>The keys of one round. Further keys wait for the next round, in which the hottest ones are likely to come first.</summary>
+    /// <summary>
+    /// The maximum number of keys in one round. Further keys wait for the next round, in which the hottest ones are likely to come first.
+    /// </summary>
     public const int MaximumRoundUses = 64 * MaximumBatchUses;
 
     public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(200);
@@ -39,10 +44,12 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
     /// <summary>Room for a whole round. Uses are dropped beyond it, which happens only if the timer is late.</summary>
     private const int MaximumQueuedBatches = 256;
 
-    /// <summary>128 KiB. With two bits for each key, a full round mistakes 2 % of further keys, and 5,000 keys mistake 0.03 %.</summary>
+    /// <summary>128 KiB. With two bits for each key, the false-positive rate is 2 % in a full round, and 0.03 % with 5,000 keys.</summary>
     private const int FilterWords = 1 << 14;
 
-    /// <summary>Fixed, so that a simulation can be replayed. Keys that were chosen to collide only suppress their own reports.</summary>
+    /// <summary>
+    /// The seed is fixed, so that a simulation can be replayed. Keys that were chosen to collide only suppress their own reports.
+    /// </summary>
     private static readonly KeyHash Hash = new(seed: 1);
 
     private readonly Lock _lock = new();

@@ -7,13 +7,13 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Lets a node into its cluster whose wall clock was more than a day ahead and has been set right. Its hybrid clock never goes back by itself,
-/// so the other nodes would reject it until they have reached that time. Its entries have versions of the future, which no later write could
-/// replace: the node drops them and starts again with the present time.
+/// Lets a node rejoin its cluster after its wall clock was more than a day ahead and has been corrected. The hybrid clock never goes back
+/// by itself, so the other nodes would reject the node until their clocks have caught up. The node's entries have future versions, which no
+/// later write could replace. So the node drops its entries and starts again with the current time.
 /// </summary>
 /// <remarks>
-/// A wall clock that is set back by mistake looks the same. So this waits until the node is alone, seeds reject it, and the clock has been like
-/// that for <see cref="RoundsToBelieve"/> seconds.
+/// A wall clock that is set back by mistake looks the same. So the node resets only if, for <see cref="RoundsToBelieve"/> seconds, it is
+/// alone, seeds reject it, and its hybrid clock is too far ahead.
 /// </remarks>
 internal sealed class ClockCorrection(
     RoutingManager routingManager,

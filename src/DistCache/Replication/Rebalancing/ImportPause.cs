@@ -28,8 +28,8 @@ internal sealed class ImportPause(EntryStore store, TimeProvider time)
     private const double NearlyFull = 0.75;
 
     /// <summary>
-    /// A node waits for the room that it frees if it no longer owns this share of the slots that it holds. A member that leaves moves fewer
-    /// slots than that between the others, which would otherwise wait for each other.
+    /// A node waits for the room that its hand-off frees if it no longer owns this share of the slots that it holds. The leave of a member
+    /// moves a smaller share of slots between the remaining members, which would otherwise wait for each other.
     /// </summary>
     private const double ManyForeignSlots = 0.2;
 

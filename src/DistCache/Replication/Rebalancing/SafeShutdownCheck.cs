@@ -12,8 +12,8 @@ namespace DistCache.Replication;
 /// only one member: otherwise the next write would have one copy.</item>
 /// <item>Each member, asked now, uses the same slot map and has imported all slots that it owns.</item>
 /// <item>Each slot with entries on this node has another owner.</item>
-/// <item>This node has no hints to replay, and holds no entries that only other nodes own. A temporary replica keeps such entries,
-/// in a quarantine for minutes: there it is enough that the owners have them.</item>
+/// <item>This node has no hints to replay, and holds no entries that only other nodes own. A temporary replica keeps such entries, for
+/// minutes if it is in quarantine. For a temporary replica it is enough that the owners have these entries too.</item>
 /// </list>
 /// </summary>
 internal sealed class SafeShutdownCheck(

@@ -29,15 +29,15 @@ internal sealed class SlotHandoff(
     /// <summary>How often this node checks whether it has entries that it does not own.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>The same for a leaving node, since its host waits for it.</summary>
+    /// <summary>The interval for a leaving node. It is shorter, since the host waits for the hand-off.</summary>
     private static readonly TimeSpan LeavingInterval = TimeSpan.FromMilliseconds(50);
 
     private int _isReleasing;
     private long _released;
 
     /// <summary>
-    /// For a temporary replica: the clock up to which the owners have its entries, and the import that was current then. It changes with an
-    /// owner's incarnation.
+    /// For a temporary replica: the clock up to which the owners have its entries, and the routing epoch in which that was found. A new
+    /// incarnation of an owner begins a new epoch.
     /// </summary>
     private (RoutingEpoch? Epoch, ulong UpTo) _offered;
 
@@ -52,7 +52,9 @@ internal sealed class SlotHandoff(
 
     public void Start() => _ = tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync);
 
-    /// <summary>This node leaves: rounds follow each other closely until no such entry is left.</summary>
+    /// <summary>
+    /// Called when this node leaves. Runs rounds in quick succession until this node holds no entries that it does not own.
+    /// </summary>
     public void Hurry() => _ = tasks.RepeatAsync(nameof(SlotHandoff), LeavingInterval, ReleaseOnceAsync, isDone: () => IsDone);
 
     private SlotSet Foreign(RoutingSnapshot routing) => [.. store.HeldSlots().Where(slot => routing.RoleOf(slot) == SlotRole.NonOwner)];
@@ -109,7 +111,10 @@ internal sealed class SlotHandoff(
         }
     }
 
-    /// <summary>Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets none from another one.</summary>
+    /// <summary>
+    /// Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets no entries from another temporary
+    /// replica.
+    /// </summary>
     private async Task<IReadOnlyList<KeyVersion>> OfferAsync(Member holder, KeyVersion[] entries, RoutingSnapshot routing)
     {
         var isOwner = routing.Knows(holder.Record.Identity);

@@ -54,8 +54,8 @@ internal sealed class SlotRebalancer(
 
     /// <summary>
     /// While callers read, this node pauses after each batch for this many times as long as the batch took. So an import uses at most an
-    /// eighth of the capacity, and less of a busy node's. With a factor of 1 it would end four times as soon, but the p99 of reads would be
-    /// six times as high meanwhile.
+    /// eighth of the capacity, and less on a busy node. With a factor of 1 the import would be four times as fast, but the p99 latency of
+    /// reads would be six times as high meanwhile.
     /// </summary>
     private const int RestPerWork = 7;
 
@@ -72,7 +72,9 @@ internal sealed class SlotRebalancer(
 
     public void Start() => routingManager.ImportBegins += routing => _ = RunAsync(routing);
 
-    /// <summary>Returns the next batch of this node's entries. The importing node asks for each, and this one keeps no state.</summary>
+    /// <summary>
+    /// Returns the next batch of this node's entries. The importing node requests each batch, and this node keeps no state.
+    /// </summary>
     public TransferReply Handle(TransferRequest request)
     {
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -126,7 +128,7 @@ internal sealed class SlotRebalancer(
                 delay = FailureDelay;
             }
 
-            // To the end of the queue, so that a few silent members do not delay the others.
+            // Move the source to the end of the queue, so that a few silent members do not delay the others.
             await Task.Delay(delay, time).ConfigureAwait(false);
             sources.Enqueue(source);
         }
@@ -162,8 +164,8 @@ internal sealed class SlotRebalancer(
     }
 
     /// <summary>
-    /// Imports all entries that a member has of these slots, one batch at a time; false if that did not complete. The higher version wins, so
-    /// a batch that comes twice changes nothing.
+    /// Imports all entries that a member has of these slots, one batch at a time; false if that did not complete. The higher version wins,
+    /// so a batch that comes twice changes nothing.
     /// </summary>
     private async ValueTask<bool> TryImportAsync(Member source, SlotSet slots, RoutingSnapshot routing)
     {
@@ -214,7 +216,8 @@ internal sealed class SlotRebalancer(
     }
 
     /// <summary>
-    /// Checks before each entry: if the other node has become stale, or this node has reset, none of the entries may be stored any more.
+    /// Stores a batch. Checks the source before each entry: if the source has become stale, or this node has reset, no further entry may be
+    /// stored.
     /// </summary>
     private void Take(TransferReply batch, Member source, RoutingSnapshot routing)
     {

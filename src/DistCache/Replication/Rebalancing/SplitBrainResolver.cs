@@ -7,15 +7,15 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Reunites members that meet again after a partition longer than tombstones live: each side may have deleted entries of the other and dropped
-/// the tombstones. Until one side has reset and rejoined, each uses a slot map of its own. Every <see cref="Interval"/> this node asks all
-/// members for their slot map, and for the members that are stale to them. <see cref="DepartedMembers.FindWinner"/> decides. A node that yields
-/// clears its data and takes a new incarnation. That tells the others that it started empty: it is stale to no member, and imports what it
-/// owns.
+/// Reunites members that meet again after a partition longer than tombstones live: each side may have deleted entries of the other and
+/// dropped the tombstones. Until one side has reset and rejoined, each uses a slot map of its own. Every <see cref="Interval"/> this node
+/// asks all members for their slot map, and for the members that are stale to them. <see cref="DepartedMembers.FindWinner"/> decides. A
+/// node that yields clears its data and takes a new incarnation. That tells the others that it started empty: it is stale to no member, and
+/// imports what it owns.
 /// </summary>
 /// <remarks>
-/// A message that lay in a paused process's socket for longer than tombstones live, and is read only after that node has reset, may bring an old
-/// entry back.
+/// A message that lay in a paused process's socket for longer than tombstones live, and is read only after that node has reset, may bring
+/// an old entry back.
 /// </remarks>
 internal sealed class SplitBrainResolver(
     RoutingManager routingManager,
@@ -37,14 +37,14 @@ internal sealed class SplitBrainResolver(
     /// <param name="told">The members that are stale to the side that it joins.</param>
     public void ResetAndRejoin(IEnumerable<DepartedMember> told)
     {
-        // From here on this node accepts nothing from its old side. The second call removes what was being stored during the first. Both
-        // come before the new incarnation, since entries that arrive after that must stay.
+        // From here on this node accepts nothing from its old side. The second Clear removes entries that were being stored during the
+        // first. Both calls come before the new incarnation, since entries that arrive after that must stay.
         departed.Reset(told);
         store.Clear();
         store.Clear();
         takeNewIncarnation();
 
-        // Not earlier: the old incarnation is empty now, and would answer that nothing exists.
+        // Do not end the reset earlier: the old incarnation is empty now, and would answer that nothing exists.
         departed.EndReset();
         routingManager.Update();
     }

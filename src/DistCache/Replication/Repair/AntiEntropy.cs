@@ -13,12 +13,12 @@ namespace DistCache.Replication;
 /// crash between two copies. Every <see cref="Interval"/> each owner does this with each other owner:
 /// <list type="number">
 /// <item>It sends the digests of the slots that both own, and learns which differ.</item>
-/// <item>For those it offers its entries above the version up to which both agreed last time.</item>
+/// <item>For the differing slots it offers its entries above the version up to which both agreed last time.</item>
 /// <item>It records the version up to which they agree now.</item>
 /// </list>
 /// If all owners of a slot agree up to a version, no other member has entries of it and no member is away, no older copy can return: see
-/// <see cref="ConfirmAsync"/>. An entry below the agreed version was on both sides. If one lacks it now, it was evicted there, or was a
-/// tombstone that has gone. That is no difference, so two full nodes that evict differently exchange nothing. Versions younger than
+/// <see cref="ConfirmAsync"/>. An entry below the agreed version was on both sides. If one side lacks it now, it was evicted there, or was
+/// a tombstone that has gone. That is no difference, so two full nodes that evict differently exchange nothing. Versions younger than
 /// <see cref="MinimumAge"/> are left out, since they may be in flight: see <see cref="StableTimestamp"/>.
 /// </summary>
 internal sealed class AntiEntropy(
@@ -172,7 +172,7 @@ internal sealed class AntiEntropy(
             Metrics.EntriesCompared(entries.Count);
             isComplete &= lacking.Count == 0;
 
-            // An owner without room for what must not be evicted still takes the other entries.
+            // An owner without room for entries that must not be evicted still accepts the other entries.
             if (lacking.Any(entry => store.IsEvictable(entry.Key.Span)) || (!isComplete && !CanCompare(owner, routing)))
             {
                 return false;

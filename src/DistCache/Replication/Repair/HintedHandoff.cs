@@ -32,7 +32,7 @@ internal sealed class HintedHandoff(
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeName, List<KeyVersion>> _hints = [];
 
-    /// <summary>For each owner, the newest clock of the copies that it lacks and that have no hint.</summary>
+    /// <summary>For each owner, the highest version clock among the copies that it lacks and that have no hint.</summary>
     private Dictionary<NodeName, ulong> _forgotten = [];
 
     /// <summary>No owner is known to lack a copy. A hint counts until its replay has succeeded.</summary>
@@ -77,7 +77,9 @@ internal sealed class HintedHandoff(
         }
     }
 
-    /// <summary>Anti-entropy has brought all owners except these up to date with each version up to a clock.</summary>
+    /// <summary>
+    /// Records that anti-entropy has repaired all versions up to <paramref name="upTo"/> at all owners except <paramref name="except"/>.
+    /// </summary>
     public void HaveCompared(ulong upTo, IReadOnlySet<NodeName> except)
     {
         lock (_lock)
@@ -104,7 +106,7 @@ internal sealed class HintedHandoff(
             var routing = routingManager.Current;
             var holder = routing.View.Find(name);
 
-            // If another node owns the slot by now, that node imports everything, and this one would never accept the copy.
+            // If another node owns the slot by now, that node imports everything, and the former owner would never accept the copy.
             var batch = holder is null
                 ? []
                 : routing.ByHolder(oldest, static entry => Slot.Of(entry.Key.Span)).GetValueOrDefault(holder) ?? [];
@@ -114,7 +116,7 @@ internal sealed class HintedHandoff(
                     : batch;
             lock (_lock)
             {
-                // Only the replay removes hints, so these are still the first.
+                // Only the replay removes hints, so this batch is still at the start of the list.
                 hints.RemoveRange(0, oldest.Count);
                 hints.AddRange(lacking);
             }
@@ -130,8 +132,9 @@ internal sealed class HintedHandoff(
     }
 
     /// <summary>
-    /// An answer closes the circuit breaker. A missing one does not open it again, since this asks more often than the breaker lets other
-    /// requests try. A suspected owner gets no hints until the membership has heard from it too.
+    /// Pings the owner. An answer closes the circuit breaker. A missing answer does not open the breaker again, since these pings are more
+    /// frequent than the retries that the breaker allows. Hints are not replayed to a suspected owner until the membership has heard from
+    /// it too.
     /// </summary>
     private async ValueTask<bool> IsBackAsync(Member owner, RoutingSnapshot routing)
     {

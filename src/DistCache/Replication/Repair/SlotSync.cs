@@ -11,10 +11,10 @@ namespace DistCache.Replication;
 /// <list type="number">
 /// <item>The digests of slots tell which slots differ. <see cref="SlotRebalancer"/> then imports those, since a new owner lacks most of
 /// their entries.</item>
-/// <item>The keys and versions of entries tell which of them the other member lacks. It gets those. <see cref="SlotHandoff"/>,
-/// <see cref="AntiEntropy"/> and <see cref="HintedHandoff"/> do this.</item>
+/// <item>The keys and versions of entries tell which of them the other member lacks. This node sends these entries.
+/// <see cref="SlotHandoff"/>, <see cref="AntiEntropy"/> and <see cref="HintedHandoff"/> do this.</item>
 /// </list>
-/// Doing it twice changes nothing.
+/// Both steps are idempotent.
 /// </summary>
 internal sealed class SlotSync(
     RoutingManager routingManager,
@@ -33,7 +33,7 @@ internal sealed class SlotSync(
     /// <summary>Says when this node takes no entries of the slots that it imports.</summary>
     public ImportPause ImportPause { get; } = new(store, time);
 
-    /// <summary>Asks a member of which slots it has entries, and which members it misses; null if it does not answer.</summary>
+    /// <summary>Asks a member of which slots it has entries, and which members have departed; null if it does not answer.</summary>
     public async ValueTask<SlotInventoryReply?> AskAsync(Member member, RoutingSnapshot routing)
     {
         var askedAt = time.GetTimestamp();
@@ -82,8 +82,8 @@ internal sealed class SlotSync(
         ScanPage<KeyVersion>.Scan(store, slots, isWanted, static (key, info) => new(key, info.Version));
 
     /// <summary>
-    /// Sends a member those of the entries that it lacks. Returns the entries that it still lacks then, and how many bytes of keys and values
-    /// were sent.
+    /// Sends a member those of the entries that it lacks. Returns the entries that it still lacks then, and how many bytes of keys and
+    /// values were sent.
     /// </summary>
     public async Task<(IReadOnlyList<KeyVersion> Lacking, long Bytes)> OfferAsync(
         Member member,
@@ -188,8 +188,9 @@ internal sealed class SlotSync(
     }
 
     /// <summary>
-    /// A refused entry counts as evicted at that member. One that must not be evicted is offered again if it waits for a database, if this node would otherwise drop it, or
-    /// if the member still has an older version. Not in other cases: a full owner would get the same values without end, and no repair behind them.
+    /// A refused entry counts as evicted at that member. An entry that must not be evicted is offered again if it waits to be written to a
+    /// database, if this node would otherwise drop it, or if the member still has an older version. In other cases it is not: a full owner
+    /// would get the same values forever, and the entries after them would never be repaired.
     /// </summary>
     private bool IsOfferedAgain(KeyVersion entry, EntryVersion held, RoutingSnapshot routing) =>
         !store.IsEvictable(entry.Key.Span)

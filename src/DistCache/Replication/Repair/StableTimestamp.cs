@@ -3,9 +3,9 @@ using DistCache.Entries;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Tells up to which clock value no write is in flight any more. It uses the hybrid clock, as versions do: a wall clock behind the
-/// cluster's would call all versions young. If the hybrid clock is ahead of the wall clock it does not advance. In that case an earlier
-/// reading counts as soon as it is old enough.
+/// Tells up to which clock value no write is in flight any more. It uses the hybrid clock, as versions do: by a wall clock that lags behind
+/// the cluster, all versions would look recent. The hybrid clock stands still while it is ahead of the wall clock. In that case an earlier
+/// reading of the hybrid clock is used as soon as that reading is old enough.
 /// </summary>
 internal sealed class StableTimestamp(HybridClock clock, TimeProvider time, ReplicationOptions options)
 {
@@ -39,7 +39,7 @@ internal sealed class StableTimestamp(HybridClock clock, TimeProvider time, Repl
     {
         if (_last is not { } last || IsOld(last))
         {
-            // A new version: no later one is below it, even if the wall clock is set back.
+            // Take a new clock value, so that no later version is below the reading, even if the wall clock is set back.
             _last = new Reading(time.GetTimestamp(), clock.Next(), _last?.Clock ?? 0);
         }
     }

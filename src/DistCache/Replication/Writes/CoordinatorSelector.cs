@@ -13,9 +13,9 @@ namespace DistCache.Replication;
 internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, TimeProvider time, bool mayGuess)
 {
     /// <summary>
-    /// In one round, at most this many members outside of the writer's slot map are asked, and as many of the next on the ring. The cost of
-    /// a round must not grow with the cluster, and bounded loads move a slot by only one or two nodes. Asking each live member would send
-    /// 20 × (n − 1) requests in vain while the owners are only not ready yet.
+    /// One round asks at most this many members outside of the writer's slot map, and at most this many successors on the ring. The cost of
+    /// a round must not grow with the cluster, and bounded loads move a slot by only one or two nodes. Asking each live member would waste
+    /// 20 × (n − 1) requests while the owners are merely not ready yet.
     /// </summary>
     private const int MaximumGuesses = 3;
 
@@ -31,7 +31,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     private readonly HashSet<(NodeIdentity Identity, ulong SlotMapHash)> _refused = [];
 
     /// <summary>
-    /// The members that have a later version, or have stored this one and know of a later one; and the slot map under which they were
+    /// The members that have a later version, or have stored the write and know of a later version; and the slot map under which they were
     /// asked.
     /// </summary>
     private readonly HashSet<(NodeIdentity Identity, ulong SlotMapHash)> _ahead = [];
@@ -41,21 +41,21 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     public bool HasWaited { get; private set; }
 
     /// <summary>
-    /// The acting primary: the first owner in ring order that is likely to answer; if there is none, the first that was not asked and may
-    /// be alive. If an owner uses another slot map, a node that owns the slot in its own one coordinates: most likely a member that this
-    /// slot map lacks, or else the next on the ring. Null if no node is left to ask.
+    /// The acting primary: the first owner in ring order that is likely to answer, or else the first owner that was not asked and may be
+    /// alive. If an owner uses another slot map, the coordinator is a node that owns the slot in its own slot map: most likely a member
+    /// that this node's slot map lacks, or else the next node on the ring. Null if no node is left to ask.
     /// </summary>
     public Member? Find(RoutingSnapshot routing)
     {
         var owners = UnaskedOwners(routing).Where(owner => !(routing.IsDataPossiblyStale && routing.IsSelf(owner))).ToList();
 
-        // An owner whose earlier incarnation was silent may be silent again: nothing is known about the new one yet.
+        // An owner whose earlier incarnation was silent may be silent again: nothing is known about the new incarnation yet.
         return owners.Find(owner => peerClient.IsReachable(owner, routing) && !_lost.Any(one => one.Name == owner.Name))
             ?? owners.FirstOrDefault()
             ?? (_tablesDiffer && mayGuess ? FindByOtherTables(routing) : null);
     }
 
-    /// <summary>A member was silent or could not be asked, and no other owner could be asked after this one.</summary>
+    /// <summary>A member was silent or could not be asked, and no other owner could be asked after the target.</summary>
     public bool IsLastResort(Member target, RoutingSnapshot routing) =>
         _lost.Count > 0 && UnaskedOwners(routing).All(owner => owner.Record.Identity == target.Record.Identity);
 
@@ -87,7 +87,8 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     }
 
     /// <summary>
-    /// Lets the members that have a later version be asked again: they may coordinate the write under a new one. False if there are none.
+    /// Allows asking the members with a later version again, since they may coordinate the write under a new version. Returns false if
+    /// there are no such members.
     /// </summary>
     public bool ForgetWhoIsAhead()
     {
@@ -97,8 +98,9 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     }
 
     /// <summary>
-    /// Waits, and begins a new round: the members that refused may own the slot by then, and slot maps may be equal. False if none has refused,
-    /// or too little time is left. A large value also waits for as long as its transfer may take, so that it uses at most half of a slow link.
+    /// Waits, and begins a new round: the members that refused may own the slot by then, and slot maps may be equal. False if none has
+    /// refused, or too little time is left. A large value also waits for as long as its transfer may take, so that it uses at most half of
+    /// a slow link.
     /// </summary>
     public async ValueTask<bool> TryRestAsync(TimeSpan left, int valueLength, CancellationToken cancellationToken)
     {

@@ -13,8 +13,8 @@ namespace DistCache.Replication;
 /// <item>For an owner that does not store its copy it keeps a hint, and uses the next node on the ring as a temporary replica.</item>
 /// <item>The write is acknowledged when enough copies exist. It never needs more copies than there are reachable members.</item>
 /// <item>If all owners refuse because they do not own the slot, the writer asks them again after a delay. If their slot maps differ, a node
-/// that owns the slot in its own one coordinates.</item>
-/// <item>If the writer's slot map has changed meanwhile, the entry also goes to the owners in the new one before the write is
+/// that owns the slot in its own slot map coordinates.</item>
+/// <item>If the writer's slot map has changed meanwhile, the entry also goes to the owners in the new slot map before the write is
 /// acknowledged.</item>
 /// <item>If an owner has a higher version and the caller still waits, the writer tries again with a new version above that.</item>
 /// </list>
@@ -29,7 +29,9 @@ internal sealed class DelegatedWrite(
     ReplicationOptions options
 )
 {
-    /// <summary>How many versions a write gets, if owners have higher ones, before another owner is asked to coordinate it.</summary>
+    /// <summary>
+    /// How many versions a write tries, while owners have higher versions, before another owner is asked to coordinate it.
+    /// </summary>
     private const int MaximumVersions = 3;
 
     private readonly CoordinatorSelector _selector = new(
@@ -42,7 +44,9 @@ internal sealed class DelegatedWrite(
     private int _rejectedVersions = write.NeedsNewVersion ? 1 : 0;
     private string? _cause = write.Cause;
 
-    /// <summary>The write has enough copies under an earlier slot map. That counts if no owner of the present one answers.</summary>
+    /// <summary>
+    /// The reply of a write that has enough copies under an earlier slot map. It is the result if no owner in the current slot map answers.
+    /// </summary>
     private WriteReply? _acknowledged;
 
     /// <summary>The last reply of a coordinator that made too few copies.</summary>
@@ -134,8 +138,8 @@ internal sealed class DelegatedWrite(
     }
 
     /// <summary>
-    /// A write that was acknowledged or cancelled gets no new version, since later writes may exist. The new version is made before the
-    /// check: if the caller cancels after it, the caller's next write is above it.
+    /// A write that was acknowledged or cancelled gets no new version, since later writes may exist. The new version is created before the
+    /// check for cancellation. So if the caller cancels after the check, the caller's next write has a higher version.
     /// </summary>
     private EntryVersion NextVersion(EntryVersion last, RoutingSnapshot routing)
     {
@@ -145,8 +149,8 @@ internal sealed class DelegatedWrite(
     }
 
     /// <summary>
-    /// Half of the total for the first attempt, then three quarters of what is left, in which a coordinator can wait for one silent
-    /// replica. If no other node can be asked, all that is left.
+    /// The first attempt gets <c>Timeouts.PrimaryReply</c>. After a time-out an attempt gets 75 % of the remaining time, in which a
+    /// coordinator can wait for one silent replica. If no other node can be asked, the attempt gets all the remaining time.
     /// </summary>
     private TimeSpan TimeoutOfAttempt(Member target, RoutingSnapshot routing, TimeSpan left, TimeSpan total) =>
         _selector.IsLastResort(target, routing) ? left
@@ -166,13 +170,12 @@ internal sealed class DelegatedWrite(
                 return null;
             case WriteReply { Outcome: WriteOutcome.Older } superseded
                 when write.IsAwaited && Math.Max(superseded.Copies, _selector.IsAhead(target, routing)) < superseded.NeededCopies:
-                // Others write this key all the time. Their later version may win, since they wrote while this write was waiting. But
-                // it may still be on its way to the other owners, and both would be lost if the coordinator died now: so enough owners
-                // must have that version or this one.
+                // Other callers write this key continuously. Their later version may win, since they wrote while this write was waiting.
+                // But that version may still be on its way to the other owners, and both writes would be lost if the coordinator died now.
+                // So enough owners must have one of the two versions.
                 return null;
             case WriteReply { Outcome: WriteOutcome.Acknowledged or WriteOutcome.Older } written:
-                // The slot map may have changed: a joining node learns of some members later than of others, and the primary may be one
-                // of those.
+                // The slot map may have changed: a joining node learns of the members one by one, and may learn of the primary late.
                 _acknowledged = written with { Outcome = WriteOutcome.Acknowledged };
                 return routingManager.IsCurrent(routing) ? _acknowledged : null;
             case WriteReply { Outcome: WriteOutcome.NotMine } refusal:

@@ -5,13 +5,13 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>
-/// The writes of this node's callers that another request may overtake, because a coordinator makes the copies: above all large values. A read of the same key waits
-/// for them, so that a caller sees what its process has begun to write, whether it has awaited the write or not. All other writes go to the primary over the connection
-/// that the read uses too, and so arrive before it.
+/// The writes of this node's callers that a read could overtake, because a coordinator makes the copies. These are mostly large values. A
+/// read of the same key waits for such a write, so that a caller sees what its process has begun to write, even without awaiting the write.
+/// All other writes go to the primary over the same connection as the read, and so arrive before the read.
 /// </summary>
 internal sealed class InFlightWrites(TimeProvider time)
 {
-    /// <summary>The end of the latest write for each hash of a key. A read may wait in vain if two keys have the same hash, which does no harm.</summary>
+    /// <summary>The completion of the latest write, by hash of the key. A hash collision only makes a read wait unnecessarily.</summary>
     private readonly ConcurrentDictionary<ulong, TaskCompletionSource> _ends = new();
     private int _count;
 
@@ -31,7 +31,10 @@ internal sealed class InFlightWrites(TimeProvider time)
         end.SetResult();
     }
 
-    /// <summary>Completes when the latest write of this key has ended, in whatever way. Null if none is under way, which costs one look at the count.</summary>
+    /// <summary>
+    /// Completes when the latest write of this key has ended, successfully or not. Null if no write of the key is in flight. While there
+    /// are no such writes at all, this only reads a counter.
+    /// </summary>
     public Task? EndOf(ReadOnlySpan<byte> key) =>
         Volatile.Read(ref _count) > 0 && _ends.TryGetValue(StableHash.Compute(key), out var end) ? time.Rejoin(end.Task) : null;
 }

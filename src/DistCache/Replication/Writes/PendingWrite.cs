@@ -5,8 +5,8 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Counts the copies of a write that its writer sends to all owners itself. It is acknowledged when the primary and enough other owners have
-/// stored the entry. A caller that cancels does not end the calls.
+/// Counts the copies of a write that its writer sends to all owners itself. It is acknowledged when the primary and enough other owners
+/// have stored the entry. A caller that cancels does not end the calls.
 /// </summary>
 /// <param name="coordinator">Ends the write when all calls have ended.</param>
 /// <param name="entry">The entry to write.</param>
@@ -41,7 +41,7 @@ internal sealed class PendingWrite(
     /// <summary>The primary and its fault, if it did not answer.</summary>
     public (Member Primary, PeerFault Fault)? Lost { get; private set; }
 
-    /// <summary>An owner that did not store its copy, the primary if it is one of them, and why.</summary>
+    /// <summary>Names an owner that did not store its copy, and the reason. If several failed, the primary takes precedence.</summary>
     public string? Cause { get; private set; }
 
     /// <summary>An owner has a higher version, or cannot store this one.</summary>
@@ -52,7 +52,9 @@ internal sealed class PendingWrite(
     /// <summary>The caller is still waiting.</summary>
     public bool IsAwaited => !IsAcknowledged && !token.IsCancellationRequested;
 
-    /// <summary>This node is an owner and has stored the entry. Its copy counts when the near copies of the older value have gone.</summary>
+    /// <summary>
+    /// This node is an owner and has stored the entry. Its copy counts when the near copies of the older value have gone.
+    /// </summary>
     public async Task HoldAsync(Task dropped, bool isPrimary)
     {
         await dropped.ConfigureAwait(false);
@@ -63,7 +65,7 @@ internal sealed class PendingWrite(
     public void Send(Member owner, bool isPrimary, PeerClient peerClient, TimeSpan timeout) =>
         peerClient.Send(owner, new CopyCall(this, owner, isPrimary), timeout, CancellationToken.None);
 
-    /// <summary>Counts the reply of an owner; without one, this node's own copy.</summary>
+    /// <summary>Counts the reply of an owner. A null reply stands for this node's own copy.</summary>
     private void Count(Member owner, bool isPrimary, PeerReply? reply)
     {
         if (reply is not null)
@@ -104,7 +106,7 @@ internal sealed class PendingWrite(
             _ = FollowAsync(led);
         }
 
-        // Last: it may run the caller's code, which may block until this write has ended.
+        // This step comes last: it may run the caller's code, which may block until this write has ended.
         if (isEnough)
         {
             SetResult(new WriteReply(WriteOutcome.Acknowledged, Request.SlotMapHash, needed, needed));
@@ -115,7 +117,8 @@ internal sealed class PendingWrite(
     {
         await ((Task)led).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-        // A write whose caller has cancelled gets no new version. So an owner's higher one counts, and the reply says nothing about this write.
+        // A write whose caller has cancelled gets no new version. So an owner's higher version counts as success, and the reply does not
+        // prove that this write was stored.
         _ = token.IsCancellationRequested ? TrySetCanceled(token) : TrySetFromTask(led);
     }
 
@@ -123,7 +126,7 @@ internal sealed class PendingWrite(
     {
         public override ReplicateRequest Request => write.Request;
 
-        // The caller learns of an exception of the transport: it occurs again when the coordinator is asked.
+        // An exception of the transport still reaches the caller: it occurs again when the coordinator is asked.
         protected override void OnEnded(PeerReply? reply, Exception? error) =>
             write.Count(owner, isPrimary, reply ?? PeerClient.FaultOf(error!));
     }

@@ -30,7 +30,7 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>Decides whether this node may acknowledge writes.</summary>
     public AnsweringMembers Answering { get; } = new(peerClient, time, options);
 
-    /// <summary>The plain writes that met a change of the same key.</summary>
+    /// <summary>The writes that raced with a change of the same key.</summary>
     public OvertakenWrites Overtaken { get; } = new();
 
     /// <summary>Coordinates a write for another node.</summary>
@@ -45,8 +45,8 @@ internal sealed class ReplicaWriteHandler(
     }
 
     /// <summary>
-    /// Completes with the reply when no member can serve an older value from a near copy. A version that this node has already may be one whose copies are still
-    /// being dropped, so that counts too.
+    /// Completes with the reply when no member can serve an older value from a near copy. It also waits if this node already had the
+    /// version, because the drops for that version may still be in flight.
     /// </summary>
     public ValueTask<PeerReply> AfterDropsAsync(ReadOnlySpan<byte> key, ReplicateReply reply)
     {
@@ -82,8 +82,8 @@ internal sealed class ReplicaWriteHandler(
             _ => ReplicateOutcome.Refused,
         };
 
-        // The slot map as it is now: a node that imports the slot under a later one either finds this copy here, or the writer learns of
-        // that slot map.
+        // Reply with the current slot map. A node that imports the slot under a later slot map then finds this copy here, or else the
+        // writer learns of that slot map.
         return new ReplicateReply(outcome, held, routingManager.Current.SlotMap.Hash);
     }
 
@@ -112,13 +112,15 @@ internal sealed class ReplicaWriteHandler(
     }
 
     /// <summary>
-    /// Whether the held entry is a change that was made from this plain write, or from a later one. Then the write has taken effect. If its writer wrote again, it would undo
-    /// the change.
+    /// Whether the held entry is the result of a change that was computed from this write or from a later write. The write has then taken
+    /// effect, and a retry by its writer would undo the change.
     /// </summary>
     private bool IsIncluded(EntryVersion written, EntryVersion held, bool isFromWriter) =>
         (MadeFrom.TryGet(held, out var source) && source >= written) || (isFromWriter && !Overtaken.TryRefuse(written));
 
-    /// <summary>Stores the copy of a change that another node leads, unless this node has a third node's version that the change was not made from.</summary>
+    /// <summary>
+    /// Stores the copy of a change that another node leads, unless this node has a third node's version that the change was not made from.
+    /// </summary>
     public ReplicateReply Handle(ChangeCopyRequest request)
     {
         var entry = request.Entry;
@@ -129,12 +131,13 @@ internal sealed class ReplicaWriteHandler(
 
         if (MadeFrom.TryGet(entry.Version, out _))
         {
-            // It arrives twice. This node may have made another change from it by now, so to refuse it would be wrong.
+            // The request is a duplicate. This node may have computed another change from the entry by now, so a refusal would be wrong.
             return new ReplicateReply(ReplicateOutcome.Applied, entry.Version, routingManager.Current.SlotMap.Hash);
         }
 
-        // The leader's own versions are earlier attempts of the same change, or later changes that have overtaken this one. And a change that was made without the
-        // version from which this one was made has failed: otherwise its leader would have got that version from an owner.
+        // Two kinds of held versions are no conflict. The leader's own versions are earlier attempts of this change, or later changes that
+        // have overtaken it. And a held change that was computed from an older version than request.MadeFrom has failed: otherwise its
+        // leader would have got request.MadeFrom from an owner.
         var outcome = Apply(entry, new ReplaceCondition(request.MadeFrom, entry.Version.Origin), Admission.Copy, out var held);
         while (outcome == ApplyOutcome.Older && held < entry.Version && MadeFrom.TryGet(held, out var source) && source < request.MadeFrom)
         {
@@ -156,8 +159,8 @@ internal sealed class ReplicaWriteHandler(
 
     /// <summary>
     /// Stores a copy that other nodes have too. If it is too large for this node, a tombstone replaces the older version here, as if the
-    /// copy had been evicted. If it must not be evicted, the tombstone stays below its version: this node still lacks the copy, and takes it
-    /// when there is room.
+    /// copy had been evicted. If the entry must not be evicted, the tombstone gets a version just below the entry's. This node then still
+    /// lacks the copy, and accepts it when there is room.
     /// </summary>
     public ApplyOutcome Take(EntryRecord entry, out EntryVersion held)
     {
@@ -189,7 +192,7 @@ internal sealed class ReplicaWriteHandler(
         var outcome = store.Apply(entry.Key.Span, info, new ReadOnlySequence<byte>(entry.Value), condition, out held, admission);
         if (outcome == ApplyOutcome.Applied)
         {
-            // Also where no caller waits for it, as after a repair.
+            // Drop near copies even if no caller waits for the drop, as after a repair.
             _ = nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false);
         }
 
@@ -199,7 +202,7 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>Coordinates a write as the acting primary.</summary>
     public async Task<PeerReply> LeadAsync(RoutingSnapshot routing, Slot slot, WriteRequest request, TimeSpan left)
     {
-        // Before anything is awaited: this copies the value, and the caller may cancel and use its buffer again.
+        // Copy the value before the first await: the caller may cancel and reuse its buffer.
         using var writer = WriterOf(
             new EntryRecord(
                 request.Key,
@@ -252,8 +255,8 @@ internal sealed class ReplicaWriteHandler(
             )
         )
         {
-            // The owners in the new slot map may have finished their import from this node before the write: the copies count only once
-            // those owners have them. And a closed node reaches no other node, which says nothing about how many copies there can be.
+            // The owners in the new slot map may have finished their import from this node before the write, so the copies count only once
+            // these owners have them. And a stopping node reaches no other node, so it cannot tell how many copies are possible.
             return new WriteReply(WriteOutcome.NotMine, slotMap.Hash, 0, 0);
         }
 

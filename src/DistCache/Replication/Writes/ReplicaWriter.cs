@@ -6,13 +6,17 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Sends the copies of one entry that this node coordinates, and counts them. All owners get theirs at once. If one does not store its copy,
-/// this node keeps a hint for it (<see cref="HintedHandoff"/>), and the next temporary replica takes its place.
+/// Sends the copies of one entry that this node coordinates, and counts them. All owners get theirs at once. If one does not store its
+/// copy, this node keeps a hint for it (<see cref="HintedHandoff"/>), and the next temporary replica takes its place.
 /// </summary>
-/// <remarks>Only one caller at a time. After <see cref="Dispose"/> the copies that are still under way are completed in the background.</remarks>
+/// <remarks>
+/// Only one caller at a time. After <see cref="Dispose"/> the copies that are still under way are completed in the background.
+/// </remarks>
 /// <param name="entry">The entry, in the buffer.</param>
 /// <param name="buffer">The pooled buffer. A slow replica may read it after the acknowledgement.</param>
-/// <param name="madeFrom">For a change, the version from which the entry was computed. A member refuses its copy if it has another node's later version.</param>
+/// <param name="madeFrom">
+/// For a change, the version from which the entry was computed. A member refuses its copy if it has another node's later version.
+/// </param>
 /// <param name="routing">The routing in which this node owns the entry.</param>
 /// <param name="limit">How long a caller waits for the copies.</param>
 /// <param name="peerClient">Sends the copies.</param>
@@ -49,10 +53,10 @@ internal sealed class ReplicaWriter(
     /// <summary>The members that have a later version.</summary>
     public IReadOnlyList<Member> Ahead => _ahead;
 
-    /// <summary>The highest version that one of them has; default if there is none.</summary>
+    /// <summary>The highest version that one of these members has; default if there is none.</summary>
     public EntryVersion Newer { get; private set; }
 
-    /// <summary>A member did not answer, so it may have stored its copy or not.</summary>
+    /// <summary>A member did not answer, so it is unknown whether it stored its copy.</summary>
     public bool HasFailed { get; private set; }
 
     /// <summary>A member has refused its copy for good, and no other failed for another reason: no more copies will come.</summary>
@@ -67,7 +71,9 @@ internal sealed class ReplicaWriter(
 
     /// <summary>Sends to all other owners, and to temporary replicas for those that are missing or unlikely to answer.</summary>
     /// <param name="except">An owner that has the entry already.</param>
-    /// <param name="skipsEarlier">The owners before this node did not answer the writer. They get their copies, but nothing waits for them.</param>
+    /// <param name="skipsEarlier">
+    /// The owners before this node did not answer the writer. They get their copies, but nothing waits for them.
+    /// </param>
     public void SendToOwners(Member? except = null, bool skipsEarlier = false)
     {
         var isBeforeSelf = true;
@@ -112,12 +118,14 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    /// <summary>Sends a copy to a member that need not own the slot, and to no other if it fails.</summary>
+    /// <summary>
+    /// Sends a copy to a member that need not own the slot. If that fails, no temporary replica takes the member's place.
+    /// </summary>
     public void SendToHolder(Member holder) => Send(new Copy(holder, IsTemporary: true));
 
     /// <summary>
-    /// Completes when <paramref name="needed"/> members have this version or a later one, or when no copy is under way any more. A change
-    /// must be made again on top of a later version, so that ends the wait too.
+    /// Completes when <paramref name="needed"/> members have this version or a later one, or when no copy is in flight any more. For a
+    /// change the wait also ends when a member reports a later version, since the change must be recomputed on top of that version.
     /// </summary>
     public async ValueTask WaitAsync(int needed)
     {
@@ -167,7 +175,8 @@ internal sealed class ReplicaWriter(
                 Newer = older.Held > Newer ? older.Held : Newer;
                 break;
             case ReplicateReply { Outcome: ReplicateOutcome.NotMine } when !copy.IsTemporary:
-                // In its own slot map it does not own the slot. It can still hold the copy, and the new owners import it from there.
+                // The receiver does not own the slot in its own slot map. It can still hold the copy, and the new owners import the copy
+                // from there.
                 Send(copy with { IsTemporary = true });
                 break;
             default:
@@ -218,9 +227,9 @@ internal sealed class ReplicaWriter(
     }
 
     /// <summary>
-    /// Sends small requests to a member while a large copy is on its way. A late large copy says nothing about the member. A missing reply
-    /// to a small request does: it opens the circuit breaker, and then the member's copy is not needed. The next request comes before the
-    /// breaker closes, but not at once if a request fails immediately.
+    /// Pings a member while a large copy is in flight. A late large copy says nothing about the member, but an unanswered ping opens the
+    /// circuit breaker, and then the member's copy is not needed. The next ping is sent before the breaker closes, but not at once if a
+    /// ping fails immediately.
     /// </summary>
     private async Task AskMeanwhileAsync(Member member, Task copy)
     {
@@ -243,7 +252,9 @@ internal sealed class ReplicaWriter(
     /// <summary>The time that is left for another copy, without the extra time that a large one may take.</summary>
     private TimeSpan TimeLeft => limit - time.GetElapsedTime(_startedAt) - PeerLimits.TimeFor(entry.Value.Length);
 
-    /// <summary>The nodes that can become temporary replicas, best first: other members in the slot map, then those that wait to enter it.</summary>
+    /// <summary>
+    /// The nodes that can become temporary replicas, best first: other members in the slot map, then those that wait to enter it.
+    /// </summary>
     private static IEnumerable<Member> TemporaryReplicas(RoutingSnapshot routing, Slot slot, PeerClient peerClient)
     {
         foreach (var index in routing.SlotMap.Successors(slot))
@@ -265,11 +276,11 @@ internal sealed class ReplicaWriter(
     /// <param name="To">The receiver.</param>
     /// <param name="IsTemporary">The receiver need not own the slot.</param>
     /// <param name="IsAwaited">
-    /// Other nodes read from this owner before they ask this node. Perhaps only the writer has skipped it, and only for a moment: nothing is
-    /// enough until it has stored or refused its copy.
+    /// The receiver precedes this node in ring order, so other nodes read from it first. Perhaps only the writer has skipped it, and only
+    /// briefly. So the write is not acknowledged until this owner has stored or refused its copy.
     /// </param>
     /// <param name="IsReplaceable">If the receiver does not store its copy, a temporary replica gets one.</param>
-    /// <param name="Replaces">For a change, the plain write that it may replace there.</param>
+    /// <param name="Replaces">For a change, the version of the write that the change may replace at the receiver.</param>
     private sealed record Copy(
         Member To,
         bool IsTemporary = false,

@@ -8,12 +8,16 @@ internal sealed class RunningWrites
 
     public bool IsIdle => Volatile.Read(ref _count) == 0;
 
-    /// <summary>This node leaves the cluster: new writes and changes are refused, and a copy that only this node has does not count.</summary>
+    /// <summary>
+    /// This node leaves the cluster: new writes and changes are refused, and a copy that only this node has does not count.
+    /// </summary>
     public bool IsClosed => Volatile.Read(ref _isClosed);
 
     public void Close() => Interlocked.Exchange(ref _isClosed, true);
 
-    /// <summary>Called before the check of <see cref="IsClosed"/>, so that <see cref="IsIdle"/> sees each operation that is not refused.</summary>
+    /// <summary>
+    /// Called before the check of <see cref="IsClosed"/>, so that <see cref="IsIdle"/> sees each operation that is not refused.
+    /// </summary>
     public void Begin() => Interlocked.Increment(ref _count);
 
     public void End() => Interlocked.Decrement(ref _count);

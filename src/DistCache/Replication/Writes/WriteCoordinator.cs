@@ -32,7 +32,10 @@ internal sealed class WriteCoordinator(
     ReplicationOptions options
 )
 {
-    /// <summary>A write or change of a caller on this node has ended at all owners of the key. False if it may still take effect later.</summary>
+    /// <summary>
+    /// Raised when a write or a change of a caller on this node has ended at all owners of the key. The second argument is false if the
+    /// operation may still take effect later.
+    /// </summary>
     public event Action<ReadOnlySpan<byte>, bool>? Written;
 
     /// <summary>The writes for which reads of the same key wait.</summary>
@@ -125,7 +128,7 @@ internal sealed class WriteCoordinator(
             return new(DelegateAsync(write, cancellationToken));
         }
 
-        // To the primary first, so that other owners have a version that it lacks for as short a time as possible.
+        // Send to the primary first, to shorten the time in which other owners have a version that the primary lacks.
         foreach (var owner in owners)
         {
             var isPrimary = owner == owners[0];
@@ -139,14 +142,14 @@ internal sealed class WriteCoordinator(
             }
         }
 
-        // A read that began before this write was sent may have kept the old value since.
+        // A read that began before this write was sent may have stored the old value as a near copy meanwhile.
         nearCopies.Forget(key);
         return new(write.Task.WaitAsync(cancellationToken));
     }
 
     /// <summary>
-    /// Called when all owners have answered or failed. Unless the write is complete, the acting primary coordinates it, even if the caller has its
-    /// result or has cancelled: returns that task.
+    /// Called when all owners have answered or failed. If the write is incomplete, delegates it to the acting primary and returns that
+    /// task, even if the caller already has its result or has cancelled.
     /// </summary>
     public Task<WriteReply>? End(PendingWrite write, bool isComplete)
     {
@@ -177,7 +180,7 @@ internal sealed class WriteCoordinator(
         );
         if (reply is ReplicateReply { Outcome: ReplicateOutcome.Older } older)
         {
-            // The next version must be above that.
+            // The next version must be above the owner's version.
             clock.TryMerge(older.Held.Clock);
         }
     }
@@ -189,7 +192,9 @@ internal sealed class WriteCoordinator(
 
     private TimeSpan TimeoutOfCopy(bool isPrimary) => isPrimary ? options.Timeouts.PrimaryReply : options.Timeouts.ReplicaReply;
 
-    /// <summary>Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored.</summary>
+    /// <summary>
+    /// Lets the acting primary coordinate a write that cannot go to the owners directly, or that not all of them have stored.
+    /// </summary>
     private async Task<WriteReply> DelegateAsync(PendingWrite write, CancellationToken cancellationToken)
     {
         var key = write.Entry.Key;
@@ -205,7 +210,7 @@ internal sealed class WriteCoordinator(
         }
         finally
         {
-            // Before the caller continues: it may read this key, or block until no write is in progress.
+            // Do this before the caller continues: the caller may read this key, or block until no write is in progress.
             InFlight.End(key.Span, end);
             ReportWritten(key.Span, isAcknowledged);
             runningWrites.End();

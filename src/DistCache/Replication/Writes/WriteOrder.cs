@@ -3,15 +3,15 @@ using DistCache.Entries;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Keeps the writes of this node's callers behind a change that was cancelled. The leader gives a change its version when it makes the
-/// change, so one that is still on its way would replace a later write. The next writes of the key therefore wait until the change has
-/// its answer or is past its deadline, and then begin in the order of their calls.
+/// Orders the writes of this node's callers after a cancelled atomic operation (a change). A change gets its version only when the leader
+/// applies it, so a change that is still in flight would overwrite a later write. The next writes of the key therefore wait until the
+/// change is answered or is past its deadline, and then begin in the order of their calls.
 /// </summary>
 internal sealed class WriteOrder
 {
     private readonly Lock _lock = new();
 
-    /// <summary>The end of the last turn for each hash of a key. A write may wait in vain if two keys have the same hash.</summary>
+    /// <summary>The completion of the last turn, by hash of the key. A hash collision only makes a write wait unnecessarily.</summary>
     private readonly Dictionary<ulong, TaskCompletionSource> _lastTurns = [];
     private volatile bool _isEmpty = true;
 
@@ -32,7 +32,9 @@ internal sealed class WriteOrder
     /// <summary>Makes later writes of the key wait for a change whose caller has cancelled.</summary>
     public void HoldUntil(ReadOnlySpan<byte> key, Task change) => _ = TakeTurnAsync(StableHash.Compute(key), () => change);
 
-    /// <summary>Begins a write when it is its turn, and returns its result. The next write begins without waiting for that result.</summary>
+    /// <summary>
+    /// Begins a write when it is its turn, and returns its result. The next write begins without waiting for that result.
+    /// </summary>
     public async Task<T> BeginInTurnAsync<T>(ReadOnlyMemory<byte> key, Func<Task<T>> begin)
     {
         Task<T>? write = null;
@@ -45,7 +47,7 @@ internal sealed class WriteOrder
         return await write!.ConfigureAwait(false);
     }
 
-    /// <summary>Completes when no change that was cancelled before this call can get a version any more, of whichever key.</summary>
+    /// <summary>Completes when no change that was cancelled before this call, on any key, can get a version any more.</summary>
     public Task WaitForAllAsync()
     {
         lock (_lock)
