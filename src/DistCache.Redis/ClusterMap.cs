@@ -15,18 +15,20 @@ namespace DistCache.Redis;
 internal sealed record RedisNode(string Id, string Host, int Port, bool IsSelf, IReadOnlyList<(int First, int Last)> Ranges);
 
 /// <summary>
-/// Knows the Redis ports of the other nodes. Each node tells its own in an entry of the cache, which it renews.
+/// Tracks the Redis ports of the other nodes. Each node publishes its address in a notice, an internal entry that it keeps renewing.
 /// </summary>
 internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncDisposable
 {
     private const string Prefix = "redis-port:";
 
-    /// <summary>Stands before the address of a port on loopback, which leads elsewhere on another machine.</summary>
+    /// <summary>Marks the address of a loopback port, which is useless on another machine.</summary>
     private const string LocalMark = "local ";
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>A node that stops without a word is forgotten by the others when the membership declares it dead, and its entry after this time.</summary>
+    /// <summary>
+    /// The lifetime of a notice. The others ignore a crashed node as soon as it is declared dead, and its notice expires after this time.
+    /// </summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(30);
 
     private readonly IDistCache _ports = node.NoticesWithPrefix(Prefix);
@@ -59,7 +61,10 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
             : new RedisNode("", address.Host, address.Port, IsSelf: false, []);
     }
 
-    /// <summary>The owners whose keys this node shows to a client that scans each port. The first node with a port also shows those of the members without one.</summary>
+    /// <summary>
+    /// The owners whose keys this node returns to a client that scans every Redis port. The first node with a port also returns the keys of
+    /// the members without a port.
+    /// </summary>
     public Member[] ScannedHere(TopologyView view)
     {
         var known = _known;
@@ -68,7 +73,9 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
         return [.. hasPort[true].Where(view.IsSelf), .. isFirst ? hasPort[false] : []];
     }
 
-    /// <summary>All nodes with a Redis port. The slots of those without one belong to this node: it serves them.</summary>
+    /// <summary>
+    /// Returns all nodes with a Redis port. The slots of nodes without a port are listed under this node, which serves them.
+    /// </summary>
     public async ValueTask<IReadOnlyList<RedisNode>> ReadAsync()
     {
         await LearnAsync().ConfigureAwait(false);
@@ -115,8 +122,10 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
         return nodes;
     }
 
-    /// <summary>The others send no client here any more, after a moment.</summary>
-    /// <param name="hasClients">A client is connected that knows the cluster.</param>
+    /// <summary>Removes this node's notice, so that the other nodes soon stop redirecting clients here.</summary>
+    /// <param name="hasClients">
+    /// Whether a cluster-aware client is connected. If so, the method waits until the other nodes have noticed.
+    /// </param>
     public async Task WithdrawAsync(bool hasClients)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -131,7 +140,7 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
         {
-            // The entry expires.
+            // The notice expires by itself.
         }
     }
 

@@ -11,8 +11,8 @@ namespace Microsoft.Extensions.DependencyInjection;
 public static class DistCacheRedisExtensions
 {
     /// <summary>
-    /// Lets Redis clients in any language use the cluster by this node. Clients that know Redis Cluster find the other nodes and go straight to the one that leads a key; for others
-    /// each node serves all keys.
+    /// Lets Redis clients in any language use the cluster through this node. Clients that support Redis Cluster discover the other nodes
+    /// and go straight to the leader of a key. For other clients, each node serves all keys.
     /// </summary>
     /// <param name="services">The services of the application, which also call <c>AddDistCache</c>.</param>
     /// <param name="listen">The address to listen on, such as <c>127.0.0.1:6379</c>. Port 0 lets the system choose.</param>
@@ -41,12 +41,13 @@ public static class DistCacheRedisExtensions
         if (options.Advertise is { } advertised && (!PeerAddress.TryParse(advertised, out var told) || told.Port == 0))
         {
             throw new ArgumentException(
-                $"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). Use a host and a port, such as 10.0.0.5:6379.",
+                $"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). "
+                    + $"Use a host and a port, such as 10.0.0.5:6379.",
                 nameof(configure)
             );
         }
 
-        // The node first: a host stops its services in the reverse order.
+        // Register the node first, so that it stops last: a host stops its services in reverse order.
         if (!services.Any(static service => service.ServiceType == typeof(NodeLife)))
         {
             services.AddDistCache();

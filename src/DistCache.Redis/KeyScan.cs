@@ -6,11 +6,13 @@ using DistCache.Redis.Values;
 namespace DistCache.Redis;
 
 /// <summary>
-/// Finds keys, owner after owner. Each shows those that it leads. A cursor has 53 bits, so that a number of JavaScript holds it:
+/// Scans keys, one owner after another. Each owner returns the keys that it leads. A cursor has 53 bits, so that it fits into a JavaScript
+/// number:
 /// <code>
 /// tag (15) │ the position in the owner's memory without its last 10 bits (38)
 /// </code>
-/// The tag counts the owners from a hash of the slot map on. With another slot map it almost certainly names none, so the scan fails instead of omitting keys.
+/// The tag is the owner's index plus a hash of the slot map. With a different slot map the tag almost certainly matches no owner, so the
+/// scan fails instead of omitting keys.
 /// </summary>
 internal static class KeyScan
 {
@@ -19,13 +21,16 @@ internal static class KeyScan
     /// <summary>Tags begin with 1, because the cursor 0 is the start and the end.</summary>
     private const ulong Tags = (1 << 15) - 1;
 
-    /// <summary>Without them a page begins a little early, and rarely repeats a key, which Redis may too.</summary>
+    /// <summary>
+    /// The cursor omits these low bits of the position. A page may therefore begin a little early and repeat a key, which Redis also
+    /// allows.
+    /// </summary>
     private const int DroppedBits = 10;
 
     /// <param name="node">This node.</param>
     /// <param name="cursor">0, or what the last call has returned.</param>
-    /// <param name="count">About so many keys.</param>
-    /// <param name="pattern">What the keys look like; null for all.</param>
+    /// <param name="count">The approximate number of keys to return.</param>
+    /// <param name="pattern">The pattern that the keys must match; null for all keys.</param>
     /// <param name="type">The type of their values; null for all.</param>
     /// <param name="ports">The Redis ports, if the client scans each of them; null to go over all nodes.</param>
     /// <returns>The next cursor, 0 at the end, and the keys.</returns>
@@ -74,7 +79,7 @@ internal static class KeyScan
         }
     }
 
-    /// <summary>The entries of which this node is the primary.</summary>
+    /// <summary>Counts the entries of which this node is the primary.</summary>
     public static long CountOwn(IEntries entries)
     {
         var count = 0L;

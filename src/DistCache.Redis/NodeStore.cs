@@ -10,7 +10,8 @@ using DistCache.Redis.Values;
 namespace DistCache.Redis;
 
 /// <summary>
-/// The cluster's entries by keys of any bytes. All writes are changes, which the node that leads the key makes one after another, so each command is atomic as in Redis.
+/// The cluster's entries, with binary keys. Commands set and remove entries through changes, which the leader of the key applies one after
+/// another, so each command is atomic as in Redis.
 /// </summary>
 /// <param name="node">This node.</param>
 /// <param name="time">The clock of expirations.</param>
@@ -21,10 +22,10 @@ internal sealed class NodeStore(
     ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion>? watched = null
 ) : RedisStore(time)
 {
-    /// <summary>Shorter values are not counted: the number of commands that run at once bounds them.</summary>
+    /// <summary>Values up to this length do not count as unsent bytes: the limit on concurrent commands already bounds them.</summary>
     private const int LargeValueBytes = 4 << 10;
 
-    /// <summary>Four of the longest values.</summary>
+    /// <summary>Room for four values of the maximum length.</summary>
     private const long MaximumUnsentBytes = 256 << 20;
 
     private long _unsentBytes;
@@ -37,21 +38,23 @@ internal sealed class NodeStore(
     private static RedisException TooFewMembers =>
         new("ERR nothing was changed: fewer nodes are reachable than Replication.MinimumMembers requires");
 
-    /// <summary>No word that makes a client repeat the command.</summary>
+    /// <summary>The message avoids error codes that would make a client retry the command.</summary>
     private static RedisException Unknown => new("ERR whether the command took effect is unknown: a node did not answer in time");
 
     public NodeEntrance Node => node;
 
     public int MaximumValueBytes => node.Options.Memory.MaximumValueBytes;
 
-    /// <summary>The large values that were read for replies. The client sets it to 0 when it has sent them.</summary>
+    /// <summary>
+    /// The bytes of large values that were read for replies. <c>RedisClient</c> resets the count when it sends the replies.
+    /// </summary>
     public long UnsentBytes
     {
         get => _unsentBytes;
         set => _unsentBytes = value;
     }
 
-    /// <summary>The same entries, with a count of unsent bytes of their own.</summary>
+    /// <summary>Returns a store over the same entries, with its own count of unsent bytes.</summary>
     public NodeStore ForClient() => new(node, Time);
 
     /// <summary>The same entries for the commands of a transaction.</summary>
@@ -136,7 +139,10 @@ internal sealed class NodeStore(
         return reply.Outcome == ChangeOutcome.Changed ? reply.Number : null;
     }
 
-    /// <summary>Replicas and near copies outlive an entry that its primary has evicted. Not for a watched key: another transaction may just have written it.</summary>
+    /// <summary>
+    /// Removes the replicas' copies and the near copies, which outlive an entry that its primary has evicted. A watched key is skipped,
+    /// because another transaction may just have written it.
+    /// </summary>
     public override async ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key)
     {
         if (node.Topology.Current is not { IsAlone: true, Owners.Length: 1 } && !TryGetWatched(key, out _))
@@ -172,8 +178,8 @@ internal sealed class NodeStore(
     }
 
     /// <summary>
-    /// While the former owners of a key are silent, only its leader can say that there is no entry. A command that changes nothing after a miss
-    /// would never ask it.
+    /// Reads an entry and confirms a miss with the leader if necessary. While the former owners of a key are silent, only its leader can
+    /// say that there is no entry. A command that writes nothing after a miss would otherwise never ask the leader.
     /// </summary>
     private async ValueTask<RedisEntry> ReadCertainlyAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue)
     {
@@ -189,7 +195,7 @@ internal sealed class NodeStore(
                 return held;
             }
 
-            // Another client may just have made the entry.
+            // Another client may just have created the entry, so read once more before giving up.
             if (isRepeated)
             {
                 throw Unanswered;
@@ -197,7 +203,10 @@ internal sealed class NodeStore(
         }
     }
 
-    /// <summary>A change never takes "no answer" for "no entry", whatever <see cref="ReplicationOptions.OnReadFailure"/> says.</summary>
+    /// <summary>
+    /// Reads an entry. A read for a change never treats a missing answer as a miss, whatever <see cref="ReplicationOptions.OnReadFailure"/>
+    /// says.
+    /// </summary>
     private async ValueTask<RedisEntry> ReadAsync(ReadOnlyMemory<byte> key, bool isUse, bool withValue, bool isForChange)
     {
         Check(key.Span);
@@ -226,8 +235,8 @@ internal sealed class NodeStore(
     }
 
     /// <summary>
-    /// Writes without waiting for the changes of the key, which is faster. On a node that is alone this is atomic, because there is one copy. With several copies such a write could
-    /// be repeated after a change that it has met, and undo it.
+    /// The fast path for a node that is alone: writes without queueing behind the changes of the key. This is atomic because there is only
+    /// one copy. With several copies, the write could be retried after a concurrent change and undo that change.
     /// </summary>
     private bool TryWriteAlone(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, RemainingTime remaining) =>
         node.Entries.TryWriteAlone(

@@ -8,15 +8,17 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Redis;
 
 /// <summary>
-/// Checks the passwords of one address one after another, and pauses after a wrong one. The right one waits too: else a guesser would take silence for a refusal, and go on with
-/// a new connection.
+/// Slows down password guessing: checks the passwords from one address one at a time, and pauses after a wrong password. A correct password
+/// waits in the same queue. Otherwise an attacker could treat any delay as a refusal and continue on a new connection.
 /// </summary>
 internal sealed partial class PasswordCheck(RedisPortOptions options, ILogger logger)
 {
     /// <summary>One machine can use all IPv6 addresses that begin with the same 64 bits.</summary>
     private const int NetworkBytes = 8;
 
-    /// <summary>A fixed number, so that many addresses take no memory. Few of them share a queue.</summary>
+    /// <summary>
+    /// The number of queues is fixed, so that memory does not grow with the number of addresses. Few addresses share a queue.
+    /// </summary>
     private readonly SemaphoreSlim[] _queues = [.. Enumerable.Range(0, 1_024).Select(static _ => new SemaphoreSlim(1))];
     private readonly LogThrottle _throttle = new(TimeSpan.FromMinutes(1), TimeProvider.System);
     private long _wrong;
@@ -57,7 +59,8 @@ internal sealed partial class PasswordCheck(RedisPortOptions options, ILogger lo
     [LoggerMessage(
         900,
         LogLevel.Warning,
-        "A Redis client at {Address} sent a wrong password. Wrong passwords since the start: {Count}. Correct that client's password, or keep it away from the Redis port."
+        "A Redis client at {Address} sent a wrong password. Wrong passwords since the start: {Count}. "
+            + "Correct that client's password, or keep it away from the Redis port."
     )]
     private static partial void LogWrongPassword(ILogger logger, IPAddress address, long count);
 }

@@ -10,25 +10,26 @@ using Microsoft.AspNetCore.Connections;
 namespace DistCache.Redis;
 
 /// <summary>
-/// A connected client. Commands that arrive together run together, except where one of them changes what another one uses; their replies keep the order of the commands.
+/// A connected client. Pipelined commands run concurrently, unless one command writes a key that another uses. Replies keep the order of
+/// the commands.
 /// </summary>
 internal sealed class RedisClient(ConnectionContext connection, RedisPort port, long id)
 {
     private const int MaximumAtOnce = 256;
 
-    /// <summary>After so many wrong passwords the connection ends.</summary>
+    /// <summary>The connection is closed after this many wrong passwords.</summary>
     private const int MaximumAttempts = 10;
 
-    /// <summary>With so many bytes of replies the next command waits until the client has taken them.</summary>
+    /// <summary>When this many bytes of replies are unsent, the next command waits until they are flushed.</summary>
     private const int FlushBytes = 1 << 20;
 
     private readonly NodeStore _store = port.Store.ForClient();
 
-    /// <summary>Ends the connection unless the password has come.</summary>
+    /// <summary>Closes the connection if the client does not authenticate in time.</summary>
     private readonly CancellationTokenSource _deadline = new();
     private readonly Queue<ValueTask<Reply>> _running = new();
 
-    /// <summary>The keys that running commands use, and whether one of them changes it.</summary>
+    /// <summary>The keys that running commands use. The value is true if a command writes the key.</summary>
     private readonly Dictionary<ReadOnlyMemory<byte>, bool> _used = new(BytesComparer.Instance);
     private readonly SemaphoreSlim _writing = new(1);
     private Subscriptions? _subscriptions;
@@ -90,7 +91,8 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
         if (port.Options.Password is null)
         {
             throw new RedisException(
-                "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
+                "ERR AUTH <password> called without any password configured for the default user. "
+                    + "Are you sure your configuration is correct?"
             );
         }
 
@@ -118,7 +120,7 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
         {
             while (!IsEnding)
             {
-                // Not cancelled when the client closes: what it has sent before still runs.
+                // The read is not cancelled when the client disconnects, so that commands already sent still run.
                 var read = await input.ReadAsync().ConfigureAwait(false);
                 var rest = read.Buffer;
                 while (!IsEnding && TryRead(ref rest, out var arguments))
@@ -159,7 +161,7 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
     private bool TryRead(ref ReadOnlySequence<byte> buffer, out ReadOnlyMemory<byte>[] arguments) =>
         RespReader.TryRead(ref buffer, port.Store.MaximumValueBytes, IsAuthenticated, out arguments);
 
-    /// <summary>Starts a command when those that it must not overtake have ended.</summary>
+    /// <summary>Starts a command, after waiting for the earlier commands that it must not overtake.</summary>
     private async ValueTask BeginAsync(ReadOnlyMemory<byte>[] arguments)
     {
         var command = CommandTable.Find(arguments[0].Span);
@@ -197,12 +199,12 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
         Start(call, command.KeysOf(arguments));
         if (!hasKeys)
         {
-            // It may change what the next ones may do.
+            // A command without keys may affect how later commands run, so wait for it.
             await ReplyAsync().ConfigureAwait(false);
         }
     }
 
-    /// <summary>Whether a running command uses one of these keys, and it or this one changes it.</summary>
+    /// <summary>Whether a running command uses one of these keys, and at least one of the two commands is a write.</summary>
     private bool Conflicts(Command command, ReadOnlySpan<ReadOnlyMemory<byte>> keys)
     {
         for (var i = 0; i < keys.Length && _used.Count > 0; i++)
@@ -224,7 +226,8 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
                 : RunAsync(call);
         _running.Enqueue(running);
 
-        // What has ended cannot be overtaken. But values in the replies to writes are not counted as unsent, so they are sent before the key is used again.
+        // A finished command cannot be overtaken, so its keys need no tracking. The exception is a write that returns values: they do not
+        // count as unsent bytes, so the reply must be sent before the key is used again.
         if (!running.IsCompletedSuccessfully || (call.Command.IsWrite && running.Result.Kind is not (ReplyKind.Text or ReplyKind.Number)))
         {
             foreach (var key in keys)
@@ -241,7 +244,8 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
             Encoding.Latin1.GetString(text.Span[..Math.Min(text.Length, Shown)]).Split('\0')[0];
         return Reply.Error(
             command is null
-                ? $"ERR unknown command '{Show(arguments[0])}', with args beginning with: {string.Concat(arguments.Skip(1).Take(Shown / 8).Select(static argument => $"'{Show(argument)}' "))}"
+                ? $"ERR unknown command '{Show(arguments[0])}', with args beginning with: "
+                    + $"{string.Concat(arguments.Skip(1).Take(Shown / 8).Select(static argument => $"'{Show(argument)}' "))}"
             : !command.Takes(arguments.Length) ? RedisException.WrongCount(command.Name).Message
             : "NOAUTH Authentication required."
         );

@@ -11,7 +11,9 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Redis;
 
-/// <summary>The port for Redis clients: a Kestrel of its own, apart from the application's and from the port of the other nodes.</summary>
+/// <summary>
+/// The port for Redis clients. It has its own Kestrel server, separate from the application's server and from the peer port.
+/// </summary>
 internal sealed class RedisPort : IAsyncDisposable
 {
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
@@ -36,7 +38,7 @@ internal sealed class RedisPort : IAsyncDisposable
                 // No command blocks, so it runs and is answered on the thread that has received it.
                 sockets.UnsafePreferInlineScheduling = true;
 
-                // Else each read is two calls of the system. It costs 4 KiB for a connection that is silent.
+                // Waiting for data first would cost two system calls per read. The price is a 4 KiB buffer for each idle connection.
                 sockets.WaitForDataBeforeAllocatingBuffer = false;
             });
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(endPoint, listener =>
@@ -91,7 +93,10 @@ internal sealed class RedisPort : IAsyncDisposable
         await _application.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Apart from the caller's context: tools that look for the application's host builder would find this one.</summary>
+    /// <summary>
+    /// Creates the port outside the caller's execution context. Otherwise tools that look for the application's host builder would find the
+    /// port's builder.
+    /// </summary>
     private static Task<RedisPort> CreateAsync(
         NodeEntrance node,
         IPEndPoint endPoint,
@@ -122,7 +127,7 @@ internal sealed class RedisPort : IAsyncDisposable
         }
     }
 
-    /// <summary>Kestrel wants an application, which no connection reaches.</summary>
+    /// <summary>Kestrel requires an HTTP application, but no connection ever reaches it.</summary>
     private sealed class NoHttp : IHttpApplication<int>
     {
         public int CreateContext(IFeatureCollection contextFeatures) => 0;

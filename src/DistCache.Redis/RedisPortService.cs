@@ -29,7 +29,8 @@ internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicati
         if (!IPAddress.IsLoopback(endPoint.Address) && options.Password is null)
         {
             throw new InvalidOperationException(
-                $"The Redis port {listen} accepts connections from other machines, and no password is set. Set RedisPortOptions.Password, or listen on 127.0.0.1."
+                $"The Redis port {listen} accepts connections from other machines, and no password is set. "
+                    + $"Set RedisPortOptions.Password, or listen on 127.0.0.1."
             );
         }
 

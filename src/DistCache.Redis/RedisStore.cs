@@ -8,7 +8,7 @@ using DistCache.Redis.Values;
 namespace DistCache.Redis;
 
 /// <summary>An entry as the commands see it.</summary>
-/// <param name="Value">Its value; null for none, or if only the rest was asked for.</param>
+/// <param name="Value">The value; null if there is no entry, or if the value was not requested.</param>
 /// <param name="Version">Its version; default if there is no entry.</param>
 /// <param name="Remaining">When it expires.</param>
 internal readonly record struct RedisEntry(RedisValue? Value, EntryVersion Version, RemainingTime Remaining)
@@ -25,10 +25,12 @@ internal readonly record struct RedisUpdate(RedisValue? Value, RemainingTime? Re
 /// <param name="time">The clock of expirations.</param>
 internal abstract class RedisStore(TimeProvider time)
 {
-    /// <summary>Callers on other nodes may be faster.</summary>
+    /// <summary>The limit of compare-and-set attempts, which can lose against callers on other nodes.</summary>
     private const int MaximumAttempts = 1_000;
 
-    /// <summary>Callers in this process that change the same collection wait for each other, because only one of them could succeed.</summary>
+    /// <summary>
+    /// Callers in this process that update the same key take turns, because only one concurrent compare-and-set could succeed.
+    /// </summary>
     private static readonly SemaphoreSlim[] Queues = [.. Enumerable.Range(0, 1_024).Select(static _ => new SemaphoreSlim(1))];
 
     public long Now => Time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -60,8 +62,8 @@ internal abstract class RedisStore(TimeProvider time)
     );
 
     /// <summary>
-    /// Computes the next entry from the present one and stores it, unless the function returns null: then nothing changes. If another client was faster, the function is called
-    /// again with its result.
+    /// Computes the next entry from the current entry and stores it with compare-and-set. If the function returns no update, nothing is
+    /// stored. If another client wrote first, the function is called again with the newer entry.
     /// </summary>
     public async ValueTask<Reply> UpdateAsync(
         ReadOnlyMemory<byte> key,
@@ -109,14 +111,14 @@ internal abstract class RedisStore(TimeProvider time)
         }
     }
 
-    /// <summary>Adds to a number. Null if the value is no number; the caller finds out what it is.</summary>
+    /// <summary>Adds to a number. Returns null if the value is not a number; the caller then determines its type.</summary>
     public virtual async ValueTask<long?> IncrementAsync(ReadOnlyMemory<byte> key, long by)
     {
         var sum = await UpdateAsync(key, held => Increment(held, by)).ConfigureAwait(false);
         return sum.Kind == ReplyKind.Number ? sum.Number : null;
     }
 
-    /// <summary>Removes what other nodes may still have of a key that a read has missed.</summary>
+    /// <summary>Removes the copies and near copies that other nodes may still have of a key that a read did not find.</summary>
     public virtual ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key) => default;
 
     protected virtual ValueTask<RedisEntry> ReadToChangeAsync(ReadOnlyMemory<byte> key, bool withValue) =>

@@ -10,7 +10,7 @@ namespace DistCache.Redis;
 /// <param name="disconnect">Ends the client's connection.</param>
 internal sealed class Subscriptions(DistCacheCluster cluster, Action disconnect) : IDisposable
 {
-    /// <summary>Apart from the channels that the application uses itself.</summary>
+    /// <summary>Keeps Redis channels apart from the application's own channels.</summary>
     public const string Prefix = "redis:";
 
     /// <summary>A client that falls so far behind is disconnected, as by Redis.</summary>
@@ -27,7 +27,7 @@ internal sealed class Subscriptions(DistCacheCluster cluster, Action disconnect)
 
     public bool IsEmpty => _channels.IsEmpty;
 
-    /// <summary>What has arrived.</summary>
+    /// <summary>Yields the messages as they arrive.</summary>
     public async IAsyncEnumerable<Reply> ReadAllAsync()
     {
         await foreach (var push in _waiting.Reader.ReadAllAsync().ConfigureAwait(false))
@@ -51,14 +51,14 @@ internal sealed class Subscriptions(DistCacheCluster cluster, Action disconnect)
             Prefix + channel,
             message =>
             {
-                // Only what is ahead counts, so that the longest message fits.
+                // Only the messages queued before this one count, so that a message of the maximum length fits.
                 var aheadBytes = Interlocked.Add(ref _waitingBytes, message.Length) - message.Length;
                 if (
                     aheadBytes > MaximumWaitingBytes
                     || !_waiting.Writer.TryWrite(Reply.Push(Reply.Of("message"), Reply.Of(name), Reply.Of(message.ToArray())))
                 )
                 {
-                    // The reader may be waiting for the client to take an earlier message.
+                    // Disconnect from here, because the queue's reader may be blocked sending an earlier message.
                     disconnect();
                 }
             },

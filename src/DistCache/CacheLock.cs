@@ -13,8 +13,8 @@ public sealed class CacheLock : IAsyncDisposable
     private Action? _ended;
     private int _isReleased;
 
-    // The two starts are from before the request. The wall clock also counts the time that a machine was suspended.
-    // "ended" is called once, at the release or at the end of the lease.
+    // startedAt and startedOn are both taken before the lock is requested. The wall clock (startedOn) also counts the time for which the
+    // machine was suspended. "ended" is called once, at the release or at the end of the lease.
     internal CacheLock(
         long token,
         TimeSpan lease,
@@ -36,14 +36,15 @@ public sealed class CacheLock : IAsyncDisposable
     }
 
     /// <summary>
-    /// A number that is higher than that of each earlier holder, and differs between holders on two sides of a split network. Send it with each write to the protected resource, and let that refuse a write with a lower number than it
-    /// has seen: then a holder that is late does no harm.
+    /// The fencing token: a number that is higher than that of each earlier holder, and differs between holders on the two sides of a
+    /// network partition. Send the token with each write to the protected resource, and let the resource refuse a token that is lower than
+    /// one it has seen. Then a holder whose lease has ended does no harm.
     /// </summary>
     public long Token { get; }
 
     /// <summary>
-    /// Cancelled when the lease has ended, because another caller may hold the lock from then on. A process that was paused for longer than the lease finds it cancelled when it
-    /// goes on.
+    /// Cancelled when the lease has ended, because another caller may hold the lock from then on. A process that was paused for longer than
+    /// the lease finds it cancelled when it goes on.
     /// </summary>
     public CancellationToken Lost
     {
@@ -58,7 +59,7 @@ public sealed class CacheLock : IAsyncDisposable
         }
     }
 
-    /// <summary>Releases the lock. If no node can be told, this node keeps trying in the background until the lease ends.</summary>
+    /// <summary>Releases the lock. If no owner can be reached, this node keeps trying in the background until the lease ends.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isReleased, 1) == 0)

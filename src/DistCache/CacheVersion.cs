@@ -5,8 +5,9 @@ using DistCache.Entries;
 namespace DistCache;
 
 /// <summary>
-/// The version of an entry. Each change gives it a higher one. The text has 24 hexadecimal digits, and the order of the texts is the order of the versions, so that a
-/// database can store and compare them, and an HTTP response can have one as its ETag, in quotes.
+/// The version of an entry. Each write or atomic operation gives the entry a higher version. As text a version has 24 hexadecimal digits,
+/// and the texts sort like the versions. A database can therefore store and compare them, and an HTTP response can use one as its ETag, in
+/// quotes.
 /// </summary>
 public readonly record struct CacheVersion : IComparable<CacheVersion>, ISpanFormattable, ISpanParsable<CacheVersion>
 {
@@ -35,7 +36,7 @@ public readonly record struct CacheVersion : IComparable<CacheVersion>, ISpanFor
     /// <summary>Reads the text of a version.</summary>
     /// <param name="s">24 hexadecimal digits.</param>
     /// <param name="provider">Not used.</param>
-    /// <exception cref="FormatException">The text is no version.</exception>
+    /// <exception cref="FormatException">The text is not a version.</exception>
     public static CacheVersion Parse(string s, IFormatProvider? provider = null)
     {
         ArgumentNullException.ThrowIfNull(s);
@@ -46,7 +47,7 @@ public readonly record struct CacheVersion : IComparable<CacheVersion>, ISpanFor
     public static CacheVersion Parse(ReadOnlySpan<char> s, IFormatProvider? provider = null) =>
         TryParse(s, provider, out var version) ? version : throw new FormatException("A version has 24 hexadecimal digits.");
 
-    /// <summary>Reads the text of a version; false if it is none.</summary>
+    /// <summary>Parses the text of a version. Returns false if the text is not a version.</summary>
     /// <param name="s">24 hexadecimal digits.</param>
     /// <param name="provider">Not used.</param>
     /// <param name="result">The version.</param>

@@ -19,7 +19,9 @@ public sealed class ClusterView
     /// <summary>All members including this node, ordered by name.</summary>
     public ImmutableArray<ClusterMember> Members { get; }
 
-    /// <summary>A hash of the slot map, which assigns the keys to their owners. Two nodes with the same hash have the same slot map.</summary>
+    /// <summary>
+    /// A hash of the slot map, which assigns the keys to their owners. Two nodes with the same hash have the same slot map.
+    /// </summary>
     public ulong TableHash => _routing.SlotMap.Hash;
 
     /// <summary>Gets the names of the nodes that own a key, the primary first.</summary>
@@ -55,7 +57,9 @@ public sealed class ClusterView
 
 /// <summary>A member in a <see cref="ClusterView"/>.</summary>
 /// <param name="NodeName">The member's stable name.</param>
-/// <param name="Incarnation">The start time of the member in milliseconds since 1970. A new value means that the member started again, without entries.</param>
+/// <param name="Incarnation">
+/// The start time of the member in milliseconds since 1970. A new value means that the member started again, without entries.
+/// </param>
 /// <param name="Address">The address at which peers reach the member.</param>
 /// <param name="Zone">The member's failure domain; empty if none is configured.</param>
 /// <param name="State">The member's state.</param>

@@ -15,10 +15,10 @@ public sealed class DistCacheOptions
     /// <summary>Whether the entries survive a restart of the whole cluster.</summary>
     public PersistenceOptions Persistence { get; } = new();
 
-    /// <summary>The copies that this node keeps of other nodes' entries.</summary>
+    /// <summary>The near cache, in which this node keeps near copies of other nodes' entries.</summary>
     public NearOptions Near { get; } = new();
 
-    /// <summary>How the <c>HybridCache</c> works that <c>AddDistCacheHybridCache</c> adds.</summary>
+    /// <summary>The options of the <c>HybridCache</c> that <c>AddDistCacheHybridCache</c> adds.</summary>
     public HybridOptions Hybrid { get; } = new();
 
     // The application has a HybridCache, whose objects need a part of the memory budget.

@@ -4,8 +4,8 @@ namespace DistCache;
 
 /// <summary>
 /// Thrown when a write did not store the number of copies that <see cref="ReplicationOptions.WriteAck"/> requires within
-/// <see cref="ReplicationOptions.Timeout"/>, or when no owner of a key answered a read (unless <see cref="OnReadFailure.Miss"/> is set). The
-/// effect of such a write is unknown: copies that were stored are kept.
+/// <see cref="ReplicationOptions.Timeout"/>, or when no owner of a key answered a read (unless <see cref="OnReadFailure.Miss"/> is set).
+/// The effect of such a write is unknown: copies that were stored are kept.
 /// </summary>
 public sealed class DistCacheUnavailableException : Exception
 {
@@ -33,7 +33,7 @@ public sealed class DistCacheUnavailableException : Exception
         Copies = copies;
     }
 
-    /// <summary>After a write of many keys: those that were written and acknowledged. Otherwise empty.</summary>
+    /// <summary>The keys that were written and acknowledged, if a write of many keys failed. Otherwise empty.</summary>
     public IReadOnlyCollection<string> WrittenKeys { get; internal init; } = [];
 
     /// <summary>The number of copies that the write required.</summary>

@@ -3,17 +3,19 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache;
 
 /// <summary>
-/// What <see cref="IDistributedCache"/> cannot do, over the same entries: versions, compare-and-set, counters, locks, and many keys in one call. Registered by
-/// <c>AddDistCache</c>. A node without <see cref="ClusterOptions.Listen"/> has it too, which makes it the fake for tests.
+/// Adds what <see cref="IDistributedCache"/> lacks, over the same entries: versions, compare-and-set, counters, locks, and many keys in one
+/// call. Registered by <c>AddDistCache</c>. It also works on a node without <see cref="ClusterOptions.Listen"/>, so tests need no fake.
 /// </summary>
 /// <remarks>
 /// <para>
-/// The node that leads a key makes all changes of it one after another, so of two changes at the same time neither is lost. After the loss of a node or of a connection
-/// the outcome of a change can be unknown: it then throws <see cref="DistCacheUnavailableException"/> and is never repeated. It does not replace a write that begins after the exception.
+/// The leader of a key applies its atomic operations (compare-and-set, increment) one after another, so no concurrent update is lost. After
+/// the loss of a node or a connection, the outcome of an operation can be unknown. The call then throws
+/// <see cref="DistCacheUnavailableException"/>, and the operation is never retried. Such an operation does not overwrite a write that
+/// begins after the exception.
 /// </para>
 /// <para>
-/// When the network splits, both sides change their copies of a key, and one of them is lost after it heals. <see cref="ReplicationOptions.MinimumMembers"/> above half of the
-/// nodes stops the smaller side after some seconds.
+/// In a network partition both sides update their copies of a key, and one side's updates are lost when the partition heals.
+/// <see cref="ReplicationOptions.MinimumMembers"/> above half of the nodes stops the smaller side after some seconds.
 /// </para>
 /// <para><see cref="DistCacheExtensions"/> reads, stores and updates objects instead of bytes.</para>
 /// <para>Further members will have a default implementation, so that a class that implements this interface keeps compiling.</para>
@@ -23,10 +25,12 @@ public interface IDistCache
     /// <summary>Reads an entry with its version; null if there is none. Counts as a use of an entry with a sliding expiration.</summary>
     /// <param name="key">The key.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
-    /// <exception cref="DistCacheUnavailableException">No owner of the key answered, unless <see cref="OnReadFailure.Miss"/> is set.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No owner of the key answered, unless <see cref="OnReadFailure.Miss"/> is set.
+    /// </exception>
     ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default);
 
-    /// <summary>Stores an entry, whatever is there, and returns its version.</summary>
+    /// <summary>Stores an entry unconditionally and returns its version.</summary>
     /// <param name="key">The key.</param>
     /// <param name="value">The value. Do not change it before the task has completed.</param>
     /// <param name="options">When the entry expires; null for <see cref="MemoryOptions.DefaultExpiration"/>.</param>
@@ -39,11 +43,14 @@ public interface IDistCache
         CancellationToken cancellationToken = default
     );
 
-    /// <summary>Stores an entry only if the present one has the expected version. Returns the new version; null if another caller was faster.</summary>
+    /// <summary>
+    /// Compare-and-set: stores an entry only if the current entry has the expected version. Returns the new version, or null if the current
+    /// version is not the expected one.
+    /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="value">The value. Do not change it before the task has completed.</param>
     /// <param name="expected">The version that the entry must have; <see cref="CacheVersion.None"/> if there must be no entry.</param>
-    /// <param name="options">When the entry expires; null to keep the expiration of the present one.</param>
+    /// <param name="options">When the entry expires; null to keep the current expiration.</param>
     /// <param name="cancellationToken">Cancels the wait. The entry may still be stored.</param>
     /// <exception cref="DistCacheUnavailableException">The entry was not stored, or whether it was is unknown.</exception>
     ValueTask<CacheVersion?> TrySetAsync(
@@ -67,9 +74,11 @@ public interface IDistCache
     /// What to add; a negative number to subtract. 0 without <paramref name="whenCreated"/> only reads the number: it creates no entry, and
     /// it throws if no owner answers, also with <see cref="OnReadFailure.Miss"/>.
     /// </param>
-    /// <param name="whenCreated">When a new entry expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.</param>
+    /// <param name="whenCreated">
+    /// When a new entry expires; null for <see cref="MemoryOptions.DefaultExpiration"/>. An existing one keeps its expiration.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait. The number may still be changed.</param>
-    /// <exception cref="InvalidOperationException">The value is no number.</exception>
+    /// <exception cref="InvalidOperationException">The value is not a number.</exception>
     /// <exception cref="OverflowException">The sum exceeds 64 bits. The number stays as it was.</exception>
     /// <exception cref="DistCacheUnavailableException">The number was not changed, or whether it was is unknown.</exception>
     ValueTask<long> IncrementAsync(
@@ -81,14 +90,19 @@ public interface IDistCache
 
     /// <summary>Acquires a lock; null if another holder kept it for the whole wait. Dispose the result to release the lock.</summary>
     /// <remarks>
-    /// A lock saves work, it does not protect data: its lease may end while the holder still works, and both sides of a split network can hold it. What must not happen twice
-    /// also checks <see cref="CacheLock.Token"/> at the resource.
+    /// A lock avoids duplicate work, but does not protect data: its lease may end while the holder still works, and both sides of a network
+    /// partition can hold it. If something must not happen twice, also check the fencing token <see cref="CacheLock.Token"/> at the
+    /// resource.
     /// </remarks>
-    /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. Locks and entries of the same name do not touch each other.</param>
+    /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>
     /// <param name="lease">After this time the lock ends by itself, 10 ms to 1 hour.</param>
-    /// <param name="waitAtMost">How long to wait for another holder; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit.</param>
+    /// <param name="waitAtMost">
+    /// How long to wait for another holder; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait. If the lock was acquired meanwhile, the node releases it.</param>
-    /// <exception cref="DistCacheUnavailableException">The lock was refused, or no answer came. If it was acquired all the same, the node releases it.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// The lock was refused, or no answer came. If it was acquired all the same, the node releases it.
+    /// </exception>
     ValueTask<CacheLock?> TryLockAsync(
         string name,
         TimeSpan lease,
@@ -97,13 +111,15 @@ public interface IDistCache
     );
 
     /// <summary>Reads several entries at once, and returns those that exist.</summary>
-    /// <param name="keys">The keys, of any nodes and in any number. The entries are read one by one: there is no common moment.</param>
+    /// <param name="keys">Any number of keys, with any owners. Each entry is read separately, so the result is not a snapshot.</param>
     /// <param name="cancellationToken">Cancels the reads.</param>
-    /// <exception cref="DistCacheUnavailableException">No owner of one of the keys answered, unless <see cref="OnReadFailure.Miss"/> is set.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No owner of one of the keys answered, unless <see cref="OnReadFailure.Miss"/> is set.
+    /// </exception>
     ValueTask<IReadOnlyDictionary<string, CacheItem>> GetManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default);
 
     /// <summary>Stores several entries at once. Each is stored on its own, as by <see cref="IDistributedCache"/>.</summary>
-    /// <param name="entries">The keys and values, of any nodes and in any number.</param>
+    /// <param name="entries">Any number of keys and values, with any owners.</param>
     /// <param name="options">When the entries expire; null for <see cref="MemoryOptions.DefaultExpiration"/>.</param>
     /// <param name="cancellationToken">Cancels the writes that have not begun.</param>
     /// <exception cref="DistCacheUnavailableException">
@@ -116,7 +132,7 @@ public interface IDistCache
     );
 
     /// <summary>Removes several entries at once. Each is removed on its own, as by <see cref="IDistributedCache"/>.</summary>
-    /// <param name="keys">The keys, of any nodes and in any number.</param>
+    /// <param name="keys">Any number of keys, with any owners.</param>
     /// <param name="cancellationToken">Cancels the removals that have not begun.</param>
     /// <exception cref="DistCacheUnavailableException">
     /// At least one removal was not acknowledged. <see cref="DistCacheUnavailableException.WrittenKeys"/> has the keys of those that were.
@@ -124,15 +140,18 @@ public interface IDistCache
     ValueTask RemoveManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Removes all entries whose keys begin with a prefix, on all nodes: those that were acknowledged before the call. It takes as long for a million entries as for one.
+    /// Removes, on all nodes, the entries whose keys begin with a prefix and whose writes were acknowledged before the call. The duration
+    /// does not depend on the number of entries.
     /// </summary>
     /// <param name="prefix">The beginning of the keys; empty to remove all entries. Locks stay.</param>
     /// <param name="cancellationToken">Cancels the wait. The entries may still be removed.</param>
     /// <exception cref="DistCacheUnavailableException">
-    /// The nodes that the message names have not answered in time. They hear of the removal when they are back, and may show removed entries until then.
+    /// The nodes that the message names did not answer in time. They learn of the removal when they are back, and may return removed
+    /// entries until then.
     /// </exception>
     /// <exception cref="InvalidOperationException">
-    /// 10,000 different prefixes were cleared within <see cref="ReplicationOptions.TombstoneLifetime"/>, and a node remembers no more. Nothing was removed.
+    /// 10,000 different prefixes were cleared within <see cref="ReplicationOptions.TombstoneLifetime"/>, which is the most that a node
+    /// remembers. Nothing was removed.
     /// </exception>
     ValueTask ClearAsync(string prefix, CancellationToken cancellationToken = default);
 }

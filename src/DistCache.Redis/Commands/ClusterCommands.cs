@@ -5,7 +5,8 @@ using DistCache.Redis.Protocol;
 namespace DistCache.Redis.Commands;
 
 /// <summary>
-/// How clients find the node that leads a key. Only primaries are named: clients that see a node as a replica anywhere take it for one everywhere, and refuse to write to it.
+/// The commands with which clients find the leader of a key. Only primaries are listed: a client that sees a node as a replica of any slot
+/// treats it as a replica of all slots, and refuses to write to it.
 /// </summary>
 internal static class ClusterCommands
 {
@@ -39,7 +40,9 @@ internal static class ClusterCommands
             return Reply.Of(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"cluster_enabled:1\r\ncluster_state:ok\r\ncluster_slots_assigned:{Slot.Count}\r\ncluster_slots_ok:{Slot.Count}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:{nodes.Count}\r\ncluster_size:{nodes.Count}\r\n"
+                    $"cluster_enabled:1\r\ncluster_state:ok\r\ncluster_slots_assigned:{Slot.Count}\r\n"
+                        + $"cluster_slots_ok:{Slot.Count}\r\ncluster_slots_pfail:0\r\ncluster_slots_fail:0\r\n"
+                        + $"cluster_known_nodes:{nodes.Count}\r\ncluster_size:{nodes.Count}\r\n"
                 )
             );
         }
@@ -91,6 +94,9 @@ internal static class ClusterCommands
     private static string DescribeNode(RedisNode node) =>
         string.Create(
             CultureInfo.InvariantCulture,
-            $"{node.Id} {node.Host}:{node.Port}@{node.Port} {(node.IsSelf ? "myself,master" : "master")} - 0 0 1 connected{string.Concat(node.Ranges.Select(static range => range.First == range.Last ? $" {range.First}" : $" {range.First}-{range.Last}"))}\n"
+            $"{node.Id} {node.Host}:{node.Port}@{node.Port} {(node.IsSelf ? "myself,master" : "master")} - 0 0 1 connected"
+                + $"{string.Concat(
+                    node.Ranges.Select(static range => range.First == range.Last ? $" {range.First}" : $" {range.First}-{range.Last}")
+                )}\n"
         );
 }

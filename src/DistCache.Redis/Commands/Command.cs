@@ -3,13 +3,13 @@ using DistCache.Redis.Protocol;
 namespace DistCache.Redis.Commands;
 
 /// <summary>A command that clients can send.</summary>
-/// <param name="Name">In small letters.</param>
-/// <param name="Arity">The number of arguments with the name; negative for at least so many.</param>
-/// <param name="Run">What it does.</param>
+/// <param name="Name">The name in lower case.</param>
+/// <param name="Arity">The number of arguments, including the name. A negative number -n means at least n.</param>
+/// <param name="Run">Executes the command.</param>
 /// <param name="FirstKey">The position of its first key; 0 for none.</param>
 /// <param name="LastKey">The position of its last key, from the end if negative.</param>
-/// <param name="KeyStep">From one key to the next.</param>
-/// <param name="IsWrite">It can change entries.</param>
+/// <param name="KeyStep">The distance between the positions of two keys.</param>
+/// <param name="IsWrite">Whether the command can write entries.</param>
 internal sealed record Command(
     string Name,
     int Arity,
@@ -20,13 +20,13 @@ internal sealed record Command(
     bool IsWrite = false
 )
 {
-    /// <summary>No message of a subscription may come between what it does and its reply.</summary>
+    /// <summary>No pub/sub message may be sent between the command's effect and its reply.</summary>
     public bool IsExclusive { get; init; }
 
-    /// <summary>It needs no password.</summary>
+    /// <summary>The command is allowed before authentication.</summary>
     public bool IsFree => Name is "auth" or "hello" or "quit" or "reset";
 
-    /// <summary>It runs at once within a transaction.</summary>
+    /// <summary>The command runs at once inside a transaction, instead of being queued.</summary>
     public bool IsTransaction => Name is "exec" or "discard" or "multi" or "watch" or "quit" or "reset";
 
     public bool Takes(int arguments) => Arity < 0 ? arguments >= -Arity : arguments == Arity;

@@ -46,7 +46,7 @@ internal sealed class CommandCall(Command command, ReadOnlyMemory<byte>[] argume
 
     public double Score(int index) => TryParseDouble(arguments[index].Span, out var number) ? number : throw RedisException.NoFloat;
 
-    /// <summary>An integer as Redis reads it: no sign but a minus, no zeros in front.</summary>
+    /// <summary>Parses an integer as Redis does: no plus sign and no leading zeros.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out long number) =>
         Utf8Parser.TryParse(text, out number, out var used)
         && used == text.Length

@@ -7,28 +7,50 @@ namespace DistCache.Redis.Commands;
 /// <summary>What clients ask about the connection and the server.</summary>
 internal static class ConnectionCommands
 {
-    /// <summary>With this version clients release a lock by one command (<c>DELEX … IFEQ</c>) instead of a transaction.</summary>
+    /// <summary>
+    /// The Redis version that the port reports. With this version, clients release a lock with one command (<c>DELEX … IFEQ</c>) instead of
+    /// a transaction.
+    /// </summary>
     public const string Version = "8.4.0";
 
-    public static readonly Command[] All = [new("ping", -1, static call => new(
+    public static readonly Command[] All =
+    [
+        // Keep this comment: without it the formatter joins the commands into overlong lines.
+        new("ping", -1, static call => new(
                 call.Count > 2 ? throw RedisException.WrongCount("ping")
                 : call.Client.HasSubscriptions && !call.Client.IsResp3
                     ? Reply.Array([Reply.Of("pong"), call.Count == 2 ? Reply.Of(call[1]) : Reply.Of("")])
                 : call.Count == 2 ? Reply.Of(call[1])
                 : Reply.Text("PONG")
-            )), new("echo", 2, static call => new(Reply.Of(call[1]))), new("quit", -1, static call =>
+            )),
+        new("echo", 2, static call => new(Reply.Of(call[1]))),
+        new("quit", -1, static call =>
         {
             call.Client.IsEnding = true;
             return new(Reply.Ok);
-        }), new("auth", -2, static call => call.Count > 3 ? throw RedisException.Syntax : call.Client.AuthenticateAsync(call.Count == 3 ? call.Text(1) : null, call[call.Count - 1])), new("hello", -1, HelloAsync), new("reset", 1, static call =>
+        }),
+        new("auth", -2, static call =>
+            call.Count > 3
+                ? throw RedisException.Syntax
+                : call.Client.AuthenticateAsync(call.Count == 3 ? call.Text(1) : null, call[call.Count - 1])
+        ),
+        new("hello", -1, HelloAsync),
+        new("reset", 1, static call =>
         {
             call.Client.Reset();
             return new(Reply.Text("RESET"));
-        }), new("select", 2, static call => new(call.Number(1) == 0 ? Reply.Ok : throw new RedisException("ERR DB index is out of range"))), new("client", -2, ClientAsync), new("config", -2, ConfigAsync), new("info", -1, static call => new(Reply.Of(InfoOf(call)))), new("time", 1, static call =>
+        }),
+        new("select", 2, static call => new(call.Number(1) == 0 ? Reply.Ok : throw new RedisException("ERR DB index is out of range"))),
+        new("client", -2, ClientAsync),
+        new("config", -2, ConfigAsync),
+        new("info", -1, static call => new(Reply.Of(InfoOf(call)))),
+        new("time", 1, static call =>
         {
             var (seconds, rest) = Math.DivRem(call.Store.Now, 1_000);
             return new(Reply.Array([Reply.Of($"{seconds}"), Reply.Of($"{rest * 1_000}")]));
-        }), new("command", -1, CommandAsync)];
+        }),
+        new("command", -1, CommandAsync),
+    ];
 
     private static async ValueTask<Reply> HelloAsync(CommandCall call)
     {
@@ -59,7 +81,9 @@ internal static class ConnectionCommands
         if (!client.IsAuthenticated)
         {
             throw new RedisException(
-                "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
+                "NOAUTH HELLO must be called with the client already authenticated, "
+                    + "otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the "
+                    + "RESP protocol version at the same time"
             );
         }
 

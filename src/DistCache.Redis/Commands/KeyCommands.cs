@@ -139,7 +139,8 @@ internal static class KeyCommands
                 return (null, Reply.Zero);
             }
 
-            // Microsoft's cache renews a sliding expiration this way, and may round it down to seconds. The read has done it.
+            // Microsoft's cache renews a sliding expiration with EXPIRE, possibly rounded down to seconds. The read above has already
+            // renewed it.
             return
                 held.Remaining.Window > 0
                 && left > 0

@@ -25,11 +25,11 @@ internal static class Lifetimes
         return true;
     }
 
-    /// <summary>The time from now on.</summary>
+    /// <summary>Converts an expiration argument to the time that remains from now.</summary>
     /// <param name="call">The command.</param>
-    /// <param name="index">Where the number stands.</param>
+    /// <param name="index">The position of the argument.</param>
     /// <param name="unit">Its unit in milliseconds.</param>
-    /// <param name="isMoment">It counts from 1970, and not from now.</param>
+    /// <param name="isMoment">Whether the number is a Unix time instead of a duration.</param>
     public static RemainingTime Of(CommandCall call, int index, int unit, bool isMoment)
     {
         var number = call.Number(index);
@@ -38,7 +38,7 @@ internal static class Lifetimes
             throw new RedisException($"ERR invalid expire time in '{call.Command.Name}' command");
         }
 
-        // A moment that is over leaves an entry that expires at once.
+        // A time in the past gives an entry that expires at once.
         return new RemainingTime(isMoment ? Math.Max(0, (number * unit) - call.Store.Now) : number * unit, 0, 0);
     }
 

@@ -7,7 +7,7 @@ namespace DistCache.Redis.Commands;
 /// <summary>Lists.</summary>
 internal static class ListCommands
 {
-    /// <summary>For so long the moves of a slot wait after a node has crashed in the middle of one.</summary>
+    /// <summary>The lease of a slot's move lock. If a node crashes during a move, other moves in the slot wait at most this long.</summary>
     private static readonly TimeSpan MoveLease = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MoveWait = TimeSpan.FromSeconds(30);
 
@@ -188,7 +188,7 @@ internal static class ListCommands
             return Reply.Null;
         }
 
-        // Two workers would push the same item, and a reader of the target could take both before one of them takes it back.
+        // Without the lock, two workers could push the same item, and a reader of the target could pop both before one push is undone.
         var turn = await call
             .Node.NoticesWithPrefix("redis-move:")
             .TryLockAsync($"{Slot.Of(call[1].Span)}", MoveLease, MoveWait)
@@ -200,7 +200,7 @@ internal static class ListCommands
         }
     }
 
-    /// <summary>After a crash between the two steps the item is there twice, and never not at all.</summary>
+    /// <summary>Pushes to the target first, so that a crash between the two steps duplicates the item instead of losing it.</summary>
     private static async ValueTask<Reply> PushThenRemoveAsync(CommandCall call, bool fromLeft, bool toLeft)
     {
         if (await call.ReadAsync<ListValue>().ConfigureAwait(false) is not { IsEmpty: false } source)
@@ -224,7 +224,7 @@ internal static class ListCommands
             isMoved = (await call.ChangeAsync<ListValue>(list => Remove(list, moved, fromLeft)).ConfigureAwait(false)).Number == 1;
             if (!isMoved)
             {
-                // Another command has removed it: take the item back, wherever it stands by now.
+                // Another command has removed the item from the source. Undo the push, wherever the item is in the target by now.
                 await call.ChangeAsync<ListValue>(list => Remove(list, moved, toLeft), key: 2).ConfigureAwait(false);
             }
         }

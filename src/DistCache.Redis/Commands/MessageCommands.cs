@@ -12,7 +12,9 @@ internal static class MessageCommands
         new("unsubscribe", -1, static call => new(Each(call, call.Client.Subscriptions.Remove))) { IsExclusive = true },
     ];
 
-    /// <summary>Returns the subscribers on this node. Those of the others are not counted.</summary>
+    /// <summary>
+    /// Publishes a message and returns the number of subscribers on this node. Subscribers on other nodes are not counted.
+    /// </summary>
     private static async ValueTask<Reply> PublishAsync(CommandCall call)
     {
         var channel = call.Text(1);

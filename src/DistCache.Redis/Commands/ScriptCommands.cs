@@ -8,21 +8,21 @@ using DistCache.Redis.Values;
 namespace DistCache.Redis.Commands;
 
 /// <summary>
-/// There is no Lua here. Versions 6 to 8 of Microsoft's Redis cache write each entry by a script, though, and that one is known: it sets the three fields of a
-/// <see cref="SharedSession"/> and their expiration.
+/// DistCache runs no Lua. However, versions 6 to 8 of Microsoft's Redis cache write each entry with a script, so that script is recognized
+/// and emulated: it sets the three fields of a <see cref="SharedSession"/> and their expiration.
 /// </summary>
 internal static class ScriptCommands
 {
     private const string Problem = "ERR DistCache runs no Lua scripts, except for that of Microsoft's Redis cache";
 
-    /// <summary>What that script has in all its versions, apart from blanks.</summary>
+    /// <summary>Fragments that every version of Microsoft's script contains, ignoring white space.</summary>
     private static readonly string[] Marks =
     [
         "KEYS[1],'absexp',ARGV[1],'sldexp',ARGV[2],'data',ARGV[4])",
         "redis.call('EXPIRE',KEYS[1],ARGV[3])",
     ];
 
-    /// <summary>The hashes of the scripts that were loaded. All are that one, so there are few.</summary>
+    /// <summary>The SHA-1 hashes of the loaded scripts. Only variants of Microsoft's script are accepted, so there are few.</summary>
     private static readonly ConcurrentDictionary<string, bool> Loaded = new(StringComparer.OrdinalIgnoreCase);
 
     public static readonly Command[] All =

@@ -6,8 +6,9 @@ using DistCache.Redis.Protocol;
 namespace DistCache.Redis.Commands;
 
 /// <summary>
-/// The entries of Microsoft's Redis cache, which are hashes with the fields <c>absexp</c>, <c>sldexp</c> and <c>data</c>. They are stored as those of <c>AddDistCache</c>, so that
-/// services that still use that package share their sessions with those that do not.
+/// An entry of Microsoft's Redis cache, which is a hash with the fields <c>absexp</c>, <c>sldexp</c> and <c>data</c>. It is stored as a
+/// plain DistCache entry, so that services that still use Microsoft's package share their sessions with services that use
+/// <c>AddDistCache</c>.
 /// </summary>
 /// <param name="Data">The value.</param>
 /// <param name="Remaining">When it expires.</param>
@@ -19,16 +20,18 @@ internal readonly record struct SharedSession(ReadOnlyMemory<byte> Data, Remaini
     private const string Sliding = "sldexp";
     private const string Value = "data";
 
-    /// <summary>The ticks of no expiration.</summary>
+    /// <summary>The tick count that means no expiration.</summary>
     private const long NotPresent = -1;
 
     /// <summary>
-    /// That package writes the ticks of a local time as they are, which may be hours ahead or behind. The seconds of the expiration, which it sends too, are right. Until they
-    /// come the entry stays at least so long. Those of a sliding one say nothing of its end, so there the ticks count unless they are over.
+    /// The shortest lifetime that is derived from unreliable ticks. Microsoft's package writes the ticks of a local time without
+    /// conversion, so they may be hours off. It also sends the correct lifetime in seconds, and the entry lives at least this long until
+    /// those seconds arrive. With a sliding expiration the seconds do not give the absolute end, so the ticks apply unless they are in the
+    /// past.
     /// </summary>
     private const long ShortestMilliseconds = 60_000;
 
-    /// <summary>The session that these fields are; null if they are an ordinary hash.</summary>
+    /// <summary>Parses the fields as a session; null if they are an ordinary hash.</summary>
     /// <param name="set">The fields.</param>
     /// <param name="now">The present time.</param>
     /// <param name="seconds">How long the entry lives, if that is known.</param>
@@ -79,7 +82,7 @@ internal readonly record struct SharedSession(ReadOnlyMemory<byte> Data, Remaini
         );
     }
 
-    /// <summary>The fields of an entry; null if others are asked for.</summary>
+    /// <summary>Returns the requested session fields of an entry; null if any other field is requested.</summary>
     public static Reply[]? TryAnswer(
         ReadOnlySpan<ReadOnlyMemory<byte>> fields,
         ReadOnlyMemory<byte> data,

@@ -300,13 +300,13 @@ internal static class SortedSetCommands
     private static Reply Flat(List<Scored> pairs) =>
         Reply.Array([.. pairs.SelectMany(static pair => new[] { Reply.Of(pair.Key), Reply.Of(pair.Value) })]);
 
-    /// <summary>RESP3 has an array for each member with its score; RESP2 has them in turn.</summary>
+    /// <summary>RESP3 returns a nested array for each member and its score; RESP2 returns one flat array.</summary>
     private static Reply List(CommandCall call, List<Scored> pairs, bool hasScores) =>
         !hasScores ? Reply.Array(pairs.Select(static pair => pair.Key))
         : call.IsResp3 ? Reply.Array([.. pairs.Select(static pair => Reply.Array([Reply.Of(pair.Key), Reply.Of(pair.Value)]))])
         : Flat(pairs);
 
-    /// <summary>Scores between two limits; <c>(</c> before a limit leaves it out.</summary>
+    /// <summary>A range of scores. A <c>(</c> before a limit makes the limit exclusive.</summary>
     private readonly record struct ScoreRange(double Low, bool IsLowOut, double High, bool IsHighOut)
     {
         public static ScoreRange Read(CommandCall call, int low, int high)

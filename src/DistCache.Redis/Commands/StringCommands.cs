@@ -154,7 +154,7 @@ internal static class StringCommands
 
         return call.Store.UpdateAsync(call[1], held =>
         {
-            // Redis looks at the number only if there is a string.
+            // Redis validates the expiration argument only if the key holds a string.
             var (text, i) = (CommandCall.Expect<StringValue>(held.Value), 2);
             return (
                 text is not null && call.Count > 2
@@ -180,7 +180,7 @@ internal static class StringCommands
             throw RedisException.WrongCount(call.Command.Name);
         }
 
-        // One after another where a key is named twice: the last value counts.
+        // If a key is named twice, only its last value is written.
         var last = new Dictionary<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>(BytesComparer.Instance);
         for (var i = 1; i < call.Count; i += 2)
         {
@@ -227,7 +227,7 @@ internal static class StringCommands
         var (from, to) = (call.Index(2), call.Index(3));
         var text = (await call.ReadAsync<StringValue>().ConfigureAwait(false))?.Bytes ?? default;
 
-        // Unlike a list's, a string's range that ends before its beginning has the first byte.
+        // As in Redis, an end position before the start of the string selects the first byte. A list would return nothing.
         to = to < -text.Length && (from >= 0 || from <= to) ? 0 : to;
         return Reply.Of(
             Ranges.Cut(text.Length, from, to) is var (start, length) && length > 0
@@ -263,7 +263,7 @@ internal static class StringCommands
             throw new RedisException(problem);
         }
 
-        // Decimal where it can be: 0.1 + 0.2 is 0.3, as with the long doubles of Redis.
+        // Use decimal arithmetic where possible, so that 0.1 + 0.2 is 0.3, as with the long doubles of Redis.
         var isSmall = Math.Abs(number) < 1e15 && Math.Abs(by) < 1e15;
         var sum = isSmall ? (double)((decimal)number + (decimal)by) : number + by;
         return double.IsFinite(sum)

@@ -8,22 +8,25 @@ namespace DistCache.Redis.Commands;
 /// <summary>What a client has collected for a transaction.</summary>
 internal sealed class Transaction
 {
-    /// <summary>Twice the longest value.</summary>
+    /// <summary>Room for two values of the maximum length.</summary>
     private const int MaximumBytes = 128 << 20;
 
-    /// <summary>What an argument takes besides its bytes.</summary>
+    /// <summary>The memory overhead of an argument.</summary>
     private const int ArgumentBytes = 64;
 
     private long _bytes;
 
     public bool IsOpen { get; set; }
 
-    /// <summary>A command was refused, so none will run.</summary>
+    /// <summary>A command was refused, so <c>EXEC</c> discards the transaction.</summary>
     public bool HasError { get; set; }
 
     public List<(Command Command, ReadOnlyMemory<byte>[] Arguments)> Commands { get; } = [];
 
-    /// <summary>The versions that the keys had when the client began to watch them. Commands of a pipeline, and the keys of one command, use it at the same time.</summary>
+    /// <summary>
+    /// The versions that the keys had at <c>WATCH</c>. The dictionary is concurrent because pipelined commands, and the keys of one
+    /// command, use it in parallel.
+    /// </summary>
     public ConcurrentDictionary<ReadOnlyMemory<byte>, EntryVersion> Watched { get; } =
         new(concurrencyLevel: 1, capacity: 0, BytesComparer.Instance);
 
@@ -43,20 +46,32 @@ internal sealed class Transaction
 }
 
 /// <summary>
-/// Transactions, as clients use them to change a key only if it still has a certain value. The commands run one after another. The first write to a watched key happens only
-/// if no other client has changed it; commands of others may come between any two of them.
+/// Transactions, as far as clients use them for compare-and-set. The commands run one after another, without isolation: other clients'
+/// commands may run between them. The first write to a watched key happens only if no other client has written the key.
 /// </summary>
 internal static class TransactionCommands
 {
-    public static readonly Command[] All = [new("watch", -2, WatchAsync, 1, -1, 1), new("unwatch", 1, static call =>
+    public static readonly Command[] All =
+    [
+        // Keep this comment: without it the formatter joins the commands into overlong lines.
+        new("watch", -2, WatchAsync, 1, -1, 1),
+        new("unwatch", 1, static call =>
         {
             call.Client.Transaction.Watched.Clear();
             return new(Reply.Ok);
-        }), new("multi", 1, static call => call.Client.Transaction.IsOpen ? throw new RedisException("ERR MULTI calls can not be nested") : new(Open(call.Client.Transaction))), new("discard", 1, static call =>
+        }),
+        new("multi", 1, static call =>
+            call.Client.Transaction.IsOpen
+                ? throw new RedisException("ERR MULTI calls can not be nested")
+                : new(Open(call.Client.Transaction))
+        ),
+        new("discard", 1, static call =>
         {
             End(call.Client, "DISCARD");
             return new(Reply.Ok);
-        }), new("exec", 1, RunAsync)];
+        }),
+        new("exec", 1, RunAsync),
+    ];
 
     private static Reply Open(Transaction transaction)
     {
@@ -110,7 +125,7 @@ internal static class TransactionCommands
         }
         catch (WatchException exception)
         {
-            // Nil says that nothing has happened, and clients repeat the transaction then.
+            // A nil reply tells the client that nothing happened and that it may retry, so nil is allowed only if no command took effect.
             var (failed, arguments) = transaction.Commands[replies.Count];
             var mayHaveActed =
                 failed.KeysOf(arguments).Length > 1

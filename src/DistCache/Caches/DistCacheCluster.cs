@@ -5,12 +5,12 @@ using DistCache.Restart;
 
 namespace DistCache;
 
-/// <summary>The cluster as this node sees it. Inject this class to show or to watch the members, to send them messages, and to hear which keys change.</summary>
+/// <summary>The cluster as this node sees it. Inject this class to list or watch the members, to use pub/sub, and to watch keys.</summary>
 public sealed class DistCacheCluster
 {
     private readonly CacheEngine _engine;
 
-    // The changes for which no event has ended yet. The first one starts the work item that raises events.
+    // The number of view updates whose event has not finished yet. The first update queues the work item that raises the events.
     private int _changes;
 
     internal DistCacheCluster(CacheEngine engine)
@@ -20,8 +20,9 @@ public sealed class DistCacheCluster
     }
 
     /// <summary>
-    /// Raised after a member has joined, left or changed its state, and after the slot map has changed. Handlers run on the thread pool, one event at a time. Several
-    /// quick changes may raise one event, with the latest view. Exceptions of handlers are logged and otherwise ignored.
+    /// Raised after a member has joined, left or changed its state, and after the slot map has changed. Handlers run on the thread pool,
+    /// one event at a time. Several quick changes may raise one event, with the latest view. Exceptions of handlers are logged and
+    /// otherwise ignored.
     /// </summary>
     public event EventHandler<ClusterView>? ViewChanged;
 
@@ -32,9 +33,9 @@ public sealed class DistCacheCluster
     /// Checks whether this node could stop or crash now without a loss of entries. Call it before the next step of a rolling restart.
     /// </summary>
     /// <remarks>
-    /// True if all members are alive, have the same slot map and have all entries that they own, and if each slot with entries on this node has another owner. Also
-    /// true for a node without entries. The result is valid for the moment, and does not cover writes that only their primary has acknowledged. False if a member
-    /// does not respond within <see cref="ReplicationOptions.Timeout"/>.
+    /// True if all members are alive, have the same slot map and have all entries that they own, and if each slot with entries on this node
+    /// has another owner. Also true for a node without entries. The result is valid for the moment, and does not cover writes that only
+    /// their primary has acknowledged. False if a member does not respond within <see cref="ReplicationOptions.Timeout"/>.
     /// </remarks>
     /// <param name="cancellationToken">Cancels the wait for the other members.</param>
     /// <exception cref="OperationCanceledException">The caller cancelled the check.</exception>
@@ -42,12 +43,14 @@ public sealed class DistCacheCluster
         _engine.ShutdownCheck.IsSafeAsync(cancellationToken);
 
     /// <summary>
-    /// Writes the entries of all nodes to their disks, before a planned stop of the whole cluster. Nodes that stop within the next ten minutes keep their entries there
-    /// instead of handing them over to others, which stop as well and may lack the memory for them.
+    /// Writes the entries of all nodes to their disks, before a planned stop of the whole cluster. Nodes that stop within the next ten
+    /// minutes keep their entries there instead of handing them over to others, which stop as well and may lack the memory for them.
     /// </summary>
     /// <remarks>Stop all nodes within 50 seconds of each other afterwards. Writes after this call are kept too.</remarks>
     /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <exception cref="DistCacheUnavailableException">A node cannot write its entries, or does not answer; the message names the reason.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// A node cannot write its entries, or does not answer; the message names the reason.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task SaveAsync(CancellationToken cancellationToken = default)
     {
@@ -62,11 +65,13 @@ public sealed class DistCacheCluster
     }
 
     /// <summary>
-    /// Sends a message to all live members, this node included, at most once. Subscribers of a member that it does not reach hear that they miss something.
+    /// Publishes a message to all live members, including this node, with at-most-once delivery. If the message does not reach a member,
+    /// that member's subscribers get their <c>missed</c> callback.
     /// </summary>
     /// <remarks>
-    /// Completes when the members have received it, not when their subscribers have handled it. Waits at most <see cref="ReplicationOptions.Timeout"/> for a member that does
-    /// not respond, and for large messages the time that they take on a slow network. Messages of different sizes may overtake each other.
+    /// Completes when the members have received it, not when their subscribers have handled it. Waits at most
+    /// <see cref="ReplicationOptions.Timeout"/> for a member that does not respond, and for large messages the time that they take on a
+    /// slow network. Messages of different sizes may overtake each other.
     /// </remarks>
     /// <param name="channel">The channel's name, at most 4,096 bytes of UTF-8.</param>
     /// <param name="message">At most 64 MiB. The memory may be used again when the call has returned.</param>
@@ -85,16 +90,17 @@ public sealed class DistCacheCluster
     }
 
     /// <summary>
-    /// Receives the messages that any node publishes on a channel from now on. If one may have been lost, <paramref name="missed"/> is called within two seconds: forget
-    /// then what you keep because of earlier messages.
+    /// Receives the messages that any node publishes on a channel from now on. If a message may have been lost, <paramref name="missed"/>
+    /// is called within two seconds. The subscriber should then discard any state that depends on the messages.
     /// </summary>
     /// <remarks>
-    /// Both are called on the thread pool, one call at a time. A subscriber that falls more than 64 MiB behind misses what waits for it. A member that has published
-    /// before its first contact with this node counts as a loss, so <paramref name="missed"/> is often called once after the start.
-    /// While a dead member may only be cut off, <paramref name="missed"/> is called every two seconds, for five minutes at most.
+    /// Both callbacks run on the thread pool, one call at a time. A subscriber that falls more than 64 MiB behind loses its queued
+    /// messages. Messages that a member published before its first contact with this node count as lost, so <paramref name="missed"/> is
+    /// often called once after the start. While a dead member may only be cut off, <paramref name="missed"/> is called every two seconds,
+    /// for five minutes at most.
     /// </remarks>
     /// <param name="channel">The channel's name, at most 4,096 bytes of UTF-8.</param>
-    /// <param name="received">Gets each message. The first exception is logged, and changes nothing else.</param>
+    /// <param name="received">Gets each message. Exceptions are ignored, and the first one is logged.</param>
     /// <param name="missed">Called when messages may have been lost.</param>
     /// <returns>Ends the subscription when it is disposed.</returns>
     /// <exception cref="ArgumentException">The name is too long.</exception>
@@ -108,16 +114,18 @@ public sealed class DistCacheCluster
     }
 
     /// <summary>
-    /// Reports the keys that callers on any node write or remove from now on. If a report may have been lost, <paramref name="missed"/> is called within two seconds:
-    /// forget then all that you keep of such keys. So too after a clear of keys with this prefix.
+    /// Reports the keys that callers on any node set or remove from now on. If a report may have been lost, <paramref name="missed"/> is
+    /// called within two seconds. The subscriber should then discard everything that it has cached for keys with this prefix. A clear that
+    /// affects the prefix also calls <paramref name="missed"/>.
     /// </summary>
     /// <remarks>
-    /// A key is reported after the write, so a read that begins in <paramref name="changed"/> finds the new value. Entries that expire or are evicted are not reported.
-    /// While a node of release 0.1 is a member, <paramref name="missed"/> is called every second. Otherwise as <see cref="Subscribe"/>.
+    /// A key is reported after the write, so a read that begins in <paramref name="changed"/> finds the new value. Entries that expire or
+    /// are evicted are not reported. While a node of release 0.1 is a member, <paramref name="missed"/> is called every second. Otherwise
+    /// as <see cref="Subscribe"/>.
     /// </remarks>
     /// <param name="prefix">What the keys begin with, at most 4,096 bytes of UTF-8; empty for all keys.</param>
     /// <param name="changed">Gets each changed key, at least once.</param>
-    /// <param name="missed">Called when changes may have been missed.</param>
+    /// <param name="missed">Called when reports may have been lost.</param>
     /// <returns>Ends the subscription when it is disposed.</returns>
     /// <exception cref="ArgumentException">The prefix is too long.</exception>
     public IDisposable Watch(string prefix, Action<string> changed, Action missed)
@@ -129,7 +137,7 @@ public sealed class DistCacheCluster
         return subscription;
     }
 
-    // A subscriber needs the node, as the first use of the cache does.
+    // Starts the node for a subscriber, as the first use of the cache does.
     private async Task JoinAsync()
     {
         try

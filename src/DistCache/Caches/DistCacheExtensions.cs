@@ -7,29 +7,35 @@ using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache;
 
-/// <summary>Operations that are made of those of <see cref="IDistCache"/>.</summary>
+/// <summary>Typed reads, writes and updates, built on <see cref="IDistCache"/>.</summary>
 /// <remarks>
-/// The methods without a <see cref="JsonTypeInfo{T}"/> use the serializers of <c>HybridCache</c>: those that the application has registered, or else
-/// UTF-8 for a string, the bytes of a byte array, and JSON for other types. So does a decorator of the cache. To find the serializers, its first
-/// typed call reads the key <c>distcache-serializers</c> through it. An implementation that wraps no DistCache gets the default serializers,
-/// and that read before each typed call.
+/// The methods without a <see cref="JsonTypeInfo{T}"/> use the serializers of <c>HybridCache</c>: the serializers that the application has
+/// registered, or else UTF-8 for a string, the bytes of a byte array, and JSON for other types. The same applies to a decorator of the
+/// cache: to find the serializers, the first typed call reads the key <c>distcache-serializers</c> through the decorator. An implementation
+/// that does not wrap DistCache gets the default serializers, and sees that read before every typed call.
 /// </remarks>
 public static class DistCacheExtensions
 {
-    // So many callers in a row were faster: they change the entry all the time.
+    // An update gives up after losing this many compare-and-set races in a row.
     private const int MaximumAttempts = 100;
 
-    // Attempts without a delay. Nearly always one of them succeeds.
+    // The number of attempts before the back-off begins. Nearly always one of them succeeds.
     private const int AttemptsAtOnce = 3;
 
     private const int LongestDelayMilliseconds = 20;
 
-    /// <summary>Reads an entry as an object. The result is null only if there is no entry, so a stored 0, false or null differs from a miss.</summary>
-    /// <typeparam name="T">The type with which the object was stored. If the serializer cannot read the value, its exception is thrown.</typeparam>
+    /// <summary>
+    /// Reads an entry as an object. The result is null only if there is no entry, so a stored 0, false or null differs from a miss.
+    /// </summary>
+    /// <typeparam name="T">
+    /// The type with which the object was stored. If the serializer cannot read the value, its exception is thrown.
+    /// </typeparam>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
-    /// <exception cref="DistCacheUnavailableException">No owner of the key answered, unless <see cref="OnReadFailure.Miss"/> is set.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// No owner of the key answered, unless <see cref="OnReadFailure.Miss"/> is set.
+    /// </exception>
     public static async ValueTask<CacheItem<T>?> GetAsync<T>(
         this IDistCache cache,
         string key,
@@ -42,14 +48,18 @@ public static class DistCacheExtensions
         return item is null ? null : new CacheItem<T>(values.Read<T>(item.Value), item.Version, item.ExpiresIn);
     }
 
-    /// <summary>Stores an object, whatever is there, and returns its version. A type that loses data in its serializer is logged once.</summary>
+    /// <summary>
+    /// Stores an object unconditionally and returns its version. A type that loses data in its serializer is logged once.
+    /// </summary>
     /// <typeparam name="T">The type that selects the serializer.</typeparam>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="value">The object. It may be null if its serializer can store null, as JSON can.</param>
     /// <param name="options">When the entry expires; null for <see cref="MemoryOptions.DefaultExpiration"/>.</param>
     /// <param name="cancellationToken">Cancels the wait. The entry may still be stored.</param>
-    /// <exception cref="ArgumentNullException">The value is null and its serializer cannot store null, as with a string or a byte array.</exception>
+    /// <exception cref="ArgumentNullException">
+    /// The value is null and its serializer cannot store null, as with a string or a byte array.
+    /// </exception>
     /// <exception cref="DistCacheUnavailableException">The entry was not stored, or whether it was is unknown.</exception>
     public static async ValueTask<CacheVersion> SetAsync<T>(
         this IDistCache cache,
@@ -65,21 +75,24 @@ public static class DistCacheExtensions
     }
 
     /// <summary>
-    /// Changes an object as <see cref="SetAsync"/> stores it. If another caller changes it at the same time, <paramref name="update"/> is called
-    /// again with the newer object, so no change is lost.
+    /// Atomically updates an object in the format of <see cref="SetAsync"/>. If another caller writes the entry at the same time,
+    /// <paramref name="update"/> is called again with the newer object, so no update is lost.
     /// </summary>
-    /// <typeparam name="T">The type with which the object was stored. If the serializer cannot read the value, its exception is thrown.</typeparam>
+    /// <typeparam name="T">
+    /// The type with which the object was stored. If the serializer cannot read the value, its exception is thrown.
+    /// </typeparam>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="update">
-    /// Gets the present object, or the default value if there is none, and returns the new one; null removes the entry. It may be called several
-    /// times, so it must do nothing else. If it throws, the entry stays as it is.
+    /// Gets the current object, or the default value if there is none, and returns the new object; null removes the entry. The function may
+    /// be called several times, so it must have no side effects. If it throws, the entry stays as it is.
     /// </param>
-    /// <param name="options">When the entry expires; null to keep the expiration of the present one.</param>
-    /// <param name="cancellationToken">Cancels the update. A change that has begun may still be made.</param>
+    /// <param name="options">When the entry expires; null to keep the current expiration.</param>
+    /// <param name="cancellationToken">Cancels the update. A compare-and-set that has begun may still take effect.</param>
     /// <returns>The new object.</returns>
     /// <exception cref="DistCacheUnavailableException">
-    /// No owner answered the read, also with <see cref="OnReadFailure.Miss"/>; whether the entry was changed is unknown; or other callers were faster 100 times.
+    /// No owner answered the read (even with <see cref="OnReadFailure.Miss"/>), the outcome of the update is unknown, or the update lost
+    /// the race against other callers 100 times.
     /// </exception>
     [OverloadResolutionPriority(1)] // A third argument of null, default or new() fits both overloads, and means the options.
     public static async ValueTask<T?> UpdateAsync<T>(
@@ -98,22 +111,25 @@ public static class DistCacheExtensions
     }
 
     /// <summary>
-    /// Changes an object that is stored as JSON: a list, a set, a map or any other type. If another caller changes it at the same time, <paramref name="update"/> is called again
-    /// with the newer object, so no change is lost.
+    /// Atomically updates an object that is stored as JSON: a list, a set, a map or any other type. If another caller writes the entry at
+    /// the same time, <paramref name="update"/> is called again with the newer object, so no update is lost.
     /// </summary>
     /// <param name="cache">The cache.</param>
     /// <param name="key">The key.</param>
     /// <param name="update">
-    /// Gets the present object, or the default value if there is none, and returns the new one; null removes the entry. It may be called several times, so it must do nothing else. If
-    /// it throws, the entry stays as it is.
+    /// Gets the current object, or the default value if there is none, and returns the new object; null removes the entry. The function may
+    /// be called several times, so it must have no side effects. If it throws, the entry stays as it is.
     /// </param>
-    /// <param name="type">The JSON metadata of the type, from a <c>JsonSerializerContext</c> or from <c>JsonSerializerOptions.GetTypeInfo</c>.</param>
-    /// <param name="options">When the entry expires; null to keep the expiration of the present one.</param>
-    /// <param name="cancellationToken">Cancels the update. A change that has begun may still be made.</param>
+    /// <param name="type">
+    /// The JSON metadata of the type, from a <c>JsonSerializerContext</c> or from <c>JsonSerializerOptions.GetTypeInfo</c>.
+    /// </param>
+    /// <param name="options">When the entry expires; null to keep the current expiration.</param>
+    /// <param name="cancellationToken">Cancels the update. A compare-and-set that has begun may still take effect.</param>
     /// <returns>The new object.</returns>
-    /// <exception cref="JsonException">The value is no JSON of this type.</exception>
+    /// <exception cref="JsonException">The value is not JSON of this type.</exception>
     /// <exception cref="DistCacheUnavailableException">
-    /// No owner answered the read, also with <see cref="OnReadFailure.Miss"/>; whether the entry was changed is unknown; or other callers were faster 100 times.
+    /// No owner answered the read (even with <see cref="OnReadFailure.Miss"/>), the outcome of the update is unknown, or the update lost
+    /// the race against other callers 100 times.
     /// </exception>
     public static async ValueTask<T?> UpdateAsync<T>(
         this IDistCache cache,
@@ -139,7 +155,8 @@ public static class DistCacheExtensions
             .ConfigureAwait(false);
     }
 
-    // Reads an entry on which a change depends: null only if there certainly is none. If no owner answers it throws, also with OnReadFailure.Miss.
+    // Reads an entry on which a change depends. Returns null only if the entry certainly does not exist. Throws if no owner answers, even
+    // with OnReadFailure.Miss.
     internal static ValueTask<CacheItem?> GetForChangeAsync(
         this IDistCache cache,
         string key,

@@ -11,8 +11,9 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache.Caches;
 
 /// <summary>
-/// The operations behind <see cref="InstrumentedCache"/>. Validates the arguments, encodes the key and turns results into exceptions. It is the
-/// hot path, so it calls the engine's parts with spans instead of going through <see cref="IEntries"/>. Values are copied in both directions.
+/// The operations behind <see cref="InstrumentedCache"/>. Validates the arguments, encodes the key and turns results into exceptions. It is
+/// the hot path, so it calls the engine's parts with spans instead of going through <see cref="IEntries"/>. Values are copied in both
+/// directions.
 /// </summary>
 [SkipLocalsInit] // Each call reserves stack space for the longest key, which need not be cleared.
 internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedCache, IDisposable
@@ -181,7 +182,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
             throw new ArgumentException(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"The value has {valueLength} bytes; at most {_options.Memory.MaximumValueBytes} are allowed (Memory.MaximumValueBytes)."
+                    $"The value has {valueLength} bytes; at most {_options.Memory.MaximumValueBytes} are allowed "
+                        + $"(Memory.MaximumValueBytes)."
                 ),
                 "value"
             );
@@ -210,7 +212,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     private async ValueTask<bool> TryWriteAsync(ValueTask<ReadReply?> read, IBufferWriter<byte> destination) =>
         TryWrite(Answered(await read.ConfigureAwait(false)), destination);
 
-    /// <summary>Reads after this process has written the key. See <see cref="InFlightWrites"/>.</summary>
+    /// <summary>Waits for this process's in-flight write of the key, then reads. See <see cref="InFlightWrites"/>.</summary>
     private async Task<byte[]?> GetAfterAsync(Task write, byte[] key, CancellationToken token)
     {
         await write.WaitAsync(token).ConfigureAwait(false);
@@ -231,7 +233,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         }
     }
 
-    /// <summary>Waits for cancelled changes of the key first, so that the write itself has all of its time.</summary>
+    /// <summary>Waits for cancelled changes of the key first, so that this wait does not use up the write's time-out.</summary>
     private void WaitForTurn(ReadOnlySpan<byte> key)
     {
         if (_writes.Order.MustWait(key))
@@ -252,7 +254,9 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
             _ => write == LoneWrite.Stored,
         };
 
-    /// <summary>Passes an answer on. Without one it throws or returns null, as <see cref="ReplicationOptions.OnReadFailure"/> says.</summary>
+    /// <summary>
+    /// Returns the reply. If no owner answered, throws or returns null, as <see cref="ReplicationOptions.OnReadFailure"/> says.
+    /// </summary>
     private ReadReply? Answered(ReadReply? reply)
     {
         if (reply is null)
@@ -279,7 +283,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     }
 
     /// <summary>
-    /// Copies a large value before it is sent, because a blocked caller may time out and reuse its buffer while the value is still being sent.
+    /// Copies a large value before it is sent, because a blocked caller may time out and reuse its buffer while the value is still being
+    /// sent.
     /// </summary>
     private async ValueTask SetCopiedAsync(byte[] key, ReadOnlySequence<byte> value, Expiration expiration)
     {
@@ -318,7 +323,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
                 throw new DistCacheUnavailableException(
                     string.Create(
                         CultureInfo.InvariantCulture,
-                        $"The {operation} was rejected: {reply.Copies} members are reachable, {reply.NeededCopies} are required (Replication.MinimumMembers)."
+                        $"The {operation} was rejected: {reply.Copies} members are reachable, "
+                            + $"{reply.NeededCopies} are required (Replication.MinimumMembers)."
                     )
                 );
             case WriteOutcome.Unavailable when reply.NeededCopies == 0:
@@ -331,12 +337,14 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     public Exception TooLarge(long valueLength) =>
         _options.Memory.Eviction == Eviction.None
             ? new DistCacheUnavailableException(
-                "The write was rejected: the memory of a node that owns the key is full, and no entry is evicted for it (Memory.Eviction). Remove entries, raise Memory.SizeLimit or add nodes."
+                "The write was rejected: the memory of a node that owns the key is full, "
+                    + "and no entry is evicted for it (Memory.Eviction). Remove entries, raise Memory.SizeLimit or add nodes."
             )
             : new ArgumentException(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"The value has {valueLength} bytes and does not fit into the memory budget of a node that owns its key. This node's budget is {_options.Memory.SizeLimit} bytes (Memory.SizeLimit)."
+                    $"The value has {valueLength} bytes and does not fit into the memory budget of a node that owns its key. "
+                        + $"This node's budget is {_options.Memory.SizeLimit} bytes (Memory.SizeLimit)."
                 ),
                 "value"
             );

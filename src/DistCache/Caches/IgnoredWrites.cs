@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Caches;
 
 /// <summary>
-/// Logs the sets and refreshes that the cluster did not acknowledge, for an application that chose <see cref="OnWriteFailure.Ignore"/>. Wrong arguments still throw, and
-/// so does a failed removal: the application would go on to show what it believes is gone.
+/// Logs the sets and refreshes that the cluster did not acknowledge, for an application that chose <see cref="OnWriteFailure.Ignore"/>.
+/// Wrong arguments still throw. So does a failed removal, because the application would go on serving an entry that it believes is gone.
 /// </summary>
 internal sealed class IgnoredWrites(TimeProvider time, ILogger logger)
 {

@@ -6,13 +6,13 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache.Caches;
 
 /// <summary>
-/// The <see cref="IDistributedCache"/> that applications get. Makes each operation wait until the node has joined, and records metrics and traces if there is a
-/// listener. Asynchronous operations have separate methods for that, so that the direct path needs no state machine.
+/// The <see cref="IDistributedCache"/> that applications get. Makes each operation wait until the node has joined, and records metrics and
+/// traces if there is a listener. Asynchronous operations have separate methods for that, so that the direct path needs no state machine.
 /// </summary>
 /// <param name="inner">Does the operations.</param>
 /// <param name="gate">Knows whether the node has joined.</param>
-/// <param name="ignored">Takes the failures of sets and refreshes; null if they throw.</param>
-/// <param name="prefix">What stands before each key of a keyed cache.</param>
+/// <param name="ignored">Logs the failures of sets and refreshes; null if failures throw.</param>
+/// <param name="prefix">The key prefix of a keyed cache.</param>
 internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, IgnoredWrites? ignored = null, string? prefix = null)
     : IBufferDistributedCache,
         IDisposable
@@ -124,7 +124,10 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     public Task RemoveAsync(string key, CancellationToken token = default) =>
         IsDirect ? inner.RemoveAsync(FullKey(key), token) : ObserveRemoveAsync(FullKey(key), token);
 
-    /// <summary>Only the node's own cache ends all others: a service provider may dispose one of these while services still use the rest.</summary>
+    /// <summary>
+    /// Only the node's own instance disposes the shared inner cache. A service provider may dispose a wrapper while services still use the
+    /// others.
+    /// </summary>
     public void Dispose()
     {
         if (prefix is null && ignored is null)

@@ -3,14 +3,16 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Caches;
 
-/// <summary>What the dashboard and the Redis port get of a node: the two internal interfaces, and public types.</summary>
+/// <summary>The parts of a node that the dashboard and the Redis port may use: the two internal interfaces, and public types.</summary>
 /// <param name="Entries">The entries, by keys of any bytes.</param>
 /// <param name="Topology">The members and the slot map.</param>
 /// <param name="Options">The validated options.</param>
 /// <param name="Logger">The node's log.</param>
 /// <param name="Cluster">The cluster as applications see it, with pub/sub.</param>
 /// <param name="Items">The node's own <see cref="IDistCache"/>, which no decorator of the application wraps.</param>
-/// <param name="NoticesWithPrefix">Gives a cache for what nodes tell each other. Applications do not see its entries.</param>
+/// <param name="NoticesWithPrefix">
+/// Returns a cache for notices, the internal entries that nodes share. Applications do not see notices.
+/// </param>
 internal sealed record NodeEntrance(
     IEntries Entries,
     ITopology Topology,

@@ -4,14 +4,14 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Caches;
 
-/// <summary>Turns the objects of the typed methods of <see cref="IDistCache"/> into values of entries, and back.</summary>
+/// <summary>Serializes and deserializes the objects of the typed methods of <see cref="IDistCache"/>.</summary>
 /// <param name="serializers">Gives the application's serializers. It is called late, because a serializer may depend on the cache.</param>
 /// <param name="losses">Reports types that lose data; null if there is no log.</param>
 internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy? losses)
 {
     private SerializerTable? _serializers;
 
-    /// <summary>For a cache that belongs to no application's services.</summary>
+    /// <summary>The default serializers, for a cache that does not come from a service provider.</summary>
     public static TypedValues Default { get; } = new(static () => SerializerTable.Default, losses: null);
 
     public T Read<T>(ReadOnlyMemory<byte> value) => SerializerOf<T>().Deserialize(new ReadOnlySequence<byte>(value));
@@ -24,7 +24,8 @@ internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy
         {
             throw new ArgumentNullException(
                 nameof(value),
-                $"The serializer of {typeof(T)} cannot store null. Remove the entry instead, or store an object that has the value as a member."
+                $"The serializer of {typeof(T)} cannot store null. "
+                    + $"Remove the entry instead, or store an object that has the value as a member."
             );
         }
 
@@ -35,7 +36,10 @@ internal sealed class TypedValues(Func<SerializerTable> serializers, ILossPolicy
 
     private IHybridCacheSerializer<T> SerializerOf<T>() => (_serializers ??= serializers()).Get<T>();
 
-    /// <summary>JSON has a null. Text, plain bytes and many binary formats write nothing for it, and read that as an empty value.</summary>
+    /// <summary>
+    /// Whether null survives the serializer. JSON can store null. Text, plain bytes and many binary formats write nothing for null, and
+    /// read that back as an empty value.
+    /// </summary>
     private static bool KeepsNull<T>(IHybridCacheSerializer<T> serializer)
     {
         try

@@ -3,9 +3,10 @@ using System.Runtime.CompilerServices;
 namespace DistCache.Caches;
 
 /// <summary>
-/// Finds the application's serializers behind an <see cref="IDistCache"/>. A decorator forwards only the members that its author knew, so a new
-/// member of the interface would not reach the node's cache, and the decorator would write another format than the cache that it wraps. Therefore
-/// each decorator is asked for a reserved key. The query flows with that call, and the node's cache answers it without a read.
+/// Finds the application's serializers behind an <see cref="IDistCache"/>. A decorator forwards only the members that its author knew. A
+/// new interface member would therefore not reach the node's cache, and the decorator would write a different format than the cache that it
+/// wraps. Instead, a reserved key is read through the decorator. The query flows with that call in an AsyncLocal, and the node's cache
+/// answers it without reading an entry.
 /// </summary>
 internal sealed class TypedValuesQuery
 {
@@ -17,13 +18,17 @@ internal sealed class TypedValuesQuery
     private volatile TypedValues? _answer;
     private volatile bool _isOver;
 
-    /// <summary>Those of the node's cache that <paramref name="cache"/> is or wraps; the default ones if it wraps none.</summary>
+    /// <summary>
+    /// Returns the serializers of the node's cache that <paramref name="cache"/> is or wraps, or else the default serializers.
+    /// </summary>
     public static ValueTask<TypedValues> FindAsync(IDistCache cache, CancellationToken cancellationToken) =>
         cache is VersionedCache own ? new(own.Values)
         : Known.TryGetValue(cache, out var known) ? new(known)
         : AskAsync(cache, cancellationToken);
 
-    /// <summary>Answers the query that the present call belongs to, if there is one. True if the key is the reserved one, which has no entry.</summary>
+    /// <summary>
+    /// Answers the query that the present call belongs to, if there is one. True if the key is the reserved one, which has no entry.
+    /// </summary>
     public static bool TryAnswer(string key, TypedValues values)
     {
         if (Current.Value is not { _isOver: false } query)
@@ -48,7 +53,7 @@ internal sealed class TypedValuesQuery
             query._isOver = true;
         }
 
-        // No answer is not remembered: a decorator may have kept this one call back, as an open circuit breaker does.
+        // A missing answer is not cached: a decorator such as an open circuit breaker may have blocked only this call.
         return query._answer is { } answer ? Known.GetOrAdd(cache, answer) : TypedValues.Default;
     }
 }

@@ -15,8 +15,11 @@ namespace DistCache.Caches;
 /// <param name="engine">The node.</param>
 /// <param name="plain">The same entries as <see cref="IDistributedCache"/>, for writes without a condition.</param>
 /// <param name="inner">Checks arguments.</param>
-/// <param name="prefix">What stands before each key.</param>
-/// <param name="mark">Begins the keys of entries that are neither evicted nor seen by the application's caches; null for the application's own.</param>
+/// <param name="prefix">The prefix of each key.</param>
+/// <param name="mark">
+/// The first bytes of the keys of internal entries, which are neither evicted nor visible to the application's caches; null for the
+/// application's entries.
+/// </param>
 internal sealed class VersionedCache(
     CacheEngine engine,
     InstrumentedCache plain,
@@ -25,9 +28,7 @@ internal sealed class VersionedCache(
     byte[]? mark = null
 ) : IDistCache
 {
-    /// <summary>
-    /// So many keys of one call are under way at the same time. More would not be faster, and would only wait in memory.
-    /// </summary>
+    /// <summary>How many keys of one call are in flight at once. More would not be faster, and would only wait in memory.</summary>
     private const int ManyAtOnce = 128;
 
     private static readonly TimeSpan ShortestLease = TimeSpan.FromMilliseconds(10);
@@ -45,10 +46,10 @@ internal sealed class VersionedCache(
     /// <summary>The same cache for keys that begin with a prefix, with the serializers of an application.</summary>
     public VersionedCache WithPrefix(string added, TypedValues values) => new(engine, plain, inner, added) { Values = values };
 
-    /// <summary>The records of unfinished writes whose keys begin with a prefix.</summary>
+    /// <summary>Returns a cache for the records of unfinished database writes whose keys begin with a prefix.</summary>
     public VersionedCache RecordsWithPrefix(string added) => new(engine, plain, inner, added, mark: EntryKey.RecordMark.ToArray());
 
-    /// <summary>What nodes tell each other about themselves.</summary>
+    /// <summary>Returns a cache for notices, the internal entries that nodes share.</summary>
     public VersionedCache NoticesWithPrefix(string added) => new(engine, plain, inner, added, mark: EntryKey.NoticeMark.ToArray());
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
@@ -68,7 +69,7 @@ internal sealed class VersionedCache(
             && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false)
         )
         {
-            // Another caller may just have made the entry.
+            // Another caller may just have created the entry.
             item = await ReadAsync(bytes, ReadMode.Get with { WaitsForOwnWrites = false }, cancellationToken).ConfigureAwait(false);
             if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
             {
@@ -142,7 +143,7 @@ internal sealed class VersionedCache(
                 == ChangeOutcome.Changed;
     }
 
-    /// <summary>Whether there is no entry. Unlike a read it does not take "no answer" for "none".</summary>
+    /// <summary>Whether the entry does not exist. Unlike a read, this check never treats a missing answer as a miss.</summary>
     public ValueTask<bool> IsAbsentAsync(string key) => IsAbsentAsync(key, CancellationToken.None);
 
     public async ValueTask<long> IncrementAsync(
@@ -190,7 +191,7 @@ internal sealed class VersionedCache(
                 .ConfigureAwait(false);
             if (reply.Outcome == ChangeOutcome.Changed)
             {
-                // Those around the writes to databases are not the application's.
+                // Do not count internal locks, such as the locks of sources.
                 var counted = mark is null ? 1 : 0;
                 plain.CountLocks(counted);
                 return new CacheLock(
@@ -210,7 +211,7 @@ internal sealed class VersionedCache(
                 return null;
             }
 
-            // Not all callers at the same moment.
+            // Add jitter, so that the waiting callers do not all retry at the same moment.
             poll = poll < left ? poll : left;
             await _time.DelayAsync(poll * (0.5 + (engine.Seams.Random.NextDouble() / 2)), cancellationToken).ConfigureAwait(false);
         }
@@ -268,14 +269,17 @@ internal sealed class VersionedCache(
         if (silent.Count > 0)
         {
             throw new DistCacheUnavailableException(
-                $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, which may show removed entries until it hears of it."
+                $"The clear was not confirmed by {string.Join(", ", silent.Select(static member => member.Name))}, "
+                    + $"which may show removed entries until it hears of it."
             );
         }
 
         operation?.Succeeded();
     }
 
-    /// <summary>Checks a key in its final form, with all marks: a peer closes the stream at a longer one.</summary>
+    /// <summary>
+    /// Encodes a key and checks its final length, including all marks. A peer would close the stream on a key that is too long.
+    /// </summary>
     private byte[] Encode(string key, bool isLock = false)
     {
         var text = inner.Encode(FullKey(key));
@@ -321,7 +325,7 @@ internal sealed class VersionedCache(
             return null;
         }
 
-        // The read was a use, which begins a sliding expiration again.
+        // The read has renewed a sliding expiration, so the whole window remains.
         var milliseconds = remaining.Window > 0 ? Math.Min(remaining.Absolute, remaining.Window) : remaining.Absolute;
         return new CacheItem(
             value,
@@ -330,7 +334,9 @@ internal sealed class VersionedCache(
         );
     }
 
-    /// <summary>A read instead of a change, because a leader of any release creates the counter that it is asked to increment.</summary>
+    /// <summary>
+    /// Reads a counter without a change, because a leader of any release would create a missing counter on an increment by 0.
+    /// </summary>
     private async ValueTask<long> ReadNumberAsync(string key, IncrementRequest addZero, CancellationToken cancellationToken)
     {
         if (await this.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is not { } item)
@@ -338,7 +344,7 @@ internal sealed class VersionedCache(
             return 0;
         }
 
-        // The leader's function decides what a number is.
+        // Parse the value with the leader's function, so that reads and increments accept the same numbers.
         var held = new ChangeState(item.Version.Value, Exists: true, Expiration.None, item.Value);
         var (_, outcome, number) = ChangeFunction.Apply(addZero, held, held.Version, now: 0);
         return outcome == ChangeOutcome.Changed
@@ -366,7 +372,7 @@ internal sealed class VersionedCache(
         }
         catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
         {
-            // The release is repeated in the background. At the latest the lock ends with its lease.
+            // The release is retried in the background. At the latest, the lock ends with its lease.
         }
     }
 
@@ -380,7 +386,7 @@ internal sealed class VersionedCache(
         return await EngineEntries.LeaveLeaderAsync(begin(), _time).ConfigureAwait(false);
     }
 
-    /// <summary>Makes a change. Returns a reply that it was made, or that the entry was not the expected one.</summary>
+    /// <summary>Runs a change. Returns the reply if the change was applied or its condition was not met, and throws otherwise.</summary>
     private async ValueTask<ChangeReply> ChangeAsync(string name, Func<ValueTask<ChangeReply>> begin, long valueLength)
     {
         using var operation = InstrumentedCache.Observe(name);
@@ -400,7 +406,9 @@ internal sealed class VersionedCache(
             ChangeOutcome.NoNumber => new InvalidOperationException("The value is no number, so it cannot be incremented."),
             ChangeOutcome.Overflow => new OverflowException("The sum exceeds 64 bits. The number stays as it was."),
             ChangeOutcome.TooLarge when mark is not null => new DistCacheUnavailableException(
-                "The write was rejected: what waits for databases may take 5 % of a node's memory budget, or the node is full and evicts nothing (Memory.Eviction). Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."
+                "The write was rejected: what waits for databases may take 5 % of a node's memory budget, "
+                    + "or the node is full and evicts nothing (Memory.Eviction). "
+                    + "Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."
             ),
             ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
             ChangeOutcome.TooFewMembers => new DistCacheUnavailableException(
@@ -409,18 +417,22 @@ internal sealed class VersionedCache(
             ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"The {operation} was rejected: {engine.Changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an earlier release, which does not know it. Finish the upgrade."
+                    $"The {operation} was rejected: {engine.Changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an "
+                        + $"earlier release, which does not know it. Finish the upgrade."
                 )
             ),
             ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
-                $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, so its value is unknown (Replication.MinimumMembers). "
-                    + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, when the key counts as absent."
+                $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, "
+                    + $"so its value is unknown (Replication.MinimumMembers). "
+                    + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, "
+                    + $"when the key counts as absent."
             ),
             ChangeOutcome.Unknown => new DistCacheUnavailableException(
                 $"Whether the {operation} took effect is unknown: a node did not answer in time."
             ),
             _ => new DistCacheUnavailableException(
-                $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, or this node has stopped."
+                $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, "
+                    + $"or this node has stopped."
             ),
         };
 
@@ -448,7 +460,10 @@ internal sealed class VersionedCache(
         }
     }
 
-    /// <summary>Runs an action for each item, some at a time. After a failure the others are still done, and then the first exception is thrown.</summary>
+    /// <summary>
+    /// Runs an action for each item, with limited concurrency. If the cache is unavailable for an item, the other items still run, and the
+    /// exception is thrown at the end.
+    /// </summary>
     private static async Task ForEachAsync<T>(IEnumerable<T> items, Func<T, ValueTask> act)
     {
         using var source = items.GetEnumerator();

@@ -2,15 +2,15 @@ using DistCache.Diagnostics;
 
 namespace DistCache.Dashboard;
 
-/// <summary>What the page draws. Each browser gets one every two seconds.</summary>
+/// <summary>The snapshot of the cluster that the page draws. Each browser gets a new snapshot every two seconds.</summary>
 /// <param name="Cluster">The cluster's name.</param>
-/// <param name="Node">The node that sees it so.</param>
+/// <param name="Node">The node that took the snapshot.</param>
 /// <param name="Copies">How many members hold each entry.</param>
 /// <param name="Members">All members.</param>
-/// <param name="Events">What they have logged last, the newest first.</param>
+/// <param name="Events">The members' latest log lines, newest first.</param>
 internal sealed record ClusterPicture(string Cluster, string Node, int Copies, MemberPicture[] Members, IReadOnlyList<ClusterEvent> Events);
 
-/// <summary>A member. Without a status it is gone, does not answer, or is of the first release.</summary>
+/// <summary>A member. Its status is null if the member is gone, does not answer, or runs release 0.1.</summary>
 internal sealed record MemberPicture(
     string Name,
     string Address,

@@ -7,10 +7,12 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Dashboard;
 
-/// <summary>Outside of development the dashboard is there only if a policy says who may see it.</summary>
+/// <summary>Hides the dashboard outside the Development environment unless an authorization policy protects it.</summary>
 internal sealed class DashboardAccess
 {
-    /// <summary>The authorization middleware leaves this behind. Without it a fallback policy is not applied.</summary>
+    /// <summary>
+    /// The authorization middleware sets this key in HttpContext.Items. Without the middleware, a fallback policy is not enforced.
+    /// </summary>
     private const string HasRun = "__AuthorizationMiddlewareWithEndpointInvoked";
 
     private int _hasWarned;

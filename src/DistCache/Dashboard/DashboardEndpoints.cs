@@ -10,16 +10,17 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Dashboard;
 
-/// <summary>The page, its stream of pictures, and the look-up of a key. Nothing here changes anything.</summary>
+/// <summary>The read-only endpoints of the dashboard: the page, its stream of pictures, and the lookup of a key.</summary>
 internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, DashboardOptions options)
 {
     private const int LongestValueShown = 1_000;
 
     private static readonly byte[] Page = ReadPage();
 
-    /// <summary>Only the page's own script and style run, whatever text comes into it.</summary>
+    /// <summary>The Content-Security-Policy: only the page's own script and style run, whatever text is injected into the page.</summary>
     private static readonly string Policy =
-        $"default-src 'none'; script-src '{HashOf("script")}'; style-src '{HashOf("style")}'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+        $"default-src 'none'; script-src '{HashOf("script")}'; style-src '{HashOf("style")}'; connect-src 'self'; "
+        + $"base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
     public static async Task ShowPageAsync(HttpContext context)
     {
@@ -39,7 +40,7 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
             return;
         }
 
-        // A host that stops waits for its requests.
+        // End the stream when the host stops, because the host waits for open requests.
         var stopping = context.RequestServices.GetService<IHostApplicationLifetime>()?.ApplicationStopping ?? CancellationToken.None;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
         try
@@ -65,7 +66,7 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
         }
     }
 
-    /// <summary>Who has a key, and when it expires. It does not count as a use.</summary>
+    /// <summary>Returns the owners and the expiration of a key. Looking up a key does not renew its sliding expiration.</summary>
     public async Task FindAsync(HttpContext context)
     {
         var key = context.Request.Query["name"].ToString();
@@ -114,7 +115,7 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
 
     private static string HashOf(string element)
     {
-        // As browsers read it: a checkout on Windows may have other line endings.
+        // Normalize line endings as browsers do before hashing: a checkout on Windows may have CRLF.
         var page = Encoding.UTF8.GetString(Page).ReplaceLineEndings("\n");
         var start = page.IndexOf($"<{element}>", StringComparison.Ordinal) + element.Length + 2;
         var text = page[start..page.IndexOf($"</{element}>", start, StringComparison.Ordinal)];

@@ -8,7 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Dashboard;
 
 /// <summary>
-/// Asks all members for their status while a browser looks, once for all viewers, and gives each of them the latest picture. A viewer that reads slowly skips some.
+/// Polls all members for their status while at least one browser is connected. All viewers share one poll and get the latest picture. A
+/// slow viewer skips pictures.
 /// </summary>
 internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogger logger)
 {
@@ -20,10 +21,13 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
 
     private readonly Lock _lock = new();
 
-    /// <summary>The last lines that the members have logged, the newest first. Like the counts only for <see cref="DrawAsync"/>, which never runs twice at once.</summary>
+    /// <summary>
+    /// The members' latest log lines, newest first. This list and the event counts need no lock: only <see cref="DrawAsync"/> uses them,
+    /// and it never runs concurrently.
+    /// </summary>
     private readonly List<ClusterEvent> _events = [];
 
-    /// <summary>How many lines of each member are known, so that it sends only later ones.</summary>
+    /// <summary>How many log lines of each member were received, so that the member sends only newer lines.</summary>
     private Dictionary<NodeIdentity, long> _eventCounts = [];
     private TaskCompletionSource<byte[]> _next = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _viewers;
@@ -79,7 +83,7 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
             }
             catch (Exception exception)
             {
-                // The next one may succeed.
+                // Keep running: the next poll may succeed.
                 Metrics.BackgroundFailed("Dashboard");
                 Log.BackgroundFailed(logger, "Dashboard", exception);
             }

@@ -12,12 +12,13 @@ namespace Microsoft.AspNetCore.Builder;
 public static class DistCacheDashboardExtensions
 {
     /// <summary>
-    /// Shows the whole cluster on one page: members, memory, hit ratio, latencies, recent events, and where a key is. It changes nothing. Outside of development it answers 404 unless
-    /// an authorization policy applies to it: call <c>RequireAuthorization()</c> on the result.
+    /// Shows the whole cluster on one read-only page: members, memory, hit ratio, latencies, recent events, and the owners of a key.
+    /// Outside the Development environment the page answers 404 unless an authorization policy applies: call <c>RequireAuthorization()</c>
+    /// on the result.
     /// </summary>
     /// <param name="endpoints">The application.</param>
     /// <param name="path">Where the page is, such as <c>/distcache</c>.</param>
-    /// <param name="configure">Sets what it shows.</param>
+    /// <param name="configure">Sets the dashboard's options.</param>
     /// <returns>The page's endpoints, for <c>RequireAuthorization</c> and other conventions.</returns>
     public static IEndpointConventionBuilder MapDistCacheDashboard(
         this IEndpointRouteBuilder endpoints,

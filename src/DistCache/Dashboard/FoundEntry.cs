@@ -3,7 +3,7 @@ using System.Text.Json.Serialization;
 
 namespace DistCache.Dashboard;
 
-/// <summary>The answer to the look-up of a key. Without a version there is no such entry.</summary>
+/// <summary>The result of looking up a key. The version is null if the entry does not exist.</summary>
 internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, long? MillisecondsLeft, int? Bytes, string? Value);
 
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]

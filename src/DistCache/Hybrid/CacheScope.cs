@@ -4,7 +4,7 @@ namespace DistCache.Hybrid;
 
 /// <summary>What belongs to one <see cref="ClusterHybridCache"/>, and not to the other caches of its node.</summary>
 /// <param name="store">What the caches of a node share.</param>
-/// <param name="prefix">What stands before each key.</param>
+/// <param name="prefix">The prefix of each key.</param>
 /// <param name="settings">The defaults and limits.</param>
 /// <param name="losses">What is done about objects that do not survive their serializer.</param>
 internal sealed class CacheScope(HybridStore store, string prefix, HybridSettings settings, ILossPolicy losses)
@@ -39,7 +39,8 @@ internal sealed class CacheScope(HybridStore store, string prefix, HybridSetting
         )
         {
             throw new ArgumentException(
-                $"A tag is empty or \"{HybridStore.Everything}\", which stands for all objects, or there are more than {HybridEntry.MaximumTags}.",
+                $"A tag is empty or \"{HybridStore.Everything}\", which stands for all objects, "
+                    + $"or there are more than {HybridEntry.MaximumTags}.",
                 nameof(tags)
             );
         }
@@ -47,7 +48,9 @@ internal sealed class CacheScope(HybridStore store, string prefix, HybridSetting
         return HybridStore.EncodeTags(Prefix, all);
     }
 
-    /// <summary>A caller in this process has set or removed the key: neither its kept object nor a running factory's counts any more.</summary>
+    /// <summary>
+    /// Called when a caller in this process has set or removed the key. Discards the kept object and the results of running factories.
+    /// </summary>
     public void Overwrite(string key)
     {
         // In this order: a flight keeps its object either before it is marked, or not at all.

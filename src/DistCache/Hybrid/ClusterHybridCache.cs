@@ -11,7 +11,7 @@ namespace DistCache.Hybrid;
 /// </summary>
 internal sealed class ClusterHybridCache : HybridCache
 {
-    /// <summary>So many keys of one call are removed at the same time.</summary>
+    /// <summary>How many keys of one call are removed concurrently.</summary>
     private const int ManyAtOnce = 128;
 
     private readonly HybridStore _store;
@@ -24,7 +24,7 @@ internal sealed class ClusterHybridCache : HybridCache
 
     /// <param name="store">What this cache shares with others of the node.</param>
     /// <param name="serializers">The serializers of the application.</param>
-    /// <param name="prefix">What stands before each key.</param>
+    /// <param name="prefix">The prefix of each key.</param>
     /// <param name="losses">What is done about objects that do not survive their serializer.</param>
     /// <param name="settings">The defaults and limits; null for those of the node.</param>
     public ClusterHybridCache(
@@ -98,7 +98,7 @@ internal sealed class ClusterHybridCache : HybridCache
         {
             if (settings.WritesCluster)
             {
-                // An object that expires at once takes the place of the present one, too.
+                // An object that expires at once still replaces the current object, so the entry is removed.
                 await (
                     settings.Lifetime > 0
                         ? _store.SetAsync(request.Name, packed.Bytes, request.Remaining, cancellationToken)
@@ -108,7 +108,7 @@ internal sealed class ClusterHybridCache : HybridCache
         }
         finally
         {
-            // A write that throws may have been made.
+            // A write that throws may still have taken effect.
             _scope.Overwrite(key);
         }
 
@@ -157,10 +157,10 @@ internal sealed class ClusterHybridCache : HybridCache
         }
     }
 
-    /// <summary>Whether a factory of the key runs or its object is being stored. Tests wait for a refresh by it.</summary>
+    /// <summary>Whether a factory of the key is running or its object is being stored. Tests use this to wait for a refresh.</summary>
     public bool IsMaking(string key) => _scope.Flights.Of(key).Length > 0;
 
-    /// <summary>Answers from the local cache if that needs no look at the entry.</summary>
+    /// <summary>Answers from the local cache if that is possible without reading the entry.</summary>
     private bool TryHit<T>(
         KeptObject? kept,
         HybridCacheEntryOptions? options,

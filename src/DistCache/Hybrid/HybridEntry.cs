@@ -5,7 +5,8 @@ using DistCache.Entries;
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// An object as an entry of the cache, or the right of one node to make it, or both: an old object that is being made again. The value's bytes, little-endian:
+/// The value of a HybridCache entry: an object, a claim to run its factory, or both while an old object is being replaced. The layout
+/// (offset, length, content), little-endian:
 /// <code>
 /// 0    1   0xD8, which begins no text
 /// 1    1   the format, 1
@@ -36,7 +37,7 @@ internal readonly record struct HybridEntry
     /// <summary>The version of the entry, for the next change.</summary>
     public EntryVersion Version { get; init; }
 
-    /// <summary>Says later whether this still is the present entry.</summary>
+    /// <summary>Allows a later check of whether this is still the current entry.</summary>
     public EntryTicket Ticket { get; init; }
 
     /// <summary>The milliseconds until the entry expires; <see cref="Expiration.Never"/> if it does not.</summary>
@@ -83,7 +84,9 @@ internal readonly record struct HybridEntry
     /// <summary>For how many more milliseconds the object is fresh; negative once it is expired.</summary>
     public long FreshFor => Remaining == Expiration.Never ? Expiration.Never : Remaining - Staleness;
 
-    /// <summary>Whether no caller has set or removed the key since this claim or origin was seen. A claim becomes the origin of its object.</summary>
+    /// <summary>
+    /// Whether no caller has set or removed the key since this claim or origin was seen. A claim becomes the origin of its object.
+    /// </summary>
     public bool Continues(ulong number) => number != 0 && (Claim == number || Origin == number);
 
     /// <summary>Reads the value of an entry. One of another format has no object: it is replaced.</summary>

@@ -13,13 +13,15 @@ internal sealed record HybridSettings(TimeSpan Expiration)
     /// <summary>The flags of a call that has none.</summary>
     public HybridCacheEntryFlags Flags { get; init; }
 
-    /// <summary>In characters, without the prefix. The node's own limit applies too.</summary>
+    /// <summary>The maximum key length in characters, without the prefix. The node's own limit applies too.</summary>
     public int MaximumKeyLength { get; init; } = int.MaxValue;
 
     /// <summary>A longer serialized object stays in the process that made it. The node's own limit applies too.</summary>
     public long MaximumPayloadBytes { get; init; } = long.MaxValue;
 
-    /// <summary>Completes the options of a call, as Microsoft's cache does. Flags replace the default ones and are not added to them.</summary>
+    /// <summary>
+    /// Completes the options of a call, as Microsoft's cache does. Flags replace the default ones and are not added to them.
+    /// </summary>
     public EntrySettings For(HybridCacheEntryOptions? options)
     {
         var lifetime = ToMilliseconds(options?.Expiration ?? Expiration);
@@ -38,7 +40,7 @@ internal sealed record HybridSettings(TimeSpan Expiration)
 /// <summary>The options of one call, with the defaults filled in.</summary>
 /// <param name="Flags">What the call must not do.</param>
 /// <param name="Lifetime">For how many milliseconds its object is fresh; <see cref="Expiration.Never"/> for no end.</param>
-/// <param name="LocalLifetime">For how many of them this process may keep the object.</param>
+/// <param name="LocalLifetime">For how many milliseconds this process may keep the object.</param>
 internal readonly record struct EntrySettings(HybridCacheEntryFlags Flags, long Lifetime, long LocalLifetime)
 {
     public bool ReadsLocally => Allows(HybridCacheEntryFlags.DisableLocalCacheRead);

@@ -29,7 +29,7 @@ internal sealed class HybridStore(
     ILogger logger
 )
 {
-    /// <summary>The tag that each object has without being told.</summary>
+    /// <summary>The wildcard tag, which every object has implicitly.</summary>
     public const string Everything = "*";
 
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMinutes(1);
@@ -57,14 +57,14 @@ internal sealed class HybridStore(
 
     public LogThrottle LargeLocalObjects { get; } = new(ReportInterval, time);
 
-    /// <summary>This node, in the claims that it has.</summary>
+    /// <summary>The number that identifies this node in its claims.</summary>
     public uint Self => topology.Current.Origin;
 
-    /// <summary>One for each type, so that a type that keeps failing does not hide the others.</summary>
+    /// <summary>Returns a log throttle for each type, so that a type that keeps failing does not hide the others.</summary>
     public LogThrottle SerializerFailuresOf(Type type) =>
         _serializerFailures.GetOrAdd(type, static (_, time) => new(ReportInterval, time), time);
 
-    /// <summary>A moment that is above each one that this node has heard of.</summary>
+    /// <summary>Returns a hybrid clock value that is higher than every value this node has seen.</summary>
     public ulong NextMoment() => entries.Clock.Next();
 
     /// <summary>The key in bytes; null if no entry can have it.</summary>
@@ -85,7 +85,10 @@ internal sealed class HybridStore(
         }
     }
 
-    /// <summary>Reads an entry; null if there is none. Not known if no node has answered: the caller goes on without the cluster.</summary>
+    /// <summary>
+    /// Reads an entry, which is null if there is none. IsKnown is false if no owner answered; the caller then continues without the
+    /// cluster.
+    /// </summary>
     public async ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(byte[] key, CancellationToken cancellationToken)
     {
         using var operation = Operation.IsObserved ? Operation.Begin(Operation.Get) : null;
@@ -113,7 +116,9 @@ internal sealed class HybridStore(
         }
     }
 
-    /// <summary>Whether the key was removed since a moment, which the release of a claim does too. False if no node has answered.</summary>
+    /// <summary>
+    /// Whether the key was removed since a moment. Releasing a claim can also remove the key. False if no owner answered.
+    /// </summary>
     public async ValueTask<bool> HasRemovalSinceAsync(byte[] key, ulong since, CancellationToken cancellationToken)
     {
         try
@@ -131,7 +136,7 @@ internal sealed class HybridStore(
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => entries.IsCurrent(ticket, now, ref reportedRound);
 
-    /// <summary>Another number after each removal of a tag.</summary>
+    /// <summary>A counter that changes with each removal of a tag.</summary>
     public int TagRemovals => entries.TagRemovals;
 
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
@@ -209,7 +214,7 @@ internal sealed class HybridStore(
 
     public ValueTask SetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds, CancellationToken cancellationToken)
     {
-        // Beyond the calendar it never expires.
+        // A lifetime that exceeds the range of TimeSpan never expires.
         var lifetime = milliseconds < TimeSpan.MaxValue.TotalMilliseconds ? TimeSpan.FromMilliseconds(milliseconds) : TimeSpan.MaxValue;
         return plain.SetAsync(
             key,
@@ -219,7 +224,7 @@ internal sealed class HybridStore(
         );
     }
 
-    /// <summary>The same for an object that its caller has in any case.</summary>
+    /// <summary>Like <c>SetAsync</c>, but ignores failures, because the caller gets its object in any case.</summary>
     public async ValueTask TrySetAsync(string key, ReadOnlyMemory<byte> value, long milliseconds)
     {
         try
@@ -228,7 +233,7 @@ internal sealed class HybridStore(
         }
         catch (Exception)
         {
-            // The metrics have counted it.
+            // The failure is already counted in the metrics.
         }
     }
 

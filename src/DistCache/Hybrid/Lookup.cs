@@ -24,7 +24,7 @@ internal sealed class Lookup<T>(
     Factory<T> factory
 )
 {
-    /// <summary>The part of its lifetime that an object must have left, or it is refreshed.</summary>
+    /// <summary>An object is refreshed when less than this fraction of its lifetime remains.</summary>
     private const double LastPart = 0.2;
 
     private readonly HybridStore _store = scope.Store;
@@ -194,7 +194,7 @@ internal sealed class Lookup<T>(
         Made<T>? made;
         try
         {
-            // Two factories may wait for each other.
+            // A wait inside a factory is limited, because two factories may wait for each other.
             made = await flight
                 .WaitAsync(FactoryRun.IsInside ? _store.Options.MaximumWait : Timeout.InfiniteTimeSpan, cancellationToken)
                 .ConfigureAwait(false);
@@ -210,7 +210,7 @@ internal sealed class Lookup<T>(
             return default;
         }
 
-        // Each caller may change its object.
+        // Callers may mutate the object, so each caller gets its own instance unless the type is immutable.
         return FactoryRequest<T>.IsShared ? (true, made.Value)
             : made.IsRefused ? (true, await factory.RunAsync(_store, cancellationToken).ConfigureAwait(false))
             : made.Serialized is { } entry && FactoryRequest<T>.TryRead(scope, serializer, entry, out var copy) ? (true, copy)

@@ -11,8 +11,9 @@ namespace DistCache.OutputCache;
 internal sealed record CurrentRequest(ValueStarts Starts, OutputCacheContext? Caching, bool MayWait)
 {
     /// <summary>
-    /// The middleware joins the method, the scheme, the path and all else that a page varies by with this control character. Nothing else tells its
-    /// calls from those of the application: it shares one look-up among concurrent requests, so the first call in a request need not be its own.
+    /// The middleware joins the method, the scheme, the path and all else that a page varies by with this control character. Nothing else
+    /// tells its calls from those of the application: it shares one look-up among concurrent requests, so the first call in a request need
+    /// not be its own.
     /// </summary>
     private const char KeySeparator = '\u001e';
 

@@ -3,11 +3,11 @@ using System.Buffers.Binary;
 namespace DistCache.OutputCache;
 
 /// <summary>
-/// What stands before the bytes of a stored response, in little-endian numbers:
+/// The header before the bytes of a stored response (little-endian):
 /// <code>
 /// format: 1 byte · further parts: 2 · tags: 2 · started at: 8 · id: 8 · hash of each tag: 8
 /// </code>
-/// A response that is too long for one value goes on in further ones, which begin with the same id.
+/// A response that is too long for one value continues in further values, which begin with the same id.
 /// </summary>
 /// <param name="StartedAt">When the application began to make the response.</param>
 /// <param name="Id">Differs from that of any other response.</param>

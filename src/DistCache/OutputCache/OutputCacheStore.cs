@@ -7,8 +7,8 @@ using Microsoft.AspNetCore.OutputCaching;
 namespace DistCache.OutputCache;
 
 /// <summary>
-/// Keeps the values of ASP.NET Core's output cache in the cluster: the pages of its middleware, and fragments that the application stores itself.
-/// An exception costs no visitor anything: the middleware logs it, and the application renders the page.
+/// Stores the values of ASP.NET Core's output cache in the cluster: the pages of its middleware, and fragments that the application stores
+/// itself. An exception does not fail a request: the middleware logs it, and the application renders the page.
 /// </summary>
 /// <param name="entries">The stored values.</param>
 /// <param name="renders">Lets one instance render a missing page.</param>
@@ -79,15 +79,20 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
         }
     }
 
-    /// <summary>The token ends only the wait. The data have changed already, so a client that hangs up must not keep the old pages alive.</summary>
+    /// <summary>
+    /// The token ends only the wait. The data have changed already, so a client that hangs up must not keep the old pages alive.
+    /// </summary>
     public ValueTask EvictByTagAsync(string tag, CancellationToken cancellationToken) =>
         new(entries.RemoveTagAsync(tag).WaitAsync(cancellationToken));
 
-    /// <summary>A page begins with its request, so its read notes nothing.</summary>
+    /// <summary>Reads a value. The look-up of a page is not recorded, because a page's start time is that of its request.</summary>
     private ValueTask<ReadOnlySequence<byte>?> ReadAsync(string key, string name, CancellationToken cancellationToken) =>
         CurrentRequest.IsPageKey(key) ? entries.ReadAsync(name, cancellationToken) : ReadFragmentAsync(key, name, cancellationToken);
 
-    /// <summary>The caller may make the value after any look-up: it missed, it threw, or it found a value that is too old.</summary>
+    /// <summary>
+    /// Reads a fragment and always records the look-up: the caller may build the value after a miss, an exception, or a hit that it finds
+    /// too old.
+    /// </summary>
     private async ValueTask<ReadOnlySequence<byte>?> ReadFragmentAsync(string key, string name, CancellationToken cancellationToken)
     {
         ReadOnlySequence<byte>? value = null;

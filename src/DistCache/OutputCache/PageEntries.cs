@@ -13,7 +13,7 @@ namespace DistCache.OutputCache;
 /// <param name="hybrid">Knows the removed tags.</param>
 internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hybrid)
 {
-    /// <summary>No entry of the application begins like this, unless it wants to.</summary>
+    /// <summary>The control character keeps these keys apart from the application's keys.</summary>
     private const string KeyPrefix = "\u0001output:";
 
     /// <summary>A longer key, of a request with a long address for example, is replaced by its hash.</summary>
@@ -49,7 +49,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
             : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Returns false if the value is spoiled already, because one of its tags was removed after it was begun.</summary>
+    /// <summary>Stores a value. Returns false if it is already invalid, because one of its tags was removed after its start time.</summary>
     public async ValueTask<bool> WriteAsync(
         string name,
         ReadOnlySequence<byte> value,
@@ -99,7 +99,8 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
         return distinct.Length <= OutputCacheHeader.MaximumTags
             ? HybridStore.EncodeTags(KeyPrefix, distinct)
             : throw new ArgumentException(
-                $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. Use fewer tags that each cover more.",
+                $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. "
+                    + $"Use fewer tags that each cover more.",
                 nameof(tags)
             );
     }

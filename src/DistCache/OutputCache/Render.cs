@@ -11,7 +11,9 @@ internal enum RenderOutcome : byte
     /// <summary>The request was aborted, which says nothing about the page.</summary>
     Aborted = 1,
 
-    /// <summary>The endpoint has thrown an exception before it began its response, or a tag of the page was removed during the render.</summary>
+    /// <summary>
+    /// The endpoint has thrown an exception before it began its response, or a tag of the page was removed during the render.
+    /// </summary>
     Failed = 2,
 
     /// <summary>The response was not stored, or not within the time that other instances wait.</summary>
@@ -19,8 +21,8 @@ internal enum RenderOutcome : byte
 }
 
 /// <summary>
-/// One render of a page on this instance. It keeps the claim while the request runs, and then leaves a note for other instances in the claim's entry:
-/// a <see cref="HybridEntry"/> without a claim, whose payload is the <see cref="RenderOutcome"/> in one byte.
+/// One render of a page on this instance. It keeps the claim while the request runs, and then leaves a note for other instances in the
+/// claim's entry: a <see cref="HybridEntry"/> without a claim, whose payload is the <see cref="RenderOutcome"/> in one byte.
 /// <code>
 /// none or failed → claimed      a look-up has missed the page
 /// claimed → none                the page is stored, or the request is aborted
@@ -35,7 +37,9 @@ internal enum RenderOutcome : byte
 /// <param name="claim">Null if other instances do not wait for this render.</param>
 internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, Claim? claim)
 {
-    /// <summary>The life of a note that a further request has found. Requests renew it in the second half of its life.</summary>
+    /// <summary>
+    /// The lifetime of a note after a later request has renewed it. Requests renew a note when less than half of this time remains.
+    /// </summary>
     public static readonly TimeSpan NoteLifetime = TimeSpan.FromMinutes(10);
 
     /// <summary>The life of a new note. It bounds the memory for addresses that are asked for only once, as by a crawler.</summary>
@@ -45,7 +49,7 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
 
     private readonly TaskCompletionSource<RenderOutcome> _outcome = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>The outcome that an entry notes; null if it is no note.</summary>
+    /// <summary>The outcome that a note records; null if the entry is not a note.</summary>
     public static RenderOutcome? OutcomeIn(HybridEntry? entry) =>
         entry is { Claim: 0, Payload: { Length: 1 } payload } ? (RenderOutcome)payload.Span[0] : null;
 
@@ -111,11 +115,14 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
         }
         catch (ObjectDisposedException)
         {
-            // The node has stopped, and the claims of a node that is no member do not count.
+            // The node has stopped. Other nodes ignore the claims of a node that is not a member.
         }
     }
 
-    /// <summary>A response may never end, as a stream of events does. Other instances would then wait in vain with each request.</summary>
+    /// <summary>
+    /// Waits for the outcome for a limited time. A response such as an event stream may never end, and every request on other instances
+    /// would then wait in vain.
+    /// </summary>
     private async Task<RenderOutcome> WaitForOutcomeAsync(CancellationToken aborted)
     {
         Task wait = _outcome.Task.WaitAsync(hybrid.Options.MaximumWait, hybrid.Time, aborted);
@@ -126,7 +133,7 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
 
     private async Task EndClaimAsync(Claim own, RenderOutcome outcome)
     {
-        // The waiting instances would otherwise try a page that always fails one after another.
+        // After two failures in a row the page counts as uncacheable. Otherwise the waiting instances would try it one after another.
         var noted = outcome == RenderOutcome.Failed && OutcomeIn(held) == RenderOutcome.Failed ? RenderOutcome.Uncacheable : outcome;
         if (
             noted is RenderOutcome.Stored or RenderOutcome.Aborted
@@ -137,7 +144,7 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
         }
     }
 
-    /// <summary>This is done when a render begins, because a new note may expire before a slow render ends.</summary>
+    /// <summary>Renews the note. This happens when a render begins, because a new note may expire before a slow render ends.</summary>
     private async Task RenewNoteAsync()
     {
         if (held is { } note && OutcomeIn(note) == RenderOutcome.Uncacheable && note.Remaining < NoteMilliseconds / 2)

@@ -7,11 +7,13 @@ using DistCache.Protocol;
 namespace DistCache.OutputCache;
 
 /// <summary>
-/// Stampede protection across instances. The look-up of a missing page either takes the <see cref="Claim"/> on that page and misses, or waits for
-/// the instance that has the claim. Within an instance, ASP.NET Core's middleware lets concurrent requests share one look-up and one render.
+/// Stampede protection across instances. The look-up of a missing page either takes the <see cref="Claim"/> on that page and misses, or
+/// waits for the instance that has the claim. Within an instance, ASP.NET Core's middleware lets concurrent requests share one look-up and
+/// one render.
 /// </summary>
 /// <remarks>
-/// A wait ignores the token of its request, as the middleware's own wait does. Other requests may share the look-up, and would all miss with it.
+/// A wait ignores the token of its request, as the middleware's own wait does. Other requests may share the look-up, and would all miss
+/// with it.
 /// </remarks>
 /// <param name="entries">The stored pages.</param>
 /// <param name="hybrid">Has the claims.</param>
@@ -22,15 +24,17 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
     private const string KeyPrefix = "\u0001render:";
 
     /// <summary>
-    /// The claims that one look-up waits for: a render, and one more if that render fails. A busy instance may claim the page again sooner than
-    /// the others poll, so they would otherwise wait for the longest time allowed.
+    /// The most claims that one look-up waits for: one render, and a second if the first fails. A busy instance may claim the page again
+    /// faster than the others poll, so without this limit they would wait for the whole MaximumWait.
     /// </summary>
     private const int MaximumWaits = 2;
 
     private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>What this instance renders, by the key of the page's entry. Any request that shared the look-up may be the one that stores it.</summary>
+    /// <summary>
+    /// The renders running on this instance, by the key of the page's entry. Any request that shared the look-up may store the page.
+    /// </summary>
     private readonly ConcurrentDictionary<string, Render> _running = new();
 
     private int _waiting;
@@ -58,8 +62,9 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
             {
                 (isKnown, held) = await WaitAsync(key, held!.Value.Claim, limit.Token).ConfigureAwait(false);
 
-                // If a removed tag has spoiled the other instance's page, that removal must not spoil the next page too. Requests that share this
-                // look-up keep their starts: the store does not see them, and another request may have read its data before this moment.
+                // Restart the page's start time: a tag removal that invalidated the other instance's page must not invalidate the next page
+                // too. Requests that share this look-up keep their start times, because the store does not see them and they may have read
+                // their data before this moment.
                 request.Starts.Page = hybrid.NextMoment();
                 if (await entries.ReadAsync(name, CancellationToken.None).ConfigureAwait(false) is { } page)
                 {
@@ -77,7 +82,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
             var (claim, outcome) = await Claim.TakeAsync(hybrid, key, held, keepsObject: false).ConfigureAwait(false);
             if (outcome != ChangeOutcome.NotExpected)
             {
-                // Without a claim the cluster has not answered, or a node of release 0.1 is a member.
+                // The claim is null if the cluster did not answer, or if a node of release 0.1 is a member.
                 Begin(name, new Render(hybrid, key, held, claim), request);
                 return claim is null ? null : await ReadUnderClaimAsync(name).ConfigureAwait(false);
             }
@@ -87,7 +92,10 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
         }
     }
 
-    /// <summary>Ends this instance's render of a page. A page is also stored without one: by a slow request, or by one that does not wait.</summary>
+    /// <summary>
+    /// Ends this instance's render of a page. A page may also be stored without a running render: by a slow request, or by a request that
+    /// does not wait.
+    /// </summary>
     public void End(string name, RenderOutcome outcome)
     {
         var hasEnded = _running.TryRemove(name, out var render) && render.End(outcome);
@@ -97,7 +105,9 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
         }
     }
 
-    /// <summary>A certain read, because after a read without an answer the attempt to claim would only be a further time-out.</summary>
+    /// <summary>
+    /// Reads the claim without treating a missing answer as a miss. After an unanswered read, trying to claim would only time out again.
+    /// </summary>
     private ValueTask<(bool IsKnown, HybridEntry? Entry)> ReadClaimAsync(byte[] key) =>
         CertainRead.RunAsync(() => hybrid.TryReadAsync(key, CancellationToken.None));
 

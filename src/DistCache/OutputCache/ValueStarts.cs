@@ -7,8 +7,8 @@ using Microsoft.AspNetCore.Http;
 namespace DistCache.OutputCache;
 
 /// <summary>
-/// When one request began each value that it may store, on the clock of versions. A value that was begun before the removal of its tag may show old
-/// data. The page begins with the request. A fragment begins with its look-up, because a request may live for hours.
+/// When one request began each value that it may store, on the clock of versions. A value that was begun before the removal of its tag may
+/// show old data. The page begins with the request. A fragment begins with its look-up, because a request may live for hours.
 /// </summary>
 internal sealed class ValueStarts
 {
@@ -16,8 +16,8 @@ internal sealed class ValueStarts
     public const int MaximumKeys = 10_000;
 
     /// <summary>
-    /// Most hits are not followed by a store. A hit therefore counts only for this long, so that it does not spoil a value that a long request
-    /// makes much later. A miss counts until the value is stored.
+    /// Most hits are not followed by a store. A hit therefore counts only for this long, so that it does not spoil a value that a long
+    /// request makes much later. A miss counts until the value is stored.
     /// </summary>
     public const ulong HitLifetime = (10UL * 60_000) << HybridClock.CounterBits;
 
@@ -53,8 +53,8 @@ internal sealed class ValueStarts
     }
 
     /// <summary>
-    /// Notes the start of each request, before all middleware of the application. The store cannot do that itself: it sees no look-up of a request
-    /// that shares the look-up of another request, or whose policy forbids it.
+    /// Notes the start of each request, before all middleware of the application. The store cannot do that itself: it sees no look-up of a
+    /// request that shares the look-up of another request, or whose policy forbids it.
     /// </summary>
     /// <param name="hybrid">Has the clock.</param>
     internal sealed class StartupFilter(HybridStore hybrid) : IStartupFilter
@@ -102,7 +102,9 @@ internal sealed class ValueStarts
             }
         }
 
-        /// <summary>Another task may have noted a later moment than <paramref name="now"/>.</summary>
+        /// <summary>
+        /// Removes and returns the time of the first look-up. Another task may have recorded a later time than <paramref name="now"/>.
+        /// </summary>
         private ulong? TakeLocked(ulong hash, ulong now) =>
             _moments.Remove(hash, out var seen) && (now < seen.Last || now - seen.Last <= lifetime) ? seen.First : null;
     }

@@ -2,9 +2,9 @@ using DistCache.Hybrid;
 
 namespace DistCache.Sources;
 
-/// <summary>Answers what the methods of HybridCache do not tell about the cached values of a source.</summary>
+/// <summary>Answers questions about a source's cached values that the HybridCache API cannot answer.</summary>
 /// <param name="store">The entries of the source's cache.</param>
-/// <param name="prefix">What stands before each key of that cache.</param>
+/// <param name="prefix">The prefix of each key of that cache.</param>
 internal sealed class CachedRows(HybridStore store, string prefix)
 {
     private readonly ulong _everything = HybridStore.TagOf(prefix, HybridStore.Everything);

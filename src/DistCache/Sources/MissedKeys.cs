@@ -11,7 +11,7 @@ namespace DistCache.Sources;
 /// <param name="time">The clock.</param>
 internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> read, TimeSpan timeout, TimeProvider time)
 {
-    /// <summary>So many keys wait at most, here and in each transaction. A further key is loaded after its next miss.</summary>
+    /// <summary>The most keys that may wait, here and in each transaction. A key beyond the limit is loaded after its next miss.</summary>
     public const int Maximum = 10_000;
 
     /// <summary>Each load needs a connection to the database, and the application's callers come first.</summary>
@@ -51,7 +51,7 @@ internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> re
     {
         while (TakeNext() is var (key, digest))
         {
-            // The next caller that needs the key runs the load itself, and gets its exception.
+            // Failures are ignored: the next caller that needs the key runs the load itself, and gets the exception.
             using var limit = new CancellationTokenSource(timeout, time);
             await read(key, digest, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }

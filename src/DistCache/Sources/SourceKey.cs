@@ -34,7 +34,8 @@ internal static class SourceKey<TKey>
         return TryParse(text, out var parsed) && parsed.Equals(key)
             ? text
             : throw new ArgumentException(
-                $"The key becomes the text \"{text}\", from which {typeof(TKey)} cannot read the same key again. Use a type whose text has the whole key, such as int, Guid or string.",
+                $"The key becomes the text \"{text}\", from which {typeof(TKey)} cannot read the same key again. "
+                    + $"Use a type whose text has the whole key, such as int, Guid or string.",
                 nameof(key)
             );
     }
@@ -46,7 +47,7 @@ internal static class SourceKey<TKey>
     {
         if (typeof(TKey) == typeof(DateTime))
         {
-            // The usual way gives a local time.
+            // Without RoundtripKind, parsing would convert the key to local time.
             var isTime = DateTime.TryParseExact(text, "O", CultureInfo.InvariantCulture, DateTimeStyles.RoundtripKind, out var time);
             key = (TKey)(object)time;
             return isTime;

@@ -12,8 +12,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache;
 
 /// <summary>
-/// A cache in front of a database. It loads what it does not have, once in the whole cluster, and writes to the database as <see cref="SourceOptions.Write"/> says. Register it
-/// with <c>AddSourcedCache</c>. Its calls take part in an ambient <see cref="TransactionScope"/>: other callers see a write after the commit.
+/// A cache in front of a database. It loads what it does not have, once in the whole cluster, and writes to the database as
+/// <see cref="SourceOptions.Write"/> says. Register it with <c>AddSourcedCache</c>. Its calls take part in an ambient
+/// <see cref="TransactionScope"/>: other callers see a write after the commit.
 /// </summary>
 /// <typeparam name="TKey">The type of the keys, such as <see cref="int"/>, <see cref="Guid"/> or <see cref="string"/>.</typeparam>
 /// <typeparam name="TValue">The type of the values.</typeparam>
@@ -21,7 +22,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     where TKey : notnull, ISpanParsable<TKey>
     where TValue : class
 {
-    // So many keys of one call are read at the same time. Each may need a connection to the database.
+    // How many keys of one call are read concurrently. Each read may need a database connection.
     private const int ManyAtOnce = 16;
 
     private static readonly HybridCacheEntryOptions OnlyCached = new() { Flags = HybridCacheEntryFlags.DisableUnderlyingData };
@@ -120,12 +121,16 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     /// The value. Write-through and write-around pass this object to <c>save</c>, so do not change it during the call. To remove a value,
     /// call <see cref="RemoveAsync"/>.
     /// </param>
-    /// <param name="cancellationToken">Cancels the call, which then waits at most a second for <c>save</c>. The value may still be written.</param>
+    /// <param name="cancellationToken">
+    /// Cancels the call, which then waits at most a second for <c>save</c>. The value may still be written.
+    /// </param>
     /// <exception cref="InvalidOperationException">
     /// The source was added without <c>save</c>. Or it writes behind, and the value does not survive serialization: see
     /// <see cref="SourceOptions.MayBeLost"/>. Nothing was written.
     /// </exception>
-    /// <exception cref="DistCacheUnavailableException">The nodes that have the key did not answer in time. Whether the value was written is unknown.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// The nodes that have the key did not answer in time. Whether the value was written is unknown.
+    /// </exception>
     /// <exception cref="TimeoutException">The database did not answer within <see cref="SourceOptions.SaveTimeout"/>.</exception>
     /// <exception cref="TransactionException">The ambient transaction has ended.</exception>
     public ValueTask SetAsync(TKey key, TValue value, CancellationToken cancellationToken = default)
@@ -134,7 +139,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         if (_calls.Save is null)
         {
             throw new InvalidOperationException(
-                $"The source \"{_name}\" can only be read: pass a save function to AddSourcedCache, or a type that implements IWritableCacheSource."
+                $"The source \"{_name}\" can only be read: pass a save function to AddSourcedCache, "
+                    + $"or a type that implements IWritableCacheSource."
             );
         }
 
@@ -146,9 +152,13 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
     /// <summary>Deletes a value from the database and the cache. To keep it in the database, call <see cref="ForgetAsync"/>.</summary>
     /// <param name="key">The key.</param>
-    /// <param name="cancellationToken">Cancels the call, which then waits at most a second for <c>delete</c>. The value may still be deleted.</param>
+    /// <param name="cancellationToken">
+    /// Cancels the call, which then waits at most a second for <c>delete</c>. The value may still be deleted.
+    /// </param>
     /// <exception cref="InvalidOperationException">The source was added without <c>delete</c>.</exception>
-    /// <exception cref="DistCacheUnavailableException">The nodes that have the key did not answer in time. Whether the value was deleted is unknown.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// The nodes that have the key did not answer in time. Whether the value was deleted is unknown.
+    /// </exception>
     /// <exception cref="TimeoutException">The database did not answer within <see cref="SourceOptions.SaveTimeout"/>.</exception>
     /// <exception cref="TransactionException">The ambient transaction has ended.</exception>
     public ValueTask RemoveAsync(TKey key, CancellationToken cancellationToken = default)
@@ -156,7 +166,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         if (_calls.Delete is null)
         {
             throw new InvalidOperationException(
-                $"The source \"{_name}\" cannot delete: pass a delete function to AddSourcedCache, or a type that implements IWritableCacheSource."
+                $"The source \"{_name}\" cannot delete: pass a delete function to AddSourcedCache, "
+                    + $"or a type that implements IWritableCacheSource."
             );
         }
 
@@ -176,12 +187,16 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     public ValueTask ForgetAsync(TKey key, CancellationToken cancellationToken = default) =>
         ForgetNowAndAtCommitAsync(SourceKey<TKey>.ToText(key), cancellationToken);
 
-    /// <summary>Does what <see cref="ForgetAsync"/> does for all keys of this source, at a cost that does not depend on their number.</summary>
+    /// <summary>
+    /// Does what <see cref="ForgetAsync"/> does for all keys of this source, at a cost that does not depend on their number.
+    /// </summary>
     /// <param name="cancellationToken">Cancels the wait. The values may still be forgotten.</param>
     public ValueTask ForgetAllAsync(CancellationToken cancellationToken = default) =>
         ForgetNowAndAtCommitAsync(TransactionWrites.AllKeys, cancellationToken);
 
-    /// <summary>Waits until the database has everything that was written on this node before the call. A host does this before its node leaves.</summary>
+    /// <summary>
+    /// Waits until the database has everything that was written on this node before the call. A host does this before its node leaves.
+    /// </summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     public Task FlushAsync(CancellationToken cancellationToken = default) => _writer.Unfinished.FinishAllAsync(cancellationToken);
 
@@ -239,7 +254,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         return loaded;
     }
 
-    // This load lacks its caller's context, such as a tenant. So its value counts only if it is what that caller has loaded.
+    // Loads a key that a transaction has missed. This load lacks the caller's context, such as a tenant, so its value is cached only if it
+    // equals what the caller loaded.
     private async Task FillAsync(string text, ulong digest, CancellationToken cancellationToken)
     {
         // Not disposed, because the load may outlive this call. Disposing the source of the outer token releases it.
@@ -258,14 +274,14 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             }
             catch (Exception)
             {
-                // If the caller of a failed factory is cancelled, the callers who have joined it run their own.
+                // Cancel this call, so that callers that joined the failed factory run their own factories.
                 await _time.CancelAsync(withdrawal).ConfigureAwait(false);
                 throw;
             }
         }
     }
 
-    // Null if the value cannot be serialized, and so could not be cached.
+    // Hashes the serialized value. Returns null if the value cannot be serialized, and so could not be cached.
     private ulong? DigestOf(TValue? value)
     {
         if (value is null)
@@ -289,7 +305,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     {
         try
         {
-            // With each strategy, because another node may write behind.
+            // Look for a record whatever the write strategy is, because another node may use write-behind.
             if (await _writer.FindAsync(text, cancellationToken).ConfigureAwait(false) is { Task: not SourceTask.Forget } record)
             {
                 return record.Task == SourceTask.Delete ? null : Deserialize(record.Value);
@@ -297,7 +313,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         }
         catch (DistCacheUnavailableException) when (_write != SourceWrite.Behind)
         {
-            // The database has everything that was written with this strategy.
+            // Without write-behind, the database has all acknowledged writes, so load from there.
         }
 
         return await LoadRowAsync(key, transaction, cancellationToken).ConfigureAwait(false);
@@ -310,7 +326,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         ValueTask<TValue?> Load() => _calls.RunAsync(services => _calls.Load(services, key, cancellationToken));
     }
 
-    // A null value is deleted.
+    // A null value deletes the row.
     private ValueTask WriteThroughAsync(TKey key, string text, TValue? value, CancellationToken cancellationToken)
     {
         if (AmbientTransaction.Find() is { } transaction)
@@ -324,7 +340,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
 
         Task Write(CacheVersion version, CancellationToken token) => WriteDatabaseAsync(key, value, version, token);
 
-        // On another thread, since the application's code may block it. The caller may be in a completed scope without a transaction.
+        // Runs on another thread, because the application's code may block. The caller may be in a completed scope without a transaction.
         Task WriteOutside(CacheVersion version, CancellationToken token) =>
             _time.RunAsync(
                 () =>
@@ -349,7 +365,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         }
     }
 
-    // A null value is deleted.
+    // A null value deletes the row.
     private ValueTask WriteBehindAsync(string text, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken) =>
         AmbientTransaction.Find() is { } transaction
             ? WritesOf(transaction).DeferAsync(text, value, cancellationToken)
@@ -372,8 +388,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
     private ValueTask ForgetCachedAsync(string text, CancellationToken cancellationToken) =>
         text == TransactionWrites.AllKeys ? ForgetAllCachedAsync(cancellationToken) : _cache.RemoveAsync(text, cancellationToken);
 
-    // A running write-through forgets its own value if its node has heard of the first removal. If it has not, then the value was cached
-    // before the first removal ended, and the second one removes it.
+    // Removes the wildcard tag twice, because of running write-throughs. A write-through forgets its own value if its node has seen the
+    // first removal. Otherwise the value was cached before the first removal ended, and the second removal covers it.
     private async ValueTask ForgetAllCachedAsync(CancellationToken cancellationToken)
     {
         await _cache.RemoveByTagAsync("*", cancellationToken).ConfigureAwait(false);
@@ -387,14 +403,14 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             return writes;
         }
 
-        // A scope disposes its own object for the transaction.
+        // Clone the transaction, because the scope disposes the original object.
         var clone = transaction.Clone();
         writes = _transactions.GetOrAdd(clone, _makeWrites);
         _ = writes.Ended.ContinueWith(_ => _transactions.TryRemove(clone, out var _), TaskScheduler.Default);
         return writes;
     }
 
-    // The database gets a copy that is read from these bytes, so they must hold the whole value.
+    // Serializes a value and throws if that loses data. The database gets an object that is deserialized from these bytes.
     private ReadOnlyMemory<byte> SerializeWhole(TValue value)
     {
         var bytes = new ArrayBufferWriter<byte>();
@@ -413,7 +429,8 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             ? bytes.WrittenMemory
             : throw new InvalidOperationException(
                 $"Nothing was written to \"{_name}\", because write-behind saves a deserialized copy of the value, and {loss} "
-                    + "If the database does not need a member, add it to SourceOptions.MayBeLost. SourceWrite.Through saves the object itself.",
+                    + "If the database does not need a member, add it to SourceOptions.MayBeLost. "
+                    + "SourceWrite.Through saves the object itself.",
                 loss.Exception
             );
     }
@@ -434,7 +451,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
             CancellationToken.None
         );
 
-    // A null value is deleted.
+    // A null value deletes the row.
     private async Task WriteDatabaseAsync(TKey key, TValue? value, CacheVersion version, CancellationToken cancellationToken)
     {
         if (value is not null)

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Rejects misspelt and misplaced configuration keys, which would otherwise be ignored silently. For other unknown keys it only logs a warning: they may belong to a
-/// newer release, whose configuration must still start this one.
+/// Rejects misspelt and misplaced configuration keys, which would otherwise be ignored silently. For other unknown keys it only logs a
+/// warning: they may belong to a newer release, whose configuration must still start this one.
 /// </summary>
 internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> sections, ILoggerFactory? loggers = null)
     : IValidateOptions<DistCacheOptions>

@@ -36,7 +36,8 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
     /// <summary>Finds keys that have no effect, each with the option that was probably meant, or null.</summary>
     public IEnumerable<(string Key, string? Meant)> FindUnknown()
     {
-        // The root of the configuration contains keys of others, such as environment variables. Only sections with the names of ours are checked there.
+        // The root of the configuration also contains unrelated keys, such as environment variables. There, only sections named like
+        // DistCache's sections are checked.
         return Path.Length > 0 ? FindUnknown(configuration, "")
             : configuration.GetChildren().Any(static child => IsKnown("", child.Key))
                 ? Known[""].SelectMany(section => FindUnknown(configuration.GetSection(section.Name), section.Name))
@@ -89,7 +90,9 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
 
     private static string Join(string path, string key) => path.Length == 0 ? key : $"{path}:{key}";
 
-    /// <summary>True if the names differ only in separators, case and one typing error: a missing, additional or wrong letter, or two swapped ones.</summary>
+    /// <summary>
+    /// True if the names differ only in separators, case and one typing error: a missing, additional or wrong letter, or two swapped ones.
+    /// </summary>
     private static bool IsSlipOf(string typed, string name)
     {
         var a = typed.Replace("_", "", StringComparison.Ordinal).Replace("-", "", StringComparison.Ordinal).ToUpperInvariant();

@@ -51,21 +51,25 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         if (cluster.SeedFinder is not null && cluster.Listen is null)
         {
             failures.Add(
-                "Cluster.FindSeeds was called but Cluster.Listen is not set, so the node joins no cluster. Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
+                "Cluster.FindSeeds was called but Cluster.Listen is not set, so the node joins no cluster. "
+                    + "Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
             );
         }
 
         if (cluster.Seeds.Count > 0 && cluster.Listen is null)
         {
             failures.Add(
-                "Cluster.Seeds has entries but Cluster.Listen is not set: a node that joins a cluster must be reachable by the others. Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
+                "Cluster.Seeds has entries but Cluster.Listen is not set: "
+                    + "a node that joins a cluster must be reachable by the others. "
+                    + "Set Cluster.Listen, for example to \"0.0.0.0:7600\"."
             );
         }
 
         if (cluster.NodeName is not null && !NodeName.TryParse(cluster.NodeName, out _))
         {
             failures.Add(
-                $"Cluster.NodeName is \"{cluster.NodeName}\"; it must have 1 to {NodeName.MaximumBytes} bytes of UTF-8 without control characters."
+                $"Cluster.NodeName is \"{cluster.NodeName}\"; it must have 1 to {NodeName.MaximumBytes} bytes of UTF-8 "
+                    + $"without control characters."
             );
         }
 
@@ -76,7 +80,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
 
         if (cluster.SharedSecret is { Length: < MinimumSecretLength })
         {
-            // Without the value, because the message appears in logs.
+            // Leave out the secret, because the message appears in logs.
             failures.Add(
                 $"Cluster.SharedSecret has {cluster.SharedSecret.Length} characters; it must have at least {MinimumSecretLength}."
             );
@@ -94,7 +98,8 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         if (tls.IsHalfSet)
         {
             failures.Add(
-                "Cluster.Tls has options but no certificate, so TLS is off. Set Cluster.Tls.CertificatePath, or call Cluster.Tls.UseCertificate."
+                "Cluster.Tls has options but no certificate, so TLS is off. "
+                    + "Set Cluster.Tls.CertificatePath, or call Cluster.Tls.UseCertificate."
             );
         }
 
@@ -112,14 +117,17 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         if (tls is { RequireClientCertificate: true, AuthorityPath: null, PeerName: null } && tls.GivenAuthorities().Count == 0)
         {
             failures.Add(
-                "Cluster.Tls.RequireClientCertificate is True, but neither Cluster.Tls.AuthorityPath nor Cluster.Tls.PeerName is set: every client with a certificate of a public authority would be accepted. Set one of them."
+                "Cluster.Tls.RequireClientCertificate is True, "
+                    + "but neither Cluster.Tls.AuthorityPath nor Cluster.Tls.PeerName is set: "
+                    + "every client with a certificate of a public authority would be accepted. Set one of them."
             );
         }
 
         if (tls.PeerName is not null && Uri.CheckHostName(tls.PeerName) != UriHostNameType.Dns)
         {
             failures.Add(
-                $"Cluster.Tls.PeerName is \"{tls.PeerName}\"; it must be a DNS name that the certificates of all nodes contain, for example \"cache.internal\"."
+                $"Cluster.Tls.PeerName is \"{tls.PeerName}\"; it must be a DNS name that the certificates of all nodes contain, "
+                    + $"for example \"cache.internal\"."
             );
         }
 
@@ -138,7 +146,8 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         else if (entry.Length == CombinedSeedSource.FilePrefix.Length)
         {
             failures.Add(
-                $"{property} is \"{entry}\"; \"{CombinedSeedSource.FilePrefix}\" must be followed by the path of a file with an address on each line."
+                $"{property} is \"{entry}\"; \"{CombinedSeedSource.FilePrefix}\" must be followed by the path of a file "
+                    + $"with an address on each line."
             );
         }
         else if (
@@ -153,7 +162,8 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         else if (!entry.StartsWith(CombinedSeedSource.FilePrefix, StringComparison.Ordinal) && new Uri(entry).UserInfo.Length > 0)
         {
             failures.Add(
-                $"{property} has a user name or password, which would not be sent. Use a token in the query, or fetch the page in Cluster.FindSeeds."
+                $"{property} has a user name or password, which would not be sent. "
+                    + $"Use a token in the query, or fetch the page in Cluster.FindSeeds."
             );
         }
     }
@@ -177,7 +187,8 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
             failures.Add(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"Near.SizeLimit is {limit}; it must be from {MemoryBudget.SmallestNear} to half of Memory.SizeLimit, which is {budget / 2}."
+                    $"Near.SizeLimit is {limit}; it must be from {MemoryBudget.SmallestNear} to half of Memory.SizeLimit, "
+                        + $"which is {budget / 2}."
                 )
             );
         }
@@ -231,13 +242,15 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         else if (value.IndexOf('-', value.LastIndexOf(':') + 1) is > 0 and var dash && PeerAddress.TryParse(value[..dash], out _))
         {
             failures.Add(
-                $"{property} is \"{value}\"; a range of ports is first-last, from 1 to 65535, with at most {PeerAddressRange.MaximumCount} ports, for example \"10.0.0.5:7600-7609\"."
+                $"{property} is \"{value}\"; a range of ports is first-last, from 1 to 65535, "
+                    + $"with at most {PeerAddressRange.MaximumCount} ports, for example \"10.0.0.5:7600-7609\"."
             );
         }
         else
         {
             failures.Add(
-                $"{property} is \"{WithoutSecret(value)}\"; it must be host:port, with an IPv6 address in brackets, for example \"10.0.0.5:7600\"."
+                $"{property} is \"{WithoutSecret(value)}\"; it must be host:port, with an IPv6 address in brackets, "
+                    + $"for example \"10.0.0.5:7600\"."
             );
         }
     }
@@ -252,12 +265,16 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         )
         {
             failures.Add(
-                $"Cluster.Advertise is \"{advertise}\" and Cluster.Listen is \"{listen}\"; they must have equally many ports, because the first port of one belongs to the first of the other, and so on."
+                $"Cluster.Advertise is \"{advertise}\" and Cluster.Listen is \"{listen}\"; they must have equally many ports, "
+                    + $"because the first port of one belongs to the first of the other, and so on."
             );
         }
     }
 
-    /// <summary>Removes what may be a password, because the message appears in logs. The value may be a Redis connection string that was pasted here by mistake.</summary>
+    /// <summary>
+    /// Removes what may be a password, because the message appears in logs. The value may be a Redis connection string that was pasted here
+    /// by mistake.
+    /// </summary>
     private static string WithoutSecret(string value) =>
         value.IndexOf('=', StringComparison.Ordinal) is > 0 and var name ? $"{value[..name]}=…"
         : value.LastIndexOf('@') is >= 0 and var user ? $"…{value[user..]}"

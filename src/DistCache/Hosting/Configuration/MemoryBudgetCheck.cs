@@ -4,8 +4,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Warns if the entries and the garbage-collected heap may together use more memory than there is. The entries are outside the heap, and the garbage collector does not
-/// know of them: in a container it may take three quarters of the limit for itself, and the system ends the process when both are full.
+/// Warns if the entries and the garbage-collected heap may together use more memory than there is. The entries are outside the heap, and
+/// the garbage collector does not know of them: in a container it may take three quarters of the limit for itself, and the system ends the
+/// process when both are full.
 /// </summary>
 internal static class MemoryBudgetCheck
 {
@@ -13,7 +14,7 @@ internal static class MemoryBudgetCheck
     {
         var info = GC.GetGCMemoryInfo();
 
-        // The garbage collector knows the limit of a container, on every system. It only tells a share of that.
+        // The garbage collector knows a container's memory limit on every platform, but reports only a percentage of it.
         var percent =
             GC.GetConfigurationVariables().TryGetValue("GCHighMemPercent", out var value) && value is long and > 0 and <= 100
                 ? (long)value
@@ -25,7 +26,10 @@ internal static class MemoryBudgetCheck
         }
     }
 
-    /// <summary>Without a limit of its own the heap may use all memory, and the garbage collector works harder when that becomes scarce. Then only the entries count.</summary>
+    /// <summary>
+    /// Whether entries and heap may together exceed the memory. A heap without its own limit is not counted: it may use all memory, but the
+    /// garbage collector works harder when memory becomes scarce.
+    /// </summary>
     /// <param name="sizeLimit">The budget for entries.</param>
     /// <param name="heapLimit">What the heap may use: its own limit, or all memory.</param>
     /// <param name="memory">The memory of the machine or container, within a rounding error.</param>

@@ -5,7 +5,10 @@ using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
 
-/// <summary>Reads the options from a configuration section with the structure of <see cref="DistCacheOptions"/>, and registers the check of its keys.</summary>
+/// <summary>
+/// Reads the options from a configuration section with the structure of <see cref="DistCacheOptions"/>, and registers the check of its
+/// keys.
+/// </summary>
 internal static class OptionsFromConfiguration
 {
     private const string Listen = "Cluster:Listen";
@@ -19,7 +22,10 @@ internal static class OptionsFromConfiguration
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, ConfigurationKeysValidator>());
     }
 
-    /// <summary>Reads what the configuration binder ignores: a list that is written as one string, and an address that a later configuration source sets to null.</summary>
+    /// <summary>
+    /// Reads what the configuration binder ignores: a list that is written as one string, and an address that a later configuration source
+    /// sets to null.
+    /// </summary>
     private static void ReadTexts(ClusterOptions cluster, IConfiguration configuration)
     {
         if (configuration[Seeds] is { Length: > 0 } seeds)

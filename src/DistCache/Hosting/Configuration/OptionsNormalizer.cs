@@ -4,7 +4,10 @@ using Microsoft.Extensions.Options;
 
 namespace DistCache.Hosting;
 
-/// <summary>Accepts common notations: several addresses in one string, <c>*</c> for all addresses of this machine, and an empty <see cref="ClusterOptions.Listen"/> for none.</summary>
+/// <summary>
+/// Accepts common notations: several addresses in one string, <c>*</c> for all addresses of this machine, and an empty
+/// <see cref="ClusterOptions.Listen"/> for none.
+/// </summary>
 internal sealed class OptionsNormalizer : IPostConfigureOptions<DistCacheOptions>
 {
     private static readonly char[] Separators = [',', ';', ' ', '\t', '\r', '\n'];
@@ -33,7 +36,10 @@ internal sealed class OptionsNormalizer : IPostConfigureOptions<DistCacheOptions
         }
     }
 
-    /// <summary>Splits an entry into addresses. The path of a list stays whole, because it may contain separators. An empty entry is kept, so that the validation reports it.</summary>
+    /// <summary>
+    /// Splits an entry into addresses. The path of a list stays whole, because it may contain separators. An empty entry is kept, so that
+    /// the validation reports it.
+    /// </summary>
     private static string[] Split(string? entry)
     {
         var addresses =

@@ -5,8 +5,9 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Finds out whether a later call of <c>AddDistCache</c> replaces the cluster's name or the address of an earlier one. Both calls configure the same node, so a library
-/// or a copied line could move the application to another cluster unnoticed. The state is kept in the options, because each service provider creates its own.
+/// Detects that a later call of <c>AddDistCache</c> replaces the cluster name or listen address set by an earlier call. Both calls
+/// configure the same node, so a library or a copied line could move the application to another cluster unnoticed. The state is kept in the
+/// options, because each service provider creates its own options.
 /// </summary>
 internal static class ReplacedOptions
 {

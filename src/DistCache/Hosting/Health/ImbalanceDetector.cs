@@ -8,17 +8,21 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Notices if this node holds or answers much more or less than an average member for long. Each node judges only itself, by a few others that it draws each time, so the work does
-/// not grow with the cluster. It is a hint: nothing else depends on it.
+/// Detects that this node stores or serves much more or much less than an average member for a long time. Each node compares only itself
+/// with a small random sample of members, so the work does not grow with the cluster. The result is only a hint: no behaviour depends on
+/// it.
 /// </summary>
 internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, TimeProvider time, ILogger logger)
 {
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
-    /// <summary>For so long it must be out of balance, or in balance again. Deployments, restarts and bursts are shorter.</summary>
+    /// <summary>How long an imbalance, or its end, must last before it is reported. Deployments, restarts and bursts are shorter.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
 
-    /// <summary>If an average member has fewer entries, or fewer reads in a minute, they say nothing: a few large or popular ones decide.</summary>
+    /// <summary>
+    /// The smallest average number of entries, or of reads per minute, that is compared. Below it, a few large or popular entries would
+    /// dominate the result.
+    /// </summary>
     public const int FewestThatTell = 10_000;
 
     private const int MembersAsked = 8;
@@ -29,10 +33,10 @@ internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, Ti
     private long _lookups;
     private long? _differsSince;
 
-    /// <summary>What this node had to hold and to do in the last minute.</summary>
+    /// <summary>This node's entries and bytes at the last comparison, and its reads in the minute before.</summary>
     public NodeLoad Load { get; private set; }
 
-    /// <summary>What this node has had more or less of than an average member for long; null if there is nothing.</summary>
+    /// <summary>Describes the lasting imbalance of this node; null if there is none.</summary>
     public string? Problem { get; private set; }
 
     public void Start() => _ = _tasks.RepeatAsync("ImbalanceDetector", Interval, CompareAsync);
@@ -54,9 +58,9 @@ internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, Ti
         Judge(view.RelativeLoadOf(view.Self), Load, [.. statuses.OfType<NodeStatus>().Select(static status => status.Load)]);
     }
 
-    /// <param name="slots">How many times the slots of an average member this node owns.</param>
-    /// <param name="own">What it has to hold and to do.</param>
-    /// <param name="others">The same of some other members.</param>
+    /// <param name="slots">This node's number of slots, relative to an average member.</param>
+    /// <param name="own">This node's load.</param>
+    /// <param name="others">The loads of the sampled members.</param>
     public void Judge(double slots, NodeLoad own, IReadOnlyCollection<NodeLoad> others)
     {
         var all = others.Append(own).ToList();

@@ -5,8 +5,9 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Fails until the node has joined, and again when it leaves, so that a load balancer sends it no requests. Problems that the node recovers from, or that affect all
-/// nodes at once, such as the death of a member, only degrade it. Otherwise a load balancer would take all nodes out of service.
+/// Fails until the node has joined, and again when it leaves, so that a load balancer sends it no requests. Problems that the node recovers
+/// from, or that affect all nodes at once, such as the death of a member, only degrade it. Otherwise a load balancer would take all nodes
+/// out of service.
 /// </summary>
 internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISource> sources, IOptions<DistCacheOptions> options)
     : IHealthCheck

@@ -18,7 +18,9 @@ internal sealed class StatusReader(
         ?.InformationalVersion.Split('+')[0]
         ?? "";
 
-    /// <param name="eventsAfter">How many log lines the asker knows; null for neither log lines nor counts of operations.</param>
+    /// <param name="eventsAfter">
+    /// How many of this node's log lines the caller already has; null to omit both log lines and operation counts.
+    /// </param>
     public NodeStatus Read(long? eventsAfter)
     {
         var numbers = engine.ReadStatistics();

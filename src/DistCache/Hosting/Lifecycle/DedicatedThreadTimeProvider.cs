@@ -1,12 +1,14 @@
 namespace DistCache.Hosting;
 
 /// <summary>
-/// The system's time, with a dedicated thread for each timer. For short callbacks that run many times a second: a thread-pool thread that is woken for one spends
-/// twenty times as long looking for more work, and a busy pool would delay the callback.
+/// The system's time, with a dedicated thread for each timer. For short callbacks that run many times a second: a thread-pool thread that
+/// is woken for one spends twenty times as long looking for more work, and a busy pool would delay the callback.
 /// </summary>
 internal sealed class DedicatedThreadTimeProvider : TimeProvider
 {
-    /// <summary>The callback must not block, because it delays the next one, and must not throw, because that would end the process.</summary>
+    /// <summary>
+    /// The callback must not block, because it delays the next one, and must not throw, because that would end the process.
+    /// </summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
         new ThreadTimer(() => callback(state), dueTime, period);
 

@@ -14,8 +14,8 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Gives a <see cref="CacheEngine"/> the real world: a port, TLS, a folder and the system's clocks. <see cref="NodeLife"/> decides when the
-/// node starts and stops. The constructor opens no port and starts no thread or timer.
+/// Connects a <see cref="CacheEngine"/> to a real port, TLS, a folder and the system's clocks. <see cref="NodeLife"/> decides when the node
+/// starts and stops. The constructor opens no port and starts no thread or timer.
 /// </summary>
 internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 {
@@ -31,7 +31,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
     /// <param name="options">The validated options.</param>
     /// <param name="applicationTime">The clock for the expiration of entries. An application's tests may stop or move it.</param>
-    /// <param name="time">The clock for versions, timers and network time-outs. Always the system's, except in tests of the node itself.</param>
+    /// <param name="time">
+    /// The clock for versions, timers and network time-outs. Always the system's, except in tests of the node itself.
+    /// </param>
     /// <param name="loggers">The application's logger factory.</param>
     /// <param name="application">The application's name; null for that of the program.</param>
     /// <param name="disk">Stands in for the folder in tests of the node itself.</param>
@@ -118,7 +120,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public async Task WaitForPortAsync(CancellationToken cancellationToken) =>
         await Task.Delay(PortRetryInterval, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-    /// <summary>The host has begun to stop. What it does before <see cref="LeaveAsync"/> counts against its shutdown timeout too.</summary>
+    /// <summary>
+    /// Records when the host began to stop. The time until <see cref="LeaveAsync"/> also counts against the shutdown timeout.
+    /// </summary>
     public void NoteStop() => _stopBeganAt ??= _time.GetTimestamp();
 
     /// <inheritdoc cref="EngineLifecycle.LeaveAsync"/>

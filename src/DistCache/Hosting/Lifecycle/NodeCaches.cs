@@ -9,7 +9,9 @@ using DistCache.Sources;
 
 namespace DistCache.Hosting;
 
-/// <summary>Creates the caches that an application gets from one <see cref="CacheEngine"/>: in a real node, in the simulation and in tests.</summary>
+/// <summary>
+/// Creates the caches that an application gets from one <see cref="CacheEngine"/>: in a real node, in the simulation and in tests.
+/// </summary>
 internal sealed class NodeCaches
 {
     private readonly CacheEngine _engine;
@@ -41,7 +43,10 @@ internal sealed class NodeCaches
     /// <summary>The application's <c>IDistributedCache</c>.</summary>
     public InstrumentedCache Distributed { get; }
 
-    /// <summary>The same entries. A failed write always throws, whatever <see cref="ReplicationOptions.OnWriteFailure"/> says.</summary>
+    /// <summary>
+    /// The same entries as <c>Distributed</c>, but a failed write always throws, whatever <see cref="ReplicationOptions.OnWriteFailure"/>
+    /// says.
+    /// </summary>
     public InstrumentedCache Strict { get; }
 
     /// <summary>The application's <see cref="IDistCache"/>, before it has a prefix and serializers.</summary>
@@ -56,15 +61,15 @@ internal sealed class NodeCaches
 
     public NodeEntrance Entrance { get; }
 
-    /// <summary>The keys whose last value waits for a database.</summary>
+    /// <summary>The number of keys whose latest value is waiting to be saved to a database.</summary>
     public int PendingWrites => _sources.Sum(static source => source.Writer.Count);
 
     /// <summary>Creates the cache in front of a database.</summary>
-    /// <param name="name">Begins its keys on all nodes.</param>
+    /// <param name="name">The name of the source, which is the prefix of its keys on all nodes.</param>
     /// <param name="calls">Reads and writes the database.</param>
     /// <param name="options">The validated options of the source.</param>
     /// <param name="serializers">The application's serializers.</param>
-    /// <param name="commitTime">The clock of what happens at the end of a transaction; null for the node's.</param>
+    /// <param name="commitTime">The clock for the work at the end of a transaction; null for the node's clock.</param>
     public SourcedCache<TKey, TValue> AddSource<TKey, TValue>(
         string name,
         SourceCalls<TKey, TValue> calls,
@@ -99,7 +104,7 @@ internal sealed class NodeCaches
         return cache;
     }
 
-    /// <summary>The objects of a source. It caches no value that would lose data, and its failed writes always throw.</summary>
+    /// <summary>Creates the object cache of a source. It refuses values that would lose data, and its failed writes always throw.</summary>
     public ClusterHybridCache CreateSourceCache(string name, IReadOnlySet<string> mayBeLost, SerializerTable serializers) =>
         new(_sourceStore, serializers, PrefixOfSource(name), new LossRefusal(name, mayBeLost, _engine.Seams.Logger));
 

@@ -3,8 +3,8 @@ using DistCache.Diagnostics;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Decides when a node starts and stops. It starts with its host or at the first use of its cache, whichever comes first. It stops with the host, or when its
-/// service provider is disposed.
+/// Decides when a node starts and stops. It starts with its host or at the first use of its cache, whichever comes first. It stops with the
+/// host, or when its service provider is disposed.
 /// <code>
 /// Starting → Joined    the host starts, or the cache is used
 /// Starting → PortTaken the host starts, or the cache is used, while other processes have all ports
@@ -52,7 +52,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
 
-    /// <summary>The caches, for a service that gives the application one of them. The host then starts the node.</summary>
+    /// <summary>Returns the caches and marks them as used, so that the host starts the node.</summary>
     public NodeCaches Use()
     {
         _isCacheMade = true;
@@ -75,8 +75,8 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Starts the node with the host. If another provider runs the node, that one stops first. Completes when the node has joined, or when it has found all ports in
-    /// use: the application starts all the same. The start continues if the caller stops waiting.
+    /// Starts the node with the host. If another provider runs a node, that node stops first. Completes when the node has joined, or when
+    /// it has found all ports in use; the application starts in both cases. The start continues if the caller stops waiting.
     /// </summary>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>
     public async Task StartWithHostAsync()
@@ -91,7 +91,10 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
     }
 
-    /// <summary>Announces that this node leaves, and hands over its entries. Cancels a running start; a node that has not started cannot start any more.</summary>
+    /// <summary>
+    /// Announces that this node leaves, and hands over its entries. Cancels a running start; a node that has not started cannot start any
+    /// more.
+    /// </summary>
     public async Task LeaveAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         lock (_lock)
@@ -145,8 +148,8 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
 
     /// <summary>
-    /// Each call of the cache waits for this until the node has joined. If the host of another provider takes the node meanwhile, the call continues with the local cache
-    /// that remains.
+    /// Each call of the cache waits for this until the node has joined. If the host of another provider takes the node meanwhile, the call
+    /// continues with the local cache that remains.
     /// </summary>
     private async Task WaitForCacheAsync()
     {
@@ -301,7 +304,10 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
     }
 
-    /// <summary>Called when the host of another provider starts. This node hands over its entries and closes its port. Its cache continues as an empty local one.</summary>
+    /// <summary>
+    /// Called when the host of another provider starts. This node hands over its entries and closes its port. Its cache continues as an
+    /// empty local one.
+    /// </summary>
     private Task GiveUpAsync()
     {
         lock (_lock)
@@ -332,9 +338,9 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Runs a step on the thread pool, without the caller's execution context. The node lives longer than the request that first used the cache. And tools that watch
-    /// their own context for host builders, such as <c>WebApplicationFactory</c>, must not mistake the node's inner server for the application. Callers that wait continue
-    /// asynchronously, because an application may block there.
+    /// Runs a step on the thread pool, without the caller's execution context. The node lives longer than the request that first used the
+    /// cache. And tools that watch their own context for host builders, such as <c>WebApplicationFactory</c>, must not mistake the node's
+    /// inner server for the application. Callers that wait continue asynchronously, because an application may block there.
     /// </summary>
     private Task Begin(Func<Task> step)
     {

@@ -6,7 +6,9 @@ internal enum NodePhase
     /// <summary>The node has not joined yet. The start of the host or the first use of the cache starts it.</summary>
     Starting,
 
-    /// <summary>Other processes have all ports of <see cref="ClusterOptions.Listen"/>. The application runs, and the node tries again every second.</summary>
+    /// <summary>
+    /// Other processes have all ports of <see cref="ClusterOptions.Listen"/>. The application runs, and the node tries again every second.
+    /// </summary>
     PortTaken,
 
     Joined,
@@ -14,7 +16,9 @@ internal enum NodePhase
     /// <summary>The node is handing over its entries, or has left.</summary>
     Leaving,
 
-    /// <summary>The host has started without the node, because the application uses another cache. A use of this cache still starts the node.</summary>
+    /// <summary>
+    /// The host has started without the node, because the application uses another cache. A use of this cache still starts the node.
+    /// </summary>
     Unused,
 
     /// <summary>Another service provider, built from the same registrations, runs the node. The cache of this provider is local.</summary>

@@ -1,8 +1,8 @@
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Decides which service provider runs the node. All providers that are built from the same registrations share this object. When the host starts, its provider runs the
-/// node; before that, the first provider whose cache is used.
+/// Decides which service provider runs the node. All providers that are built from the same registrations share this object. When the host
+/// starts, its provider runs the node; before that, the first provider whose cache is used.
 /// </summary>
 internal sealed class NodePlace
 {

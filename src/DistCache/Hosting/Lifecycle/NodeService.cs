@@ -7,13 +7,16 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Starts and stops the node with the host. The node joins before the application's services start, hands over its entries while the host is stopping, and closes its port
-/// after everything else has stopped. Hosts that only support <see cref="IHostedService"/>, such as <c>WebHost</c>, do this when the hosted services start and stop.
-/// A stop may continue on the thread that reads a peer's connection. Each step therefore yields at its end, because application code that follows may block.
+/// Starts and stops the node with the host. The node joins before the application's services start, hands over its entries while the host
+/// is stopping, and closes its port after everything else has stopped. Hosts that only support <see cref="IHostedService"/>, such as
+/// <c>WebHost</c>, do this when the hosted services start and stop. A stop may continue on the thread that reads a peer's connection. Each
+/// step therefore yields at its end, because application code that follows may block.
 /// </summary>
 internal sealed class NodeService(NodeLife node, IServiceProvider services, IOptions<HostOptions> hostOptions) : IHostedLifecycleService
 {
-    /// <summary>The hand-over ends so long before the host's shutdown timeout, so that the node can report its result and close.</summary>
+    /// <summary>
+    /// The hand-over ends up to this long before the host's shutdown timeout, so that the node can report its result and close.
+    /// </summary>
     private static readonly TimeSpan LongestReserve = TimeSpan.FromSeconds(2);
 
     private bool _hasLifecycle;
@@ -88,7 +91,10 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
         }
     }
 
-    /// <summary>Resolves the application's cache to see whether it uses this node. The registrations do not show that, because a decorator hides the inner cache.</summary>
+    /// <summary>
+    /// Resolves the application's cache to see whether it uses this node. The registrations do not show that, because a decorator hides the
+    /// inner cache.
+    /// </summary>
     [SuppressMessage(
         "Design",
         "CA1031:Do not catch general exception types",

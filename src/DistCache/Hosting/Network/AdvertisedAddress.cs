@@ -8,14 +8,15 @@ using DistCache.Protocol;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Finds the address that this node advertises to its peers. In this order: <see cref="ClusterOptions.Advertise"/>; the address on which the node listens, if it is
-/// a single one; the local address of the system's route to a seed; the address of a network interface. The last two are preliminary: <see cref="OwnAddress"/> may
-/// replace them.
+/// Finds the address that this node advertises to its peers. In this order: <see cref="ClusterOptions.Advertise"/>; the address on which
+/// the node listens, if it is a single one; the local address of the system's route to a seed; the address of a network interface. The last
+/// two are preliminary: <see cref="OwnAddress"/> may replace them.
 /// </summary>
 internal static class AdvertisedAddress
 {
     /// <summary>
-    /// How long seeds may take to resolve. On Linux a DNS server that does not respond takes ten seconds and more for each name, and the start must not wait for that.
+    /// How long seeds may take to resolve. On Linux a DNS server that does not respond takes ten seconds and more for each name, and the
+    /// start must not wait for that.
     /// </summary>
     private static readonly TimeSpan RouteTimeout = TimeSpan.FromSeconds(2);
 
@@ -63,7 +64,8 @@ internal static class AdvertisedAddress
         (PeerAddress Seed, Task<IPAddress?> Local)[] routes
     )
     {
-        // Use a loopback address only if no seed has another route: then all nodes are on this machine. A single seed with a loopback route may be this host's own name.
+        // Use a loopback address only if no seed has another route: then all nodes are on this machine. A single seed with a loopback route
+        // may be this host's own name.
         IPAddress? loopback = null;
         foreach (var (seed, route) in routes)
         {
@@ -94,8 +96,8 @@ internal static class AdvertisedAddress
         address.Host == "localhost" || (IPAddress.TryParse(address.Host, out var ip) && IPAddress.IsLoopback(ip));
 
     /// <summary>
-    /// Finds an address of an active network interface, for a node without a route to a seed. Prefers interfaces with a gateway, which lead to other machines, unlike
-    /// the bridge of a container runtime.
+    /// Finds an address of an active network interface, for a node without a route to a seed. Prefers interfaces with a gateway, which lead
+    /// to other machines, unlike the bridge of a container runtime.
     /// </summary>
     private static IPAddress? FindInterface(IPAddress listening) =>
         NetworkInterface
@@ -118,7 +120,10 @@ internal static class AdvertisedAddress
             ? Task.FromResult(findRoute(seed))
             : Task.Factory.StartNew(() => findRoute(seed), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
-    /// <summary>Finds the local address of the route to a seed; null if there is none. Connecting a UDP socket sends nothing; it only selects the route.</summary>
+    /// <summary>
+    /// Finds the local address of the route to a seed; null if there is none. Connecting a UDP socket sends nothing; it only selects the
+    /// route.
+    /// </summary>
     private static IPAddress? FindRoute(PeerAddress seed)
     {
         try
@@ -130,7 +135,8 @@ internal static class AdvertisedAddress
         }
         catch (Exception exception) when (exception is SocketException or ArgumentException or NotSupportedException)
         {
-            // The last two: the name is too long, or the seed has only IPv6 addresses and IPv6 is off on this machine.
+            // ArgumentException: the name is too long. NotSupportedException: the seed has only IPv6 addresses, and IPv6 is off on this
+            // machine.
             return null;
         }
     }

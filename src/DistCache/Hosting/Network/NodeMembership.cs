@@ -58,7 +58,7 @@ internal static class NodeMembership
         return cluster.SeedFinder is { } find ? new CombinedSeedSource([listed, PolledSeedSource.OfFunction(find, logger)]) : listed;
     }
 
-    /// <summary>The ports of two ranges belong together in their order, as with published container ports.</summary>
+    /// <summary>Maps the bound port to the advertised port at the same position in its range, as with published container ports.</summary>
     private static PeerAddress Advertised(PeerAddressRange advertise, PeerAddressRange listen, int port) =>
         new(advertise.Host, advertise.Count == 1 ? advertise.FirstPort : advertise.FirstPort + port - listen.FirstPort);
 }

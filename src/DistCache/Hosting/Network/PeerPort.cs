@@ -47,7 +47,8 @@ internal static class PeerPort
     }
 
     /// <summary>
-    /// Binds a socket and closes it again. That takes microseconds, and the start of a server milliseconds: too many for a hundred ports every second.
+    /// Probes a port by binding and closing a socket, which takes microseconds. Starting a server takes milliseconds, which is too slow for
+    /// trying a hundred ports every second.
     /// </summary>
     private static bool IsTaken(PeerAddress address)
     {
@@ -82,5 +83,6 @@ internal static class PeerPort
 /// <summary>All ports of <see cref="ClusterOptions.Listen"/> are in use. The processes that have them may end.</summary>
 internal sealed class PortTakenException(PeerAddressRange range)
     : IOException(
-        $"DistCache cannot listen on {range} (Cluster.Listen): {(range.Count == 1 ? "the address is" : "all its ports are")} already in use."
+        $"DistCache cannot listen on {range} (Cluster.Listen): "
+            + $"{(range.Count == 1 ? "the address is" : "all its ports are")} already in use."
     );

@@ -5,18 +5,19 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// A short hash of each seed, as it is written and by each address that it resolves to. Nodes tell each other these, so that two applications that use
-/// one name for their clusters can see whether they were meant to be one. Until the names are resolved there are only the first.
+/// Short hashes of the seeds: one for each seed as it is configured, and one for each address that it resolves to. Nodes exchange the
+/// hashes, so that two applications with the same cluster name can detect whether they were meant to form one cluster. Until the names are
+/// resolved, only the hashes of the configured texts exist.
 /// </summary>
 internal sealed class SeedHashes(IReadOnlyCollection<string> seeds, TimeProvider time)
 {
-    /// <summary>What a Hello has room for.</summary>
+    /// <summary>The most hashes that fit into a Hello.</summary>
     private const int Maximum = 1_024;
 
     /// <summary>A DNS server that does not respond must hold up neither a start nor a handshake.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>A peer can make this node look its seeds up, but not more often than this.</summary>
+    /// <summary>The shortest time between two DNS lookups, which peers can trigger.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
@@ -26,7 +27,9 @@ internal sealed class SeedHashes(IReadOnlyCollection<string> seeds, TimeProvider
 
     public IReadOnlyList<ulong> Current => _current;
 
-    /// <summary>Looks the names up, unless that was done a moment ago. Those who dial the seeds log what cannot be found.</summary>
+    /// <summary>
+    /// Resolves the seeds' names, at most once a second. Failures are not logged here but by the code that dials the seeds.
+    /// </summary>
     public async Task ResolveAsync()
     {
         Task resolving;

@@ -1,4 +1,4 @@
 namespace DistCache.Hosting;
 
-/// <summary>The prefix of a keyed cache, as a registration that later ones are compared with.</summary>
+/// <summary>Records the prefix of a keyed cache in the service collection, so that later registrations can check for overlaps.</summary>
 internal sealed record CachePrefix(string ServiceKey, string Value);

@@ -7,7 +7,10 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache;
 
-/// <summary>Configures additions to the node. Returned by <c>AddDistCache</c>. It is also the application's service collection, so further services can be added.</summary>
+/// <summary>
+/// Configures additions to the node. Returned by <c>AddDistCache</c>. It is also the application's service collection, so further services
+/// can be added.
+/// </summary>
 public sealed class DistCacheBuilder : IServiceCollection
 {
     internal DistCacheBuilder(IServiceCollection services) => Services = services;
@@ -16,12 +19,13 @@ public sealed class DistCacheBuilder : IServiceCollection
     public IServiceCollection Services { get; }
 
     /// <summary>
-    /// For applications that use Microsoft's <c>AddHybridCache</c>: removes each key that any node changes from this process's <see cref="IMemoryCache"/>, at once and again a
-    /// second or two later. Old copies become rare, not impossible. A tag that another process removes is not noticed; <c>AddDistCacheHybridCache</c> notices it.
+    /// For applications that use Microsoft's <c>AddHybridCache</c>: when any node writes a key, removes the key's L1 entry from this
+    /// process's <see cref="IMemoryCache"/>, at once and again one to two seconds later. Stale L1 entries become rare, but remain possible.
+    /// The removal of a tag by another process is not noticed; <c>AddDistCacheHybridCache</c> does notice it.
     /// </summary>
     /// <remarks>
-    /// When changes may have been missed, as while nodes join or leave, it removes all entries of the <see cref="IMemoryCache"/> except those with
-    /// <see cref="CacheItemPriority.NeverRemove"/>.
+    /// When writes may have been missed, for example while nodes join or leave, all entries of the <see cref="IMemoryCache"/> are removed,
+    /// except entries with <see cref="CacheItemPriority.NeverRemove"/>.
     /// </remarks>
     public DistCacheBuilder InvalidateLocalCopies()
     {

@@ -7,8 +7,9 @@ namespace Microsoft.Extensions.DependencyInjection;
 public static class DistCacheHealthChecksBuilderExtensions
 {
     /// <summary>
-    /// Adds a health check of this process's node. It fails until the node has joined, and again when it leaves. It is degraded while the node has seeds but sees no
-    /// other member, sees fewer members than <see cref="DistCache.ReplicationOptions.MinimumMembers"/>, or is importing entries that it owns.
+    /// Adds a health check of this process's node. It fails until the node has joined, and again when it leaves. It is degraded while the
+    /// node has seeds but sees no other member, sees fewer members than <see cref="DistCache.ReplicationOptions.MinimumMembers"/>, or is
+    /// importing entries that it owns.
     /// </summary>
     /// <param name="builder">The health checks of an application that has called <c>AddDistCache</c> on its services.</param>
     /// <param name="name">The name of the check.</param>

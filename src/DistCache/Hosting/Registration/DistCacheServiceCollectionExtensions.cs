@@ -15,8 +15,8 @@ namespace Microsoft.Extensions.DependencyInjection;
 public static class DistCacheServiceCollectionExtensions
 {
     /// <summary>
-    /// Makes this process a node of a distributed cache and registers the cache as <see cref="IDistributedCache"/>. With the default options it is a local cache. To
-    /// join a cluster, set <see cref="ClusterOptions.Listen"/> and <see cref="ClusterOptions.Seeds"/>.
+    /// Makes this process a node of a distributed cache and registers the cache as <see cref="IDistributedCache"/>. With the default
+    /// options it is a local cache. To join a cluster, set <see cref="ClusterOptions.Listen"/> and <see cref="ClusterOptions.Seeds"/>.
     /// </summary>
     /// <param name="services">The services of the application. Several calls add one node.</param>
     /// <returns>A builder for additions to the node.</returns>
@@ -41,7 +41,8 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(HybridRegistration.CreateSerializers);
         services.TryAddSingleton(static provider => new LossWarning(provider.GetRequiredService<Node>().Logger));
 
-        // The last writes to databases need the node. The generic host stops its services in the reverse order, WebHost in this one.
+        // The final database writes need the node, so they must stop first. The generic host stops its services in reverse order of
+        // registration, and WebHost stops them in order of registration.
         services.TryAddSingleton<SourceService>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, SourceService.WebHostStop>());
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, NodeService>());
@@ -83,13 +84,18 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     /// <summary>
-    /// Adds a further cache on the same node, as <see cref="IDistributedCache"/> and <see cref="IDistCache"/> under a service key. Its keys begin with a prefix, so it shares the
-    /// memory with the other caches but none of their entries. Sessions and other middleware keep using the cache without a service key.
+    /// Adds a further cache on the same node, as <see cref="IDistributedCache"/> and <see cref="IDistCache"/> under a service key. Its keys
+    /// begin with a prefix, so it shares the memory with the other caches but none of their entries. Sessions and other middleware keep
+    /// using the cache without a service key.
     /// </summary>
     /// <param name="services">The services of the application. Call <c>AddDistCache</c> as well to set options.</param>
     /// <param name="serviceKey">The key with which the cache is injected: <c>[FromKeyedServices("catalog")]</c>.</param>
-    /// <param name="keyPrefix">What stands before each key, such as <c>catalog:</c>. No prefix may begin another one.</param>
-    /// <exception cref="ArgumentException">The prefix is empty, begins another one or is begun by one, or the service key has a cache already.</exception>
+    /// <param name="keyPrefix">
+    /// The prefix of each key, such as <c>catalog:</c>. No cache's prefix may start with another cache's prefix.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The prefix is empty, one of two prefixes starts with the other, or the service key already has a cache.
+    /// </exception>
     public static DistCacheBuilder AddKeyedDistCache(this IServiceCollection services, string serviceKey, string keyPrefix)
     {
         ArgumentNullException.ThrowIfNull(services);
@@ -121,15 +127,17 @@ public static class DistCacheServiceCollectionExtensions
         );
         services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => ItemsRegistration.Create(provider, keyPrefix));
 
-        // A cache that the application has registered without a service key stays the one that it uses.
+        // If the node is already registered, do not register it again: that would override an unkeyed cache that the application added
+        // later.
         return services.Any(static service => service.ImplementationFactory == CacheFactory)
             ? new DistCacheBuilder(services)
             : services.AddDistCache();
     }
 
     /// <summary>
-    /// Registers a <see cref="HybridCache"/> whose objects, removals and tags are those of the whole cluster: one factory runs for a key, and what is removed on one node is
-    /// gone on all. Unlike it, <c>AddHybridCache</c> of Microsoft always adds Microsoft's class.
+    /// Registers a <see cref="HybridCache"/> whose objects, removals and tags are shared by the whole cluster: one factory runs per key,
+    /// and a removal on one node applies to all nodes. Microsoft's <c>AddHybridCache</c>, in contrast, always registers Microsoft's
+    /// implementation.
     /// </summary>
     /// <param name="services">The services of the application. Call <c>AddDistCache</c> as well to set options.</param>
     /// <param name="configure">Sets <see cref="DistCacheOptions.Hybrid"/>.</param>
@@ -142,9 +150,14 @@ public static class DistCacheServiceCollectionExtensions
         return services;
     }
 
-    /// <summary>Registers a further <see cref="HybridCache"/> under a service key. Its objects and tags are its own; all others of the node share its options.</summary>
+    /// <summary>
+    /// Registers another <see cref="HybridCache"/> under a service key. The cache has its own objects and tags, but shares
+    /// <c>DistCacheOptions.Hybrid</c> with the node's other caches.
+    /// </summary>
     /// <param name="services">The services of the application.</param>
-    /// <param name="serviceKey">The key with which the cache is injected, without a colon. It must be the same in all processes that share the objects.</param>
+    /// <param name="serviceKey">
+    /// The key with which the cache is injected, without a colon. It must be the same in all processes that share the objects.
+    /// </param>
     /// <exception cref="ArgumentException">The service key is empty or contains a colon.</exception>
     public static IServiceCollection AddKeyedDistCacheHybridCache(this IServiceCollection services, string serviceKey)
     {
@@ -165,17 +178,22 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     /// <summary>
-    /// Puts the cache in front of a database table: injected as <see cref="SourcedCache{TKey, TValue}"/>. Call it in every process of the cluster, with the same name.
+    /// Puts the cache in front of a database table: injected as <see cref="SourcedCache{TKey, TValue}"/>. Call it in every process of the
+    /// cluster, with the same name.
     /// </summary>
     /// <typeparam name="TKey">The type of the keys, such as <see cref="int"/>, <see cref="Guid"/> or <see cref="string"/>.</typeparam>
     /// <typeparam name="TValue">The type of the values.</typeparam>
     /// <param name="services">The services of the application. Call <c>AddDistCache</c> as well to set options.</param>
     /// <param name="name">The name of the source, without a colon. The keys in the cluster begin with it.</param>
     /// <param name="load">Reads a value from the database; null if there is none. Each call gets services of a scope of its own.</param>
-    /// <param name="save">Writes a value, only over one with a lower version. Without it the source can only be read.</param>
-    /// <param name="delete">Deletes a value, only one with a lower version.</param>
+    /// <param name="save">
+    /// Saves a value, and must overwrite only a row with a lower version. Without this function the source is read-only.
+    /// </param>
+    /// <param name="delete">Deletes a value, and must delete only a row with a lower version.</param>
     /// <param name="configure">Sets how the source works.</param>
-    /// <exception cref="ArgumentException">An argument or an option is wrong, or there is a source with this name or these types already.</exception>
+    /// <exception cref="ArgumentException">
+    /// An argument or an option is wrong, or there is a source with this name or these types already.
+    /// </exception>
     public static IServiceCollection AddSourcedCache<TKey, TValue>(
         this IServiceCollection services,
         string name,
@@ -197,19 +215,21 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     /// <summary>
-    /// Puts the cache in front of a database table that a class reads and writes: injected as <see cref="SourcedCache{TKey, TValue}"/>. Call
-    /// it in every process of the cluster, with the same name.
+    /// Puts the cache in front of a database table that a class reads and writes: injected as <see cref="SourcedCache{TKey, TValue}"/>.
+    /// Call it in every process of the cluster, with the same name.
     /// </summary>
     /// <typeparam name="TKey">The type of the keys, such as <see cref="int"/>, <see cref="Guid"/> or <see cref="string"/>.</typeparam>
     /// <typeparam name="TValue">The type of the values.</typeparam>
     /// <typeparam name="TSource">
-    /// Reads the table, and writes it if this type implements <see cref="IWritableCacheSource{TKey, TValue}"/>. Each call resolves it from a
-    /// scope of its own. A class that the application has not registered is added as a scoped service.
+    /// Reads the table, and writes it if this type implements <see cref="IWritableCacheSource{TKey, TValue}"/>. Each call resolves it from
+    /// a scope of its own. A class that the application has not registered is added as a scoped service.
     /// </typeparam>
     /// <param name="services">The services of the application. Call <c>AddDistCache</c> as well to set options.</param>
     /// <param name="name">The name of the source, without a colon. The keys in the cluster begin with it.</param>
     /// <param name="configure">Sets how the source works.</param>
-    /// <exception cref="ArgumentException">An argument or an option is wrong, or there is a source with this name or these types already.</exception>
+    /// <exception cref="ArgumentException">
+    /// An argument or an option is wrong, or there is a source with this name or these types already.
+    /// </exception>
     public static IServiceCollection AddSourcedCache<
         TKey,
         TValue,
@@ -228,8 +248,8 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     /// <summary>
-    /// Keeps the responses of ASP.NET Core's output cache in the cluster: one node makes a response for all, and <c>EvictByTagAsync</c> removes it on all. Policies belong in
-    /// <c>AddOutputCache</c>, which may be called before or after.
+    /// Stores the responses of ASP.NET Core's output cache in the cluster: one node renders a response for all nodes, and
+    /// <c>EvictByTagAsync</c> removes it on all nodes. Policies belong in <c>AddOutputCache</c>, which may be called before or after.
     /// </summary>
     /// <param name="services">The services of the application. Call <c>AddDistCache</c> as well to set options.</param>
     public static IServiceCollection AddDistCacheOutputCache(this IServiceCollection services)
@@ -249,7 +269,7 @@ public static class DistCacheServiceCollectionExtensions
         return services.AddNodeIfNone();
     }
 
-    // A cache that the application has registered stays the one that it uses.
+    // Registers the node only once, because a second registration would override a cache that the application added later.
     private static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
         services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
 

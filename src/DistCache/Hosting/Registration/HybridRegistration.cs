@@ -10,10 +10,10 @@ namespace DistCache.Hosting;
 /// <summary>Creates a <see cref="HybridCache"/> from the services of the application.</summary>
 internal static class HybridRegistration
 {
-    /// <summary>Begins the keys of all objects, so that they touch no entry of <c>IDistributedCache</c>.</summary>
+    /// <summary>The prefix of all object keys, which keeps them apart from the entries of <c>IDistributedCache</c>.</summary>
     private const string Prefix = "hybrid";
 
-    /// <summary>Ends the prefix. Service keys cannot have it, or one cache's keys could begin like another's.</summary>
+    /// <summary>Ends the prefix. Service keys must not contain this character, or the keys of two caches could collide.</summary>
     public const char End = ':';
 
     public static ClusterHybridCache Create(IServiceProvider provider, string? serviceKey)

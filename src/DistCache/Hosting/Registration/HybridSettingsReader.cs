@@ -90,8 +90,8 @@ internal static class HybridSettingsReader
     }
 
     /// <summary>
-    /// Configures options that begin with other limits than Microsoft's defaults. If one ends with the default, the application has
-    /// set it to just that value.
+    /// Detects whether the application has explicitly set a limit to Microsoft's default. The factory starts from different limits and
+    /// applies the application's configuration. A limit that then equals the default was set explicitly.
     /// </summary>
     private sealed class ProbeFactory(IServiceProvider provider)
         : OptionsFactory<HybridCacheOptions>(

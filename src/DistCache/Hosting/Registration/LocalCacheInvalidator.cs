@@ -4,17 +4,17 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Removes changed keys from the application's <see cref="IMemoryCache"/>, where Microsoft's HybridCache keeps its local copies. Each key goes twice, at once and one to two
-/// seconds later:
+/// Removes changed keys from the application's <see cref="IMemoryCache"/>, where Microsoft's HybridCache keeps its L1 entries. Each key is
+/// removed twice, at once and one to two seconds later, because of this race:
 /// <list type="number">
 /// <item>This process reads the old value of a key for HybridCache.</item>
-/// <item>Another node changes the key, and the copy, which is not there yet, is removed.</item>
-/// <item>HybridCache stores the old value as its copy.</item>
+/// <item>Another node writes the key. The first removal finds no L1 entry yet.</item>
+/// <item>HybridCache stores the old value as its L1 entry.</item>
 /// </list>
 /// </summary>
 internal sealed class LocalCacheInvalidator(DistCacheCluster cluster, IMemoryCache copies, TimeProvider time) : IHostedService, IDisposable
 {
-    /// <summary>More keys are no longer worth a list: all copies go instead.</summary>
+    /// <summary>Above this many keys, all L1 entries are removed instead of tracking each key.</summary>
     public const int MaximumKeys = 100_000;
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -54,7 +54,7 @@ internal sealed class LocalCacheInvalidator(DistCacheCluster cluster, IMemoryCac
         }
     }
 
-    /// <summary>Changes may have been missed.</summary>
+    /// <summary>Removes all L1 entries, because writes may have been missed.</summary>
     public void RemoveAll()
     {
         lock (_lock)
@@ -88,6 +88,9 @@ internal sealed class LocalCacheInvalidator(DistCacheCluster cluster, IMemoryCac
         }
     }
 
-    /// <summary>Entries that the application has marked as <see cref="CacheItemPriority.NeverRemove"/> stay; copies are not.</summary>
+    /// <summary>
+    /// Empties the memory cache, except for entries marked <see cref="CacheItemPriority.NeverRemove"/>. L1 entries never have that
+    /// priority.
+    /// </summary>
     private void Forget() => (copies as MemoryCache)?.Compact(1);
 }

@@ -38,7 +38,8 @@ internal sealed record SourceRegistration(string Name, Type Cache)
             if (other.Name == name || other.Cache == typeof(SourcedCache<TKey, TValue>))
             {
                 throw new ArgumentException(
-                    $"There is a source with the name \"{other.Name}\" and the type {other.Cache} already. Each needs a name and a type of its own.",
+                    $"There is a source with the name \"{other.Name}\" and the type {other.Cache} already. "
+                        + $"Each needs a name and a type of its own.",
                     nameof(name)
                 );
             }
@@ -56,7 +57,7 @@ internal sealed record SourceRegistration(string Name, Type Cache)
         services.AddSingleton<ISource>(static provider => provider.GetRequiredService<SourcedCache<TKey, TValue>>());
     }
 
-    /// <summary>Adds a source whose calls go to a service of each call's scope.</summary>
+    /// <summary>Adds a source that is implemented by a service, which each call resolves from its own scope.</summary>
     public static void Add<TKey, TValue, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TSource>(
         IServiceCollection services,
         string name,

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Finishes the writes to databases that dead nodes began, and waits for those of this node before it leaves. It also runs in a process without sources, to name
-/// those that are missing.
+/// Finishes the database writes that dead nodes began, and waits for this node's database writes before the node leaves. The service also
+/// runs in a process without sources, to log the names of sources that the process lacks.
 /// </summary>
 internal sealed class SourceService : IHostedLifecycleService, IDisposable
 {

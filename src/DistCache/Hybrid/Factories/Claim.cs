@@ -5,20 +5,23 @@ using DistCache.Protocol;
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// The right of one node to make an object. It is an entry under the object's key, which only a node that read the present one can change. So whoever sets or removes the
-/// key ends the right, and what its factory returns is not stored any more.
+/// The right of one node to run the factory of a key. A claim is stored in the object's entry and updated by compare-and-set. Setting or
+/// removing the key therefore ends the claim, and the factory's result is then not stored.
 /// <code>
 /// none, expired or old object → claimed   the first node that asks
 /// claimed → claimed                       renewed, while the factory runs
 /// claimed → object                        the factory has returned
 /// claimed → none or old object            the factory has failed
-/// claimed → unclaimed            all callers have left; the object is still stored if no other node claims the key before
+/// claimed → unclaimed                     all callers have left; the object is still stored unless another node claims the key first
 /// claimed → claimed by another            the node is gone, or has not renewed its claim in time
 /// </code>
 /// </summary>
 internal sealed class Claim
 {
-    /// <summary>A change whose outcome was unknown may have been made. Then the entry has this claim, and the next attempt goes on from there.</summary>
+    /// <summary>
+    /// A change with an unknown outcome may have taken effect. The entry then has this claim, and a second attempt continues from its
+    /// version.
+    /// </summary>
     private const int Attempts = 2;
 
     private readonly HybridStore _store;
@@ -28,7 +31,10 @@ internal sealed class Claim
     private readonly long _readAt;
     private EntryVersion _version;
 
-    /// <summary>The entry is known to have had this claim. Until then a read that does not find it proves nothing: a silent owner may have it.</summary>
+    /// <summary>
+    /// The entry is known to have had this claim. Until then, a read that does not find the claim proves nothing: a silent owner may have
+    /// it.
+    /// </summary>
     private bool _wasTaken;
 
     /// <summary>The claim was taken, and a later read has not found it.</summary>
@@ -45,7 +51,7 @@ internal sealed class Claim
     /// <summary>The moment at which the claim was taken or borrowed.</summary>
     public ulong StartedAt { get; }
 
-    /// <summary>No other claim has this number. A borrowed claim has that of the claim or origin which it continues.</summary>
+    /// <summary>The unique number of the claim. A borrowed claim has the number of the claim or origin that it continues.</summary>
     public ulong Number { get; private init; }
 
     /// <summary>See <see cref="Borrow"/>. Its holder may only call <see cref="StoreAsync"/>.</summary>
@@ -55,8 +61,9 @@ internal sealed class Claim
     public static TimeSpan LeaseOf(HybridOptions options) => options.MaximumWait / 2;
 
     /// <summary>
-    /// The right to replace an entry for as long as it stays the same, or <see cref="HybridEntry.Continues"/> the number (0 for none)
-    /// with no object of a factory that started later. Nothing is written for it, so no other caller waits for its holder.
+    /// Borrows a claim without writing anything, so no other caller waits for its holder. The holder may replace the entry as long as the
+    /// entry is unchanged, or <see cref="HybridEntry.Continues"/> the number (0 for none) and has no object from a factory that started
+    /// later.
     /// </summary>
     public static Claim Borrow(HybridStore store, byte[] key, HybridEntry? held, ulong number) =>
         new(store, key, held, keepsObject: false) { Number = number, IsBorrowed = true };
@@ -66,7 +73,9 @@ internal sealed class Claim
     /// <param name="key">The key.</param>
     /// <param name="held">The present entry.</param>
     /// <param name="keepsObject">The entry has an object that may still be needed.</param>
-    /// <returns>The claim, or why there is none: <see cref="ChangeOutcome.NotExpected"/> if the entry is another one by now.</returns>
+    /// <returns>
+    /// The claim, or the reason why there is none: <see cref="ChangeOutcome.NotExpected"/> if the entry was written since it was read.
+    /// </returns>
     public static async ValueTask<(Claim? Claim, ChangeOutcome Outcome)> TakeAsync(
         HybridStore store,
         byte[] key,
@@ -125,7 +134,10 @@ internal sealed class Claim
     /// <summary>Stores the object, unless the claim is lost.</summary>
     public ValueTask<bool> StoreAsync(ReadOnlyMemory<byte> value, long milliseconds) => TryReplaceAsync(value, milliseconds);
 
-    /// <summary>Gives the right up without an object. The old one, if there is one, counts as fresh for up to a lease more, before a node tries again; but it lives no longer.</summary>
+    /// <summary>
+    /// Releases the claim without storing a new object. An old object counts as fresh for up to one more lease, which delays the next
+    /// attempt, but its entry does not live longer.
+    /// </summary>
     public async Task ReleaseAsync()
     {
         if (!await TryReleaseAsync().ConfigureAwait(false) && !_isLost)
@@ -134,7 +146,9 @@ internal sealed class Claim
         }
     }
 
-    /// <summary>Other nodes would wait for a claim that no factory runs under, until its lease ends.</summary>
+    /// <summary>
+    /// Keeps trying to release the claim. Otherwise other nodes would wait for the whole lease, although no factory runs.
+    /// </summary>
     private void ReleaseInBackground() =>
         _store.Retry(_lease, async () =>
             (await TryFindAsync().ConfigureAwait(false) && await TryReleaseAsync().ConfigureAwait(false)) || _isLost
@@ -156,7 +170,7 @@ internal sealed class Claim
 
     private long Passed => (long)_store.Time.GetElapsedTime(_readAt).TotalMilliseconds;
 
-    /// <summary>The claimed entry as it must be now, and how long it lives. An old object stays exactly as old as it is.</summary>
+    /// <summary>Builds the value and the lifetime of the claimed entry. The freshness of an old object is not extended.</summary>
     private (ReadOnlyMemory<byte> Value, long Milliseconds) Present(bool isClaimed = true)
     {
         var (number, claimant) = isClaimed ? (Number, _store.Self) : default;
@@ -193,7 +207,7 @@ internal sealed class Claim
         }
     }
 
-    /// <summary>Whether the entry still has this claim. Takes its version.</summary>
+    /// <summary>Whether the entry still has this claim. If so, remembers the entry's version.</summary>
     private async ValueTask<bool> TryFindAsync()
     {
         var held = await CertainRead.RunAsync(() => _store.TryReadAsync(_key, CancellationToken.None)).ConfigureAwait(false);

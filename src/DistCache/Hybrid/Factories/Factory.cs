@@ -15,7 +15,7 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
             return await Make(cancellationToken).ConfigureAwait(false);
         }
 
-        // On another thread, since it may block.
+        // Run the factory on another thread, because it may block.
         using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var running = store.Time.RunAsync(() => Make(late.Token).AsTask());
         try

@@ -9,7 +9,7 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
 
-/// <summary>The object that a call of <see cref="ClusterHybridCache"/> sets, or wants made.</summary>
+/// <summary>Describes the object that a call of <see cref="ClusterHybridCache"/> sets or asks a factory for.</summary>
 /// <param name="Scope">The cache.</param>
 /// <param name="Key">The key as the caller gave it.</param>
 /// <param name="EntryKey">The key of the entry, with the prefix.</param>
@@ -25,7 +25,10 @@ internal sealed record FactoryRequest<T>(
     EntrySettings Settings
 )
 {
-    /// <summary>All callers may get the same object: a value without references, a string, or a sealed type with <c>[ImmutableObject(true)]</c>.</summary>
+    /// <summary>
+    /// Whether all callers may share one instance: a value without references, a string, or a sealed type with
+    /// <c>[ImmutableObject(true)]</c>.
+    /// </summary>
     public static readonly bool IsShared =
         !RuntimeHelpers.IsReferenceOrContainsReferences<T>() || IsImmutable(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
 
@@ -35,7 +38,10 @@ internal sealed record FactoryRequest<T>(
     /// <summary>For how many milliseconds the entry lives.</summary>
     public long Remaining => Expiration.AddSaturated(Settings.Lifetime, (long)Scope.Store.Options.StaleIfError.TotalMilliseconds);
 
-    /// <summary>Reads the object of an entry. False if it has none, or one of an earlier form of the type: then it is made again.</summary>
+    /// <summary>
+    /// Deserializes the object of an entry. Returns false if there is no object, or if it cannot be read, for example because its type has
+    /// changed. The factory then runs again.
+    /// </summary>
     public bool TryRead(in HybridEntry entry, [MaybeNullWhen(false)] out T value) => TryRead(Scope, Serializer, entry, out value);
 
     /// <inheritdoc cref="TryRead(in HybridEntry, out T)"/>
@@ -82,7 +88,10 @@ internal sealed record FactoryRequest<T>(
         }
     }
 
-    /// <summary>Serializes an object, and decides what the cluster gets for it. Throws what the serializer throws, unless the loss policy takes that.</summary>
+    /// <summary>
+    /// Serializes an object, and decides whether the cluster gets the object or a placeholder. Exceptions of the serializer are passed on
+    /// unless the loss policy handles them.
+    /// </summary>
     /// <param name="value">The object.</param>
     /// <param name="startedAt">The moment at which its factory started.</param>
     /// <param name="origin">See <see cref="HybridEntry.Origin"/>; 0 if the object continues no other.</param>
@@ -131,7 +140,7 @@ internal sealed record FactoryRequest<T>(
         return new PackedObject(entry, entry, writer.WrittenMemory);
     }
 
-    /// <summary>The same; null if the serializer throws.</summary>
+    /// <summary>Like <c>Pack</c>, but returns null if the serializer throws.</summary>
     public PackedObject? TryPack(T value, ulong startedAt, ulong origin = 0)
     {
         try
@@ -149,9 +158,9 @@ internal sealed record FactoryRequest<T>(
         }
     }
 
-    /// <summary>Gives this process the new object if the flags allow it, and ends the use of the old one.</summary>
+    /// <summary>Puts the new object into the local cache if the flags allow it, and discards the old object.</summary>
     /// <param name="value">The object.</param>
-    /// <param name="packed">What <see cref="Pack"/> has made of it. If the flags allow it, the cluster has that by now.</param>
+    /// <param name="packed">The result of <see cref="Pack"/>. If the flags allow cluster writes, it has already been stored.</param>
     public void Keep(T value, PackedObject packed)
     {
         if (Settings.WritesLocally && packed.Serialized is { } serialized)
@@ -170,7 +179,7 @@ internal sealed record FactoryRequest<T>(
 }
 
 /// <summary>An object that is ready to be stored.</summary>
-/// <param name="Serialized">The entry from which callers get copies; null if the loss policy allows no copies.</param>
+/// <param name="Serialized">The entry from which callers deserialize their own instances; null if the loss policy forbids that.</param>
 /// <param name="Stored">The entry for the cluster: the same one, or a placeholder.</param>
 /// <param name="Bytes">The value of <paramref name="Stored"/>.</param>
 internal sealed record PackedObject(HybridEntry? Serialized, HybridEntry Stored, ReadOnlyMemory<byte> Bytes)

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
 
-/// <summary>Knows which factories the present code was called by, so that none waits for itself.</summary>
+/// <summary>Tracks which factories the current code runs inside, so that no factory waits for itself.</summary>
 internal sealed class FactoryRun : IDisposable
 {
     private static readonly AsyncLocal<FactoryRun?> Innermost = new();
@@ -16,7 +16,7 @@ internal sealed class FactoryRun : IDisposable
     /// <summary>The present code was called by a factory.</summary>
     public static bool IsInside => Innermost.Value is { _isOver: false };
 
-    /// <summary>Marks what the calling method calls from now on.</summary>
+    /// <summary>Marks all code that the calling method runs from now on as inside this flight's factory.</summary>
     public static FactoryRun Begin(Flight flight) => Innermost.Value = new FactoryRun(flight, Innermost.Value);
 
     /// <summary>The present code was called by a factory of this key and these flags, directly or through others.</summary>

@@ -3,7 +3,10 @@ using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
 
-/// <summary>The making of one object. All callers in this process that ask for it meanwhile, with the same flags, wait for it together.</summary>
+/// <summary>
+/// One factory run with stampede protection (single flight). All callers in this process that ask for the same key with the same flags
+/// meanwhile wait for its result.
+/// </summary>
 /// <param name="scope">The cache.</param>
 /// <param name="key">The key as the caller gave it.</param>
 /// <param name="flags">The flags of its callers.</param>
@@ -22,19 +25,23 @@ internal abstract class Flight(CacheScope scope, string key, HybridCacheEntryFla
 
     public HybridCacheEntryFlags Flags { get; } = flags;
 
-    /// <summary>The object is made again while callers get the old one. If another node does that already, this one need not.</summary>
+    /// <summary>
+    /// The flight refreshes the object while callers still get the old one. It does nothing if another node is already refreshing.
+    /// </summary>
     public bool IsRefresh { get; init; }
 
     /// <summary>Further callers may join.</summary>
     public bool IsOpen => !_isClosed;
 
-    /// <summary>Not all of its callers have been cancelled.</summary>
+    /// <summary>Whether at least one caller is still waiting.</summary>
     public abstract bool HasCallers { get; }
 
     /// <summary>The number of the claim under which the factory runs; 0 for none.</summary>
     public ulong ClaimNumber => Volatile.Read(ref _claim);
 
-    /// <summary>The key was set or removed, or one of its tags, since the factory started: the next caller needs a newer object.</summary>
+    /// <summary>
+    /// The key was set or removed, or one of its tags was removed, since the factory started. The next caller needs a newer object.
+    /// </summary>
     public bool IsOutdated =>
         _isOverwritten
         || (Volatile.Read(ref _startedAt) is not 0 and var startedAt && Scope.Store.IsRemoved(startedAt, tags.Span, Scope.Everything));
@@ -87,8 +94,8 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
     public override bool HasCallers => Volatile.Read(ref _callers) > 0;
 
     /// <summary>
-    /// Its failure says nothing to the callers who joined, so they try again. It was withdrawn, or the factory has failed after its own
-    /// caller was cancelled, perhaps because that caller's scoped services were disposed.
+    /// The flight's failure does not apply to the callers that joined, so they try again. Either the flight was withdrawn, or the factory
+    /// failed after its own caller was cancelled, perhaps because that caller's scoped services were disposed.
     /// </summary>
     public bool IsVoid { get; private set; }
 
@@ -110,7 +117,7 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
             End();
             _made.SetException(exception);
 
-            // All callers may have left.
+            // Mark the exception as observed, because all callers may have left.
             _ = _made.Task.Exception;
         }
     }
@@ -140,7 +147,9 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
         return false;
     }
 
-    /// <summary>Waits for the object; null if the limit is over first. If no caller waits any more, the factory's token is cancelled.</summary>
+    /// <summary>
+    /// Waits for the object; null if the limit is over first. If no caller waits any more, the factory's token is cancelled.
+    /// </summary>
     /// <exception cref="TimeoutException">The factory has timed out.</exception>
     public async ValueTask<Made<T>?> WaitAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
@@ -150,7 +159,7 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
         }
         catch (TimeoutException exception) when (_made.Task.Exception?.InnerException != exception)
         {
-            // The flight may have ended since the limit did, so only the exception itself tells whose time-out this is.
+            // The flight may have failed just after this wait timed out, so only the exception's identity tells the two time-outs apart.
             return null;
         }
         finally
@@ -162,7 +171,7 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
         }
     }
 
-    /// <summary>Before the callers go on, so that their next call does not join a flight that is over.</summary>
+    /// <summary>Must run before the callers continue, so that their next call does not join a finished flight.</summary>
     private void End()
     {
         Close();
@@ -173,5 +182,5 @@ internal sealed class Flight<T>(FactoryRequest<T> request, Factory<T> factory, C
 /// <summary>The result of a <see cref="Flight"/>.</summary>
 /// <param name="Value">The object.</param>
 /// <param name="Serialized">The entry from which each further caller gets its own object; null if there is none.</param>
-/// <param name="IsRefused">A copy would lose data, and the loss policy does not allow that: each further caller runs its own factory.</param>
+/// <param name="IsRefused">Serializing would lose data, which the loss policy forbids, so each further caller runs its own factory.</param>
 internal sealed record Made<T>(T Value, HybridEntry? Serialized, bool IsRefused = false);

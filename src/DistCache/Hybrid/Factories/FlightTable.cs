@@ -4,8 +4,8 @@ using Microsoft.Extensions.Caching.Hybrid;
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// The running flights of a cache. A key has at most one open flight for each set of flags. A flight that takes no further callers
-/// stays here until it ends, so that it still hears when its key is set or removed.
+/// The running flights of a cache. A key has at most one open flight for each set of flags. A closed flight stays here until it ends, so
+/// that it is still notified when its key is set or removed.
 /// </summary>
 internal sealed class FlightTable
 {
@@ -16,7 +16,7 @@ internal sealed class FlightTable
     /// <summary>The flight that a caller with these flags may join; null if there is none.</summary>
     public Flight? FindOpen(string key, HybridCacheEntryFlags flags) => FindOpen(Of(key), flags);
 
-    /// <summary>False if another caller with the same flags was faster.</summary>
+    /// <summary>Adds a flight. Returns false if the key already has an open flight with the same flags.</summary>
     public bool TryAdd(Flight flight)
     {
         while (true)

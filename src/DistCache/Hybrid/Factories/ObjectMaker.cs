@@ -4,7 +4,9 @@ using DistCache.Protocol;
 
 namespace DistCache.Hybrid;
 
-/// <summary>The work of a <see cref="Flight"/>: wait for another node's factory or claim the key, run the factory, and store its object.</summary>
+/// <summary>
+/// The work of a <see cref="Flight"/>: wait for another node's factory or claim the key, run the factory, and store its object.
+/// </summary>
 /// <param name="flight">The flight.</param>
 /// <param name="request">What the first caller asked for.</param>
 /// <param name="factory">The first caller's factory.</param>
@@ -82,7 +84,9 @@ internal sealed class ObjectMaker<T>(
     public async Task<Made<T>> RefreshAsync(HybridEntry held)
     {
         var (claim, _) = await Claim.TakeAsync(_store, request.EntryKey, held, keepsObject: true).ConfigureAwait(false);
-        return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false) : new Made<T>(default!, Serialized: null); // No caller joins a refresh that has no claim.
+
+        // No caller joins a refresh that has no claim.
+        return claim is not null ? await MakeAsync(claim, held).ConfigureAwait(false) : new Made<T>(default!, Serialized: null);
     }
 
     /// <summary>
@@ -112,7 +116,7 @@ internal sealed class ObjectMaker<T>(
         );
 
     /// <summary>Runs the factory.</summary>
-    /// <param name="claim">This node's right to store what it returns; null for none.</param>
+    /// <param name="claim">The claim under which the factory runs and its result is stored; null for none.</param>
     /// <param name="held">The present entry.</param>
     private async Task<Made<T>> MakeAsync(Claim? claim, HybridEntry? held)
     {
@@ -145,7 +149,9 @@ internal sealed class ObjectMaker<T>(
             : await FallBackAsync(failure, claim, held).ConfigureAwait(false);
     }
 
-    /// <summary>Renews the claim while the factory runs. If all callers leave, other callers need not wait for a factory that ignores its token.</summary>
+    /// <summary>
+    /// Renews the claim while the factory runs. If all callers leave, other callers need not wait for a factory that ignores its token.
+    /// </summary>
     private async Task RenewAsync(Claim claim, CancellationToken stop)
     {
         await claim.RenewAsync(stop).ConfigureAwait(false);
@@ -165,7 +171,7 @@ internal sealed class ObjectMaker<T>(
         var isStored = false;
         if (packed is not null && settings is { WritesCluster: true, Lifetime: > 0 })
         {
-            // Another placeholder would end the objects that other processes keep under the present one.
+            // Reuse the current placeholder: a new one would invalidate the objects that other processes keep under it.
             var hasPlaceholder =
                 settings.ReadsCluster && packed.Stored.IsPlaceholder && claim is { IsBorrowed: true } && held is { IsPlaceholder: true };
             packed = hasPlaceholder ? packed with { Stored = held!.Value } : packed;
@@ -174,11 +180,11 @@ internal sealed class ObjectMaker<T>(
 
         if (!isStored)
         {
-            // Unless the claim is lost, others need not wait for its end.
+            // Release the claim, if it is still held, so that other nodes need not wait for its lease to end.
             await ReleaseAsync(claim).ConfigureAwait(false);
         }
 
-        // A caller who does not read the cluster also keeps an object that a factory beside this one has kept from being stored.
+        // A caller that does not read the cluster keeps its object locally even if a concurrent factory prevented storing it.
         if (packed is not null && (isStored || !settings.WritesCluster || !settings.ReadsCluster))
         {
             flight.Keep(final, value, packed);
@@ -223,7 +229,7 @@ internal sealed class ObjectMaker<T>(
 
     private static Task ReleaseAsync(Claim? claim) => claim is { IsBorrowed: false } ? claim.ReleaseAsync() : Task.CompletedTask;
 
-    /// <summary>The entry has an object that is better than none: it may be expired, but was not removed.</summary>
+    /// <summary>Whether the entry has an object to fall back on: the object may be expired, but none of its tags was removed.</summary>
     private bool HasUnremovedObject(HybridEntry? held) =>
         held is { HasObject: true } old && !_store.IsRemoved(old.StartedAt, old.Tags.Span, _scope.Everything);
 }

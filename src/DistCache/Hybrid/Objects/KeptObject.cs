@@ -9,7 +9,9 @@ namespace DistCache.Hybrid;
 /// <param name="Bytes">What it takes of the memory budget.</param>
 internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Table, string Key, long Bytes)
 {
-    /// <summary>Says that the entry has not changed. It is the default value, which is never current, until the entry has been read.</summary>
+    /// <summary>
+    /// Says that the entry has not changed. It is the default value, which is never current, until the entry has been read.
+    /// </summary>
     public EntryTicket Ticket;
 
     /// <summary>The round in which the entry's owners were last told of a use.</summary>
@@ -18,7 +20,7 @@ internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Tab
     /// <summary>A flag has kept the object out of the cluster, so there is no entry to compare it with.</summary>
     public bool IsLocalOnly { get; init; }
 
-    /// <summary>With <see cref="StartedAt"/>, tells the entry that has this object from later ones.</summary>
+    /// <summary>Together with <see cref="StartedAt"/>, distinguishes the entry that has this object from later entries.</summary>
     public ulong PayloadHash { get; init; }
 
     public ulong StartedAt { get; init; }
@@ -34,7 +36,7 @@ internal abstract record KeptObject(ConcurrentDictionary<string, KeptObject> Tab
     /// <summary>From then on the entry is read again, whatever the ticket says. Never after <see cref="End"/>.</summary>
     public Deadline TrustEnd { get; init; }
 
-    /// <summary>The number of the last removal of a tag after which it was found to be valid.</summary>
+    /// <summary>The count of tag removals at the time when the object's tags were last found valid.</summary>
     public int CheckedRemovals { get; set; }
 
     /// <summary>It was used since <see cref="ObjectMemory"/> last looked at it.</summary>

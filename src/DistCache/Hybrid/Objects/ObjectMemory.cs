@@ -1,19 +1,21 @@
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// Bounds the objects that all <see cref="ObjectTable"/>s of a node keep in the heap. The ones that are not used go first (second
-/// chance). Each change of a table is made here under one lock, so that exactly what the tables have is counted. Hits take no lock.
+/// Bounds the objects that all <see cref="ObjectTable"/>s of a node keep in the heap, with second-chance eviction. All tables are modified
+/// here under one lock, so that the count matches their contents exactly. Hits take no lock.
 /// </summary>
 /// <param name="sizeLimit">The bytes that the objects may take, counted by their serialized length; 0 to keep none.</param>
 internal sealed class ObjectMemory(long sizeLimit)
 {
-    /// <summary>An object that can be read from the cluster again takes at most this part, or it would drive out too many others.</summary>
+    /// <summary>
+    /// An object that can be read from the cluster again may take at most 1/16 of the limit, or it would evict too many others.
+    /// </summary>
     private const int LargestPart = 16;
 
     /// <summary>Skip at most this many recently used objects, then evict regardless.</summary>
     private const int SecondChances = 100;
 
-    /// <summary>A full memory takes one of so many serialized objects that were read from the cluster.</summary>
+    /// <summary>When the memory is full, only one in this many serialized objects read from the cluster is admitted.</summary>
     private const int AdmissionInterval = 32;
 
     private readonly Lock _lock = new();
@@ -44,7 +46,7 @@ internal sealed class ObjectMemory(long sizeLimit)
         }
     }
 
-    /// <summary>The same if the key still has the expected object; null for none.</summary>
+    /// <summary>Puts an object into its table only if the key still has the expected object; null expects no object.</summary>
     public void Replace(KeptObject? expected, KeptObject added)
     {
         lock (_lock)

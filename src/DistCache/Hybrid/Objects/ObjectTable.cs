@@ -5,11 +5,13 @@ using DistCache.Entries;
 namespace DistCache.Hybrid;
 
 /// <summary>
-/// The local cache of a <see cref="ClusterHybridCache"/>: the objects that this process has made or read lately. An object of an
-/// immutable type is kept itself, any other in its serialized form. It is in one of three states:
+/// The local cache of a <see cref="ClusterHybridCache"/>: the objects that this process has made or read lately. An immutable object is
+/// kept as an instance, any other object in serialized form. A kept object is in one of three states:
 /// <list type="bullet">
 /// <item>Confirmed: its ticket says that the entry is unchanged. It is used without a message.</item>
-/// <item>Unconfirmed: it was just made, or its ticket has ended. It is used and confirmed if a read finds that the entry still has it.</item>
+/// <item>
+/// Unconfirmed: it was just made, or its ticket has ended. It is used and confirmed if a read finds that the entry still has it.
+/// </item>
 /// <item>Local only: a flag has kept it out of the cluster.</item>
 /// </list>
 /// </summary>
@@ -17,10 +19,10 @@ namespace DistCache.Hybrid;
 /// <param name="everything">The tag that each object of the cache has.</param>
 internal sealed class ObjectTable(HybridStore store, ulong everything)
 {
-    /// <summary>After this time the entry is read again, so that an object does not outlive an evicted entry for long.</summary>
+    /// <summary>After this time the entry is read again, so that a kept object does not outlive an evicted entry for long.</summary>
     private const int LongestTrustMilliseconds = 10_000;
 
-    /// <summary>What an object takes besides its content and its key, roughly.</summary>
+    /// <summary>The approximate memory overhead of an object, besides its content and its key.</summary>
     private const int ObjectBytes = 384;
 
     private readonly ConcurrentDictionary<string, KeptObject> _objects = new();
@@ -32,7 +34,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     public KeptObject? Peek(ReadOnlySpan<char> key) =>
         _objects.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(key, out var kept) ? kept : null;
 
-    /// <summary>Whether a caller may have the object without a look at its entry. True counts as a use.</summary>
+    /// <summary>Whether a caller may use the object without reading its entry. If so, the object is marked as used.</summary>
     /// <param name="kept">The object.</param>
     /// <param name="readsCluster">The caller also wants what other nodes have written since a local-only object was made.</param>
     public bool TryUse(KeptObject kept, bool readsCluster)
@@ -45,7 +47,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
             && MarkUsed(kept);
     }
 
-    /// <summary>Whether a caller who has read the entry may have the object. True counts as a use.</summary>
+    /// <summary>Whether a caller that has read the entry may use the object. If so, the object is marked as used.</summary>
     /// <param name="kept">The object.</param>
     /// <param name="fresh">The present entry; null if there is no fresh one, or if it is unknown.</param>
     /// <param name="readsCluster">The caller also wants what the factories of other nodes have made since.</param>
@@ -152,7 +154,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         while (Peek(key) is { } kept && !store.Objects.Remove(kept)) { }
     }
 
-    /// <summary>The key is there twice: as text, and in UTF-8 in the ticket.</summary>
+    /// <summary>The key is stored twice: as a string, and as UTF-8 in the ticket.</summary>
     private static long BytesOf(string key, in HybridEntry entry) =>
         ObjectBytes + (3L * key.Length) + entry.Tags.Length + entry.Payload.Length;
 
@@ -166,7 +168,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
 
     private static bool MarkUsed(KeptObject kept)
     {
-        // Read before written: otherwise each hit on each thread would claim the cache line.
+        // Test before writing: otherwise every hit on every thread would invalidate the CPU cache line.
         if (!kept.IsUsed)
         {
             kept.IsUsed = true;

@@ -2,7 +2,9 @@ using System.Transactions;
 
 namespace DistCache.Sources;
 
-/// <summary>Finds the transaction of a caller's <see cref="TransactionScope"/>, and runs the application's code inside or outside of it.</summary>
+/// <summary>
+/// Finds the transaction of a caller's <see cref="TransactionScope"/>, and runs the application's code inside or outside of it.
+/// </summary>
 internal static class AmbientTransaction
 {
     /// <summary>
@@ -12,7 +14,7 @@ internal static class AmbientTransaction
     /// <exception cref="TransactionException">The scope was completed, and its transaction has ended.</exception>
     public static Transaction? Find() => TryRead(out var current) ? current : FindOfCompletedScope();
 
-    /// <summary>The same, but null also for a transaction that has ended, which has no rows of its own any more.</summary>
+    /// <summary>Like <c>Find</c>, but also returns null for a transaction that has ended and so has no uncommitted rows.</summary>
     public static Transaction? FindActive()
     {
         try
@@ -25,7 +27,9 @@ internal static class AmbientTransaction
         }
     }
 
-    /// <summary>Runs code on another thread, since it may block, with the transaction as the ambient one; with none if it is null.</summary>
+    /// <summary>
+    /// Runs code on another thread, since it may block, with the transaction as the ambient one; with none if it is null.
+    /// </summary>
     /// <exception cref="TransactionException">The transaction has ended.</exception>
     public static Task<T> RunAsync<T>(Transaction? transaction, Func<ValueTask<T>> call) =>
 #pragma warning disable RS0030 // The call may block, and the simulation has no transactions.
@@ -50,7 +54,9 @@ internal static class AmbientTransaction
     public static ValueTask<T> RunOutsideAsync<T>(Func<ValueTask<T>> call) =>
         TryRead(out var current) && current is null ? call() : new(RunAsync(null, call));
 
-    /// <summary>A completed scope hides its transaction from <see cref="Transaction.Current"/>, but a nested scope still joins it.</summary>
+    /// <summary>
+    /// A completed scope hides its transaction from <see cref="Transaction.Current"/>, but a nested scope still joins it.
+    /// </summary>
     private static Transaction? FindOfCompletedScope()
     {
         Transaction joined;

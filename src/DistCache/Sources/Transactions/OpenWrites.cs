@@ -16,7 +16,7 @@ namespace DistCache.Sources;
 /// </summary>
 /// <param name="records">The records by key.</param>
 /// <param name="unfinished">Forgets keys and removes records in the background.</param>
-/// <param name="self">This node in the records.</param>
+/// <param name="self">The number that identifies this node in records.</param>
 internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished, Func<uint> self)
 {
     private const byte KeyMark = 1;
@@ -49,7 +49,9 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
         }
     }
 
-    /// <summary>Throws what a write-behind of a value of this size would throw now, by storing and removing a record that means nothing.</summary>
+    /// <summary>
+    /// Checks that a write-behind of this size would be accepted now, by storing and removing a dummy record. Throws if not.
+    /// </summary>
     public async Task CheckRoomAsync(int valueBytes, CancellationToken cancellationToken)
     {
         var recordKey = NextRecordKey();

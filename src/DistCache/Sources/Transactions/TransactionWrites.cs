@@ -34,10 +34,12 @@ internal sealed class TransactionWrites(
     ILogger logger
 )
 {
-    /// <summary>Stands for all keys of the source. If an application uses this text as a key, the cache only forgets more than needed.</summary>
+    /// <summary>
+    /// Stands for all keys of the source. If an application uses this text as a key, the cache only forgets more than needed.
+    /// </summary>
     public const string AllKeys = "\0all";
 
-    /// <summary>So many keys are forgotten or stored at the same time.</summary>
+    /// <summary>How many keys are forgotten or stored concurrently.</summary>
     private const int ManyAtOnce = 128;
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
@@ -45,13 +47,15 @@ internal sealed class TransactionWrites(
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _ended = new();
 
-    /// <summary>The keys that the cache forgets at the end, each with the storing of its open write.</summary>
+    /// <summary>The keys that the cache forgets at the end, each with the task that stores the record of its open write.</summary>
     private readonly Dictionary<string, Task?> _changed = [];
 
     /// <summary>The last write-behind of each key; null deletes the row.</summary>
     private readonly Dictionary<string, ReadOnlyMemory<byte>?> _deferred = [];
 
-    /// <summary>The keys that were saved in the transaction, each with the record of an older write-behind that the commit replaces.</summary>
+    /// <summary>
+    /// The keys that were saved in the transaction, each with the record of an older write-behind that the commit replaces.
+    /// </summary>
     private readonly Dictionary<string, CacheVersion?> _saved = [];
 
     /// <summary>The keys that the transaction has loaded because the cache did not have them.</summary>
@@ -79,7 +83,7 @@ internal sealed class TransactionWrites(
         }
     }
 
-    /// <summary>Has the key loaded into the cache when the transaction has ended.</summary>
+    /// <summary>Schedules the key to be loaded into the cache when the transaction has ended.</summary>
     public void LoadAtEnd(string key, ulong digest)
     {
         Listen();
@@ -132,7 +136,9 @@ internal sealed class TransactionWrites(
             });
     }
 
-    /// <summary>Holds a write-behind until the commit. What the cluster would refuse now is refused now, while the caller can roll back.</summary>
+    /// <summary>
+    /// Holds a write-behind until the commit. What the cluster would refuse now is refused now, while the caller can roll back.
+    /// </summary>
     public async ValueTask DeferAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
     {
         Listen();
@@ -170,7 +176,10 @@ internal sealed class TransactionWrites(
         await stored.ConfigureAwait(false);
     }
 
-    /// <summary>Puts this listener last, behind any that a save has added in order to commit. If the transaction has ended, it is called at once.</summary>
+    /// <summary>
+    /// Moves this handler to the end, behind any handler that a save has added in order to commit. If the transaction has already ended,
+    /// the handler is called at once.
+    /// </summary>
     private void Listen()
     {
         transaction.TransactionCompleted -= OnCompleted;
@@ -182,12 +191,15 @@ internal sealed class TransactionWrites(
         if (_hasEnded)
         {
             throw new TransactionAbortedException(
-                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{name}\". Begin a new transaction."
+                $"The ambient transaction has ended, for example by its time-out, so nothing was written to \"{name}\". "
+                    + $"Begin a new transaction."
             );
         }
     }
 
-    /// <summary>Blocks the thread that commits, because a read after the scope's <c>Dispose</c> must find the new rows on every node.</summary>
+    /// <summary>
+    /// Blocks the thread that commits, because a read after the scope's <c>Dispose</c> must find the new rows on every node.
+    /// </summary>
     private void OnCompleted(object? sender, TransactionEventArgs end)
     {
         lock (_lock)
@@ -210,7 +222,8 @@ internal sealed class TransactionWrites(
                 timeout + BlockingWait.Grace
             );
 
-            // In a starved pool the timer is late. A value that is stored from now on could replace the caller's next write.
+            // Cancel explicitly, because the timer is late if the thread pool is starved. A value stored from now on could replace the
+            // caller's next write.
             limit.Cancel();
         }
 
@@ -237,7 +250,7 @@ internal sealed class TransactionWrites(
             Log.ValuesInDoubtDropped(logger, _deferred.Count, name);
         }
 
-        // At the same time, so that neither uses up the time of the other.
+        // Run both concurrently, so that neither uses up the other's time.
         return Task.WhenAll(ForgetChangedAsync(isCommitted, limit), isCommitted ? StoreDeferredAsync(limit) : Task.CompletedTask);
     }
 
@@ -283,7 +296,7 @@ internal sealed class TransactionWrites(
             Log.CommittedValuesNotStored(logger, failures.Length, name, first);
         }
 
-        // Last, so that a slow database costs no value its place in the cluster.
+        // Wait for back-pressure last, so that a slow database does not keep any value from being stored in the cluster.
         await Task.WhenAll(outcomes.Select(static outcome => outcome.BackPressure))
             .WaitAsync(limit)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -14,7 +14,9 @@ internal sealed class WritesInDoubt
     private readonly Func<string, CancellationToken, ValueTask> _forget;
     private readonly KeyReminders _keys;
 
-    /// <summary>For the keys beyond the limit. It forgets all keys, but seldom, because the database is probably down.</summary>
+    /// <summary>
+    /// Handles the keys beyond the limit by forgetting all keys. It does so rarely, because the database is probably down.
+    /// </summary>
     private readonly KeyReminders _overflow;
 
     public WritesInDoubt(Func<string, CancellationToken, ValueTask> forget, TimeSpan saveTimeout, TimeProvider time)

@@ -6,13 +6,21 @@ using DistCache.Membership;
 
 namespace DistCache.Sources;
 
-/// <summary>Finds the records of writes that this node has to finish: its own, those whose writers are no longer members, and old ones.</summary>
+/// <summary>
+/// Finds the records that this node has to finish: its own records, records whose writers are no longer members, and old records.
+/// </summary>
 /// <param name="entries">Has the records.</param>
 /// <param name="topology">Knows the members.</param>
-/// <param name="oldAge">When a record is old. While all its owners are away it seems to be finished, and then its writer forgets it.</param>
+/// <param name="oldAge">
+/// The age at which any node finishes a record. While all owners of a record are away, its writer takes it for finished and stops tracking
+/// it.
+/// </param>
 internal sealed class AbandonedWrites(IEntries entries, ITopology topology, TimeSpan oldAge)
 {
-    /// <summary>Longer than most outages of a database, in which all nodes would try the same records.</summary>
+    /// <summary>
+    /// The default age of an old record. It is longer than most database outages, during which all nodes would otherwise try the same
+    /// records.
+    /// </summary>
     public static readonly TimeSpan OldAge = TimeSpan.FromHours(1);
 
     /// <summary>All members that are alive. If it changes, there may be abandoned writes.</summary>
@@ -21,11 +29,14 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
     /// <summary>This node has no other member to leave unfinished writes to.</summary>
     public bool IsLast => topology.Current.IsAlone;
 
-    /// <summary>This node in the records.</summary>
+    /// <summary>The number that identifies this node in records.</summary>
     public uint Self => topology.Current.Origin;
 
-    /// <summary>The name of the source and the key in it, for each of the records.</summary>
-    /// <param name="isLeaving">All that this node holds: a writer that died a moment ago still seems to be alive, and this may be the last node.</param>
+    /// <summary>Returns the source name and the key of each record to finish.</summary>
+    /// <param name="isLeaving">
+    /// Also returns the records of live writers, except open writes: a writer that has just died still seems alive, and this node may be
+    /// the last one.
+    /// </param>
     public IReadOnlyList<(string Source, string Key)> Find(bool isLeaving)
     {
         if (!entries.HoldsRecords)
@@ -33,7 +44,7 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
             return [];
         }
 
-        // Not this node: a record of its own that waits for nothing any more was left by a write that failed.
+        // This node is left out, so its own records are always found: a failed write may have left a record that nothing else finishes.
         var writers = topology.Current.Others.Select(static member => member.Record.Identity.Origin).ToHashSet();
         var oldTime = (entries.Clock.Current >> HybridClock.CounterBits) - (ulong)oldAge.TotalMilliseconds;
         List<(string Source, string Key)> found = [];

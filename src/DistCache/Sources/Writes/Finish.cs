@@ -10,10 +10,10 @@ internal sealed class Finish
     /// <summary>The cache must forget the key, even if there is no record.</summary>
     public bool MustForget { get; set; }
 
-    /// <summary>For the writes that began before the running attempt.</summary>
+    /// <summary>Completes for the writes that began before the running attempt.</summary>
     public TaskCompletionSource? Current { get; private set; }
 
-    /// <summary>For the writes that need a further attempt.</summary>
+    /// <summary>Completes for the writes that need another attempt.</summary>
     public TaskCompletionSource? Later { get; private set; }
 
     public TimeSpan Delay { get; set; } = UnfinishedWrites.FirstDelay;
@@ -30,7 +30,7 @@ internal sealed class Finish
     /// <summary>The record that was tried last.</summary>
     public CacheVersion Version { get; set; }
 
-    /// <summary>How often it was tried.</summary>
+    /// <summary>How often that record was tried.</summary>
     public int Attempts { get; set; }
 
     public Task AddWaiterLocked(CacheVersion written, bool mustForget)
@@ -49,7 +49,9 @@ internal sealed class Finish
         }
     }
 
-    /// <summary>Callers do not wait for writes after their own, which may never end.</summary>
+    /// <summary>
+    /// Releases the current waiters once their writes are saved. They do not wait for later writes, which may never stop coming.
+    /// </summary>
     public void EndAttemptLocked(bool isDone)
     {
         Delay = isDone || IsOvertaken ? UnfinishedWrites.FirstDelay : Delay;

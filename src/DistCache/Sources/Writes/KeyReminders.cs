@@ -31,7 +31,7 @@ internal sealed class KeyReminders(Func<string, Task<bool>> remind, TimeSpan fir
             }
             else if (reminder.IsInLongDelay)
             {
-                // A first delay is not begun again, or a key that keeps failing would never get its call.
+                // A running first delay is not restarted, or a key that keeps failing would never get its call.
                 reminder.IsInLongDelay = false;
                 reminder.Timer.Change(firstDelay, Timeout.InfiniteTimeSpan);
             }

@@ -17,7 +17,8 @@ internal enum SourceTask : byte
 }
 
 /// <summary>
-/// The entry of an unfinished write. It is replicated as any other, but neither expires nor is evicted, so that another node can finish what this one began.
+/// The entry of an unfinished write. It is replicated as any other, but neither expires nor is evicted, so that another node can finish
+/// what this one began.
 /// <code>
 /// task (1) │ the writing node (4, little-endian) │ the value, serialized
 /// </code>

@@ -41,7 +41,7 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
 
         FinishAbandoned(isLeaving: true);
 
-        // The node needs the rest of the time to hand over its entries, unless it is the last one.
+        // Leave time for the node to hand over its entries, unless it is the last node.
         var limit = shutdownTimeout == Timeout.InfiniteTimeSpan ? shutdownTimeout : shutdownTimeout * (abandoned.IsLast ? 0.75 : 0.25);
         var finished = Task.WhenAll(
             _sources.Values.Select(static source => source.Writer.Unfinished.FinishAllAsync(CancellationToken.None))

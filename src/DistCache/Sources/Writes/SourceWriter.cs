@@ -11,22 +11,28 @@ internal delegate Task DatabaseWrite(CacheVersion version, CancellationToken can
 /// <summary>
 /// Writes to the database behind a <see cref="SourcedCache{TKey, TValue}"/>, and finishes what this node or a dead one began.
 /// <list type="number">
-/// <item>A write first stores a <see cref="SourceRecord"/>. Its version is that of the write.</item>
-/// <item>Whoever holds the key's lock writes to the database, lets the cache forget the old value, and removes the record if it still is the same.</item>
+/// <item>A write first stores a <see cref="SourceRecord"/>. The record's version is the version of the write.</item>
+/// <item>
+/// Whoever holds the key's lock writes to the database, lets the cache forget the old value, and removes the record if it still is the
+/// same.
+/// </item>
 /// <item>Reads that find nothing in the cache look for a record before they ask the database.</item>
 /// </list>
-/// So at every moment either the record, the cache or the database has the last value, and no step that is repeated does harm.
+/// So at every moment the record, the cache or the database has the latest value, and every step is idempotent.
 /// </summary>
 /// <param name="name">The name of the source.</param>
 /// <param name="records">The records by key.</param>
 /// <param name="isAbsent">Whether a key certainly has no record.</param>
 /// <param name="save">Writes the value of a record to the database, or deletes the row if it is null.</param>
 /// <param name="forget">Removes a value from the cache.</param>
-/// <param name="self">This node in the records.</param>
+/// <param name="self">The number that identifies this node in records.</param>
 /// <param name="options">How the source works.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The node's log.</param>
-/// <param name="maximumAtOnce">How many keys are written at the same time. A database has a limited number of connections, and the callers of the application need some too.</param>
+/// <param name="maximumAtOnce">
+/// How many keys are written at the same time. A database has a limited number of connections, and the callers of the application need some
+/// too.
+/// </param>
 internal sealed class SourceWriter(
     string name,
     IDistCache records,
@@ -43,7 +49,9 @@ internal sealed class SourceWriter(
     /// <summary>How often a write-through tries to replace a record that nodes which write behind keep changing.</summary>
     private const int MaximumRecordAttempts = 16;
 
-    /// <summary>How often a stopping node asks for a lock, in three quarters of a second. A dead holder's lock lasts longer than the host waits.</summary>
+    /// <summary>
+    /// How often a stopping node asks for a lock, in three quarters of a second. A dead holder's lock lasts longer than the host waits.
+    /// </summary>
     private const int LockAttemptsAtStop = 5;
 
     /// <summary>How long a caller waits for a save whose token is cancelled. A driver needs one round trip to cancel a command.</summary>
@@ -66,14 +74,14 @@ internal sealed class SourceWriter(
 
     public OpenWrites Open => LazyInitializer.EnsureInitialized(ref field, () => new OpenWrites(records, Unfinished, self));
 
-    /// <summary>The keys that wait for the database on this node.</summary>
+    /// <summary>The number of keys that wait for the database on this node.</summary>
     public int Count => Unfinished.Count;
 
     public WritesInDoubt InDoubt { get; } = new(forget, options.SaveTimeout, time);
 
     /// <summary>
-    /// Looks for the record of a write-behind that threw. A leader that was cut off may have stored it, and brings it back when it returns,
-    /// long after the writer has found nothing to save. <see cref="AbandonedWrites"/> finds the records that come later still.
+    /// Keeps looking for the record of a write-behind that threw. A leader that was cut off may have stored the record, and brings it back
+    /// when it returns, long after the writer found nothing to save. <see cref="AbandonedWrites"/> finds records that arrive even later.
     /// </summary>
     private KeyReminders LateRecords =>
         LazyInitializer.EnsureInitialized(ref field, () =>
@@ -84,14 +92,14 @@ internal sealed class SourceWriter(
     public async ValueTask<SourceRecord?> FindAsync(string key, CancellationToken cancellationToken) =>
         await records.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false) is { } item ? SourceRecord.Read(item.Value) : null;
 
-    /// <summary>Returns when the cluster has the value; the database gets it afterwards. A null value is deleted.</summary>
+    /// <summary>Returns when the cluster has the value; the database gets it afterwards. A null value deletes the row.</summary>
     public async ValueTask WriteBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
     {
         var backPressure = await StoreBehindAsync(key, value, cancellationToken).ConfigureAwait(false);
         await backPressure.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>The same, without the wait for a database that is behind: it returns the task that the caller should wait for.</summary>
+    /// <summary>Like <c>WriteBehindAsync</c>, but returns the back-pressure task instead of awaiting it.</summary>
     public async ValueTask<Task> StoreBehindAsync(string key, ReadOnlyMemory<byte>? value, CancellationToken cancellationToken)
     {
         var record = new SourceRecord(value is null ? SourceTask.Delete : SourceTask.Save, self(), value ?? default);
@@ -120,7 +128,8 @@ internal sealed class SourceWriter(
     {
         var held = await records.TryLockAsync(key, options.SaveTimeout, options.SaveTimeout, cancellationToken).ConfigureAwait(false)
             ?? throw new TimeoutException(
-                $"Another write of the same key to \"{name}\" has not ended within {options.SaveTimeout} (SaveTimeout). Nothing was written."
+                $"Another write of the same key to \"{name}\" has not ended within {options.SaveTimeout} (SaveTimeout). "
+                    + $"Nothing was written."
             );
         await using (held.ConfigureAwait(false))
         {
@@ -130,7 +139,8 @@ internal sealed class SourceWriter(
                 await UpdateAsync(key, update).ConfigureAwait(false);
                 if (!await records.TryRemoveAsync(key, version, CancellationToken.None).ConfigureAwait(false) || isPending)
                 {
-                    // Another node has written since, and its value may have been replaced here. Or a read has found the pending value.
+                    // Either another node has written since, and the update above may have replaced its value, or a read may have cached
+                    // the pending value.
                     await forget(key, CancellationToken.None).ConfigureAwait(false);
                 }
             }
@@ -168,7 +178,8 @@ internal sealed class SourceWriter(
             if (!finished.IsCompleted)
             {
                 throw new TimeoutException(
-                    $"An earlier value of the key has not reached the database of \"{name}\" within {options.SaveTimeout} (SaveTimeout). Nothing was written."
+                    $"An earlier value of the key has not reached the database of \"{name}\" within {options.SaveTimeout} "
+                        + $"(SaveTimeout). Nothing was written."
                 );
             }
         }
@@ -239,7 +250,7 @@ internal sealed class SourceWriter(
         var (version, isPending) = await RecordAsync(key, cancellationToken).ConfigureAwait(false);
         try
         {
-            // Above a pending value, which a stopping node may save at the same time.
+            // Use a higher version than that of a pending value, which a stopping node may be saving at the same time.
             var above = isPending ? new CacheVersion(version.Value.Next()) : version;
             await SaveAsync(key, token => write(above, token), held, hasCaller: true, cancellationToken).ConfigureAwait(false);
             return (version, isPending);
@@ -290,7 +301,10 @@ internal sealed class SourceWriter(
         }
     }
 
-    /// <summary>Stores the record of a write-through. A value that another node has written behind stays in it: that was acknowledged, and this write may fail.</summary>
+    /// <summary>
+    /// Stores the record of a write-through. A pending write-behind value stays in the record, because that write was acknowledged and this
+    /// write may fail.
+    /// </summary>
     private async Task<(CacheVersion Version, bool IsPending)> RecordAsync(string key, CancellationToken cancellationToken)
     {
         CacheItem? found = null;
@@ -316,11 +330,12 @@ internal sealed class SourceWriter(
         }
 
         throw new DistCacheUnavailableException(
-            $"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} attempts. Nothing was written."
+            $"The write to \"{name}\" was rejected: other writes of the same key came between all {MaximumRecordAttempts} "
+                + $"attempts. Nothing was written."
         );
     }
 
-    /// <summary>Finishes the recorded write. False if another node does it, or if there is a newer one by now.</summary>
+    /// <summary>Finishes the recorded write. Returns false if another node holds the lock, or if there is a newer record by now.</summary>
     private async Task<bool> TryFinishAsync(string key, Finish finish)
     {
         if (Open.IsOpen(key))
@@ -330,7 +345,8 @@ internal sealed class SourceWriter(
 
         if (finish.MustForget)
         {
-            // At once, because the lock may be held for long. And again under the lock, because its holder may cache an older value.
+            // Forget the key at once, because the lock may be held for long. It is forgotten again under the lock, because the holder may
+            // cache an older value.
             await forget(key, CancellationToken.None).ConfigureAwait(false);
         }
 
@@ -360,7 +376,7 @@ internal sealed class SourceWriter(
                 finish.MustForget = false;
             }
 
-            // A write of this node that was cancelled may still be on its way. Unlike the read, this question waits for it.
+            // A cancelled write of this node may still be in flight. Unlike the read above, this check waits for it.
             return await isAbsent(key).ConfigureAwait(false);
         }
 
@@ -422,13 +438,14 @@ internal sealed class SourceWriter(
         var saving = write(end.Token);
         try
         {
-            // A call that ignores its token must not keep the others waiting.
+            // Stop waiting on cancellation, so that a save that ignores its token does not block other writers.
             await saving.WaitAsync(end.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
             throw new TimeoutException(
-                $"The database of \"{name}\" has not answered within {options.SaveTimeout} (SaveTimeout). Whether it has the value is unknown."
+                $"The database of \"{name}\" has not answered within {options.SaveTimeout} (SaveTimeout). "
+                    + $"Whether it has the value is unknown."
             );
         }
         finally

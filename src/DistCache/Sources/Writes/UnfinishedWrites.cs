@@ -20,7 +20,7 @@ internal sealed class UnfinishedWrites(
 {
     public static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Between a write and its first attempt.</summary>
+    /// <summary>The delay between a write and its first attempt.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(1);
 
     private static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
@@ -36,7 +36,7 @@ internal sealed class UnfinishedWrites(
 
     public bool IsStopping => _isStopping;
 
-    /// <summary>The keys that wait for the database on this node.</summary>
+    /// <summary>The number of keys that wait for the database on this node.</summary>
     public int Count
     {
         get
