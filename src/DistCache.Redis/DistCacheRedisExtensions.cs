@@ -1,6 +1,5 @@
 using DistCache;
 using DistCache.Caches;
-using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Redis;
 using Microsoft.Extensions.Hosting;
@@ -48,7 +47,7 @@ public static class DistCacheRedisExtensions
         }
 
         // Register the node first, so that it stops last: a host stops its services in reverse order.
-        if (!services.Any(static service => service.ServiceType == typeof(NodeLife)))
+        if (!services.Any(static service => service.ServiceType == typeof(NodeEntrance)))
         {
             services.AddDistCache();
         }

@@ -14,7 +14,7 @@ internal sealed class SimulatedTime(Simulation simulation, Life life) : TimeProv
 
     public override long GetTimestamp()
     {
-        simulation.CheckThread();
+        simulation.CountClockRead();
         return _uptime + simulation.Now - life.SleptTicks;
     }
 

@@ -11,11 +11,15 @@ internal sealed class Simulation : IDisposable
     /// <summary>More steps than this in a virtual second are a storm, whatever the reason.</summary>
     private const int MaximumStepsPerSecond = 500_000;
 
+    /// <summary>Code that reads the clock more often in one step is waiting for a time that never comes.</summary>
+    private const int MaximumClockReads = 5_000_000;
+
     private readonly PriorityQueue<Event, (long Due, long Sequence)> _queue = new();
     private readonly SynchronizationContext? _outerContext = SynchronizationContext.Current;
     private readonly int _thread = Environment.CurrentManagedThreadId;
     private readonly List<SimulatedNode> _nodes = [];
     private volatile string? _escape;
+    private int _clockReads;
     private long _sequence;
     private long _secondEnd;
     private long _secondSteps;
@@ -146,6 +150,16 @@ internal sealed class Simulation : IDisposable
         }
     }
 
+    public void CountClockRead()
+    {
+        CheckThread();
+        if (++_clockReads > MaximumClockReads)
+        {
+            _escape ??= $"A loop waits for the clock without yielding. {Environment.StackTrace}";
+            throw new InvalidOperationException(_escape);
+        }
+    }
+
     public string Describe() =>
         $"\nSeed {Seed}, at {Elapsed}. Replay: DISTCACHE_SEED={Seed} dotnet test tests/DistCache.Simulation --filter \"FullyQualifiedName~{TestContext.CurrentContext.Test.MethodName}\"\n"
         + string.Join('\n', _nodes.Select(node => node.Describe()))
@@ -174,6 +188,7 @@ internal sealed class Simulation : IDisposable
     private void CountStep()
     {
         Steps++;
+        _clockReads = 0;
         if (_escape is { } escape)
         {
             throw new InvalidOperationException(escape);

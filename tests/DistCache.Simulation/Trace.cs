@@ -62,7 +62,10 @@ internal sealed class TraceLogger(Simulation simulation, string node) : ILogger
     )
     {
         simulation.CheckThread();
-        var line = exception is null ? formatter(state, exception) : $"{formatter(state, exception)} {exception}";
+
+        // Stack traces only for errors: they differ with what the JIT compiler has inlined, and so would the digest.
+        var details = exception is null ? "" : $" {(logLevel >= LogLevel.Error ? exception : exception.Message)}";
+        var line = formatter(state, exception) + details;
         simulation.Trace.Write(simulation.Elapsed, node, line);
         simulation.Trace.Events[(node, eventId.Id)] = simulation.Trace.Events.GetValueOrDefault((node, eventId.Id)) + 1;
         if (logLevel >= LogLevel.Error)

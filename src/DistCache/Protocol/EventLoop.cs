@@ -50,7 +50,8 @@ internal static class EventLoop
     /// <see cref="Task.Delay(TimeSpan, TimeProvider, CancellationToken)"/>, which continues on the thread pool if it is cancelled.
     /// </summary>
     public static Task DelayAsync(this TimeProvider time, TimeSpan delay, CancellationToken cancellationToken) =>
-        time.Rejoin(Task.Delay(delay, time, cancellationToken));
+        // Rounded up: a delay below a millisecond would end at once, and a caller that polls until a deadline would spin.
+        time.Rejoin(Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(delay.TotalMilliseconds)), time, cancellationToken));
 
     /// <summary><see cref="CancellationTokenSource.CancelAsync"/>, which runs the callbacks on the thread pool.</summary>
     public static Task CancelAsync(this TimeProvider time, CancellationTokenSource source)

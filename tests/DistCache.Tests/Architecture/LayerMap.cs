@@ -87,8 +87,7 @@ internal static class LayerMap
             "Engine",
         ],
 
-        // The features, and Hosting, which composes them. Beyond the entrance, a commit blocks with BlockingWait, and the registration
-        // of the Redis port looks for the service NodeLife.
+        // The features, and Hosting, which composes them. Beyond the entrance, a commit blocks with BlockingWait.
         ["Hybrid"] = [.. Entrance, "Serialization"],
         ["OutputCache"] = [.. Entrance, "Hybrid"],
         ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait"],
@@ -111,7 +110,7 @@ internal static class LayerMap
             "Sources",
         ],
         ["Dashboard"] = [.. Entrance, "Caches.NodeEntrance"],
-        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Hosting.NodeLife"],
+        [Redis] = [.. Entrance, "Caches.NodeEntrance"],
     };
 
     private static readonly string[] PublicNamespaces =
