@@ -12,6 +12,7 @@ public sealed class SilentOwnerScenarios
     private static readonly byte[] Key = "counter"u8.ToArray();
 
     [Test]
+    [Category("Slow")]
     public void Counter_WhoseOwnersAreSilent_IsRefusedUntilTheyAreBack(
         [Values] bool arePaused,
         [Values(0, 1, 2)] int secondsApart,

@@ -98,6 +98,7 @@ public sealed class CrashScenarios
 
     /// <summary>While it was away others were refused, and their channels remember that for up to a second: it says nothing of the new life.</summary>
     [Test]
+    [Category("Slow")]
     public void Restart_WhileOthersRememberRefusals_TheNewLifeIsNeverGivenUp([Values(3, 5)] int nodes, [Values] ClusterProfile profile)
     {
         for (var seed = 1; seed <= 40; seed++)
@@ -134,6 +135,7 @@ public sealed class CrashScenarios
     [TestCase(5)]
     [TestCase(10)]
     [TestCase(100)]
+    [Category("Slow")]
     public void Restart_OfAllInAnyOrder_OneClusterAgain(int nodes)
     {
         using var cluster = new Cluster(nodes, ClusterProfile.Lan).Form();

@@ -8,6 +8,7 @@ namespace DistCache.Simulation.Membership;
 public sealed class SizeScenarios
 {
     [Test]
+    [Category("Slow")]
     public void Quiet_FromTenToAHundred_MessagesAndBytesPerNodeStayFlat()
     {
         var small = Measure(10);

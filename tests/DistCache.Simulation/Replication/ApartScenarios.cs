@@ -79,6 +79,7 @@ public sealed class ApartScenarios
     [TestCase("012|34", 1, 4, 0)]
     [TestCase("034|12", 0, 2, 0)]
     [TestCase("01|234", 1, 2, 1)]
+    [Category("Slow")]
     public void NodesThatStartedWhileApart_OnBothSides_ChangeNothing(string cut, int here, int there, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -105,6 +106,7 @@ public sealed class ApartScenarios
     [TestCase("012|34", 4, 0)]
     [TestCase("012|34", 3, 0)]
     [TestCase("01|234", 1, 1)]
+    [Category("Slow")]
     public void NodeThatStartedWhileApart_BringsNothingBack(string cut, int restarted, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -150,6 +152,7 @@ public sealed class ApartScenarios
 
     /// <summary>Under load on every node, with cuts at other moments.</summary>
     [Test]
+    [Category("Slow")]
     public void Reunion_UnderLoad_LosesNoWriteOfTheLargerSide([Range(1, 6)] int seed)
     {
         using var cluster = new CacheCluster(5, seed, Keys, new ReplicationOptions { TombstoneLifetime = Lifetime }).Form();

@@ -125,6 +125,7 @@ public sealed class ChangeScenarios
 
     /// <summary>An owner dies while they differ: the other one may disown the key by its table.</summary>
     [Test]
+    [Category("Slow")]
     public void Crash_WhileTablesDiffer_FailsNoWrite([Values(0.9, 1.1, 1.3, 1.5)] double secondsAfterTheJoin, [Range(1, 3)] int seed)
     {
         using var cluster = new CacheCluster(4, seed).Form();

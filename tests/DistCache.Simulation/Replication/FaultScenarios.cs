@@ -338,6 +338,7 @@ public sealed class FaultScenarios
 
     /// <summary>No two sides see each other, each node sees its neighbours only, one sees both sides, or messages pass one way.</summary>
     [Test]
+    [Category("Slow")]
     public void PartitionOfOtherShapes_WithWritesEverywhere_EndsInTheLaterOnes(
         [Values("ring", "bridge", "one way", "each alone")] string shape
     )

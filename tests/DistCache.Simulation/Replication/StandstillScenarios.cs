@@ -19,6 +19,7 @@ public sealed class StandstillScenarios
     /// one stood still already. The first to wake gives the others up where they take their time.
     /// </summary>
     [Test]
+    [Category("Slow")]
     public void AllNodes_StandStill_AndLoseNothing(
         [Values(0, 0.4, 2, 30)] double secondsBetweenStops,
         [Values(0, 3, 40)] double secondsBetweenStarts,

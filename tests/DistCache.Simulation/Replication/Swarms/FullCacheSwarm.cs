@@ -49,6 +49,7 @@ public sealed class FullCacheSwarm
         Run(seed: 1, new Shape(Nodes: 3, HotKeys: 200, use, Pause: TimeSpan.FromMilliseconds(500), Stops: false));
 
     [Test]
+    [Category("Slow")]
     public void HotEntries_InTheirThousands_SurviveAStop() =>
         Run(seed: 1, new Shape(Nodes: 3, HotKeys: 5_000, Use.Read, Pause: TimeSpan.FromMilliseconds(500), Stops: true));
 
