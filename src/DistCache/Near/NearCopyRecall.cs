@@ -26,11 +26,6 @@ internal sealed class NearCopyRecall(
 
     private ulong _lastNumber;
 
-    /// <summary>
-    /// How long this node relies on a ban of leases, counted from sending the ban. It is well within <c>Timeouts.LeaseBan</c>.
-    /// </summary>
-    private TimeSpan BanRenewal => timeouts.LeaseBan / 2;
-
     /// <summary>Completes when no member uses near copies that it got under an earlier slot map, or before this node was paused.</summary>
     public Task AnnounceAsync() => CurrentAnnouncement().Done;
 
@@ -67,7 +62,7 @@ internal sealed class NearCopyRecall(
         var identity = primary.Record.Identity;
         lock (_lock)
         {
-            if (_skipped.TryGetValue(identity, out var last) && time.GetElapsedTime(last.At) < BanRenewal)
+            if (_skipped.TryGetValue(identity, out var last) && time.GetElapsedTime(last.At) < timeouts.LeaseBanRenewal)
             {
                 return last.Done;
             }
@@ -81,7 +76,7 @@ internal sealed class NearCopyRecall(
         var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
         nearCopies.Recall(routing.View.Self.Record.Identity, recall);
         _ = EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () =>
-            time.GetElapsedTime(startedAt) < BanRenewal
+            time.GetElapsedTime(startedAt) < timeouts.LeaseBanRenewal
         );
         return done.Task;
     }
@@ -148,7 +143,7 @@ internal sealed class NearCopyRecall(
     {
         do
         {
-            var rest = Task.Delay(timeouts.LeaseAtPrimary / 4, time);
+            var rest = Task.Delay(timeouts.RecallRetry, time);
             switch (
                 await peerClient.SendAsync(member.Address, request, timeouts.LeaseAtPrimary, CancellationToken.None).ConfigureAwait(false)
             )

@@ -112,6 +112,9 @@ internal sealed class RoutingSnapshot
     public bool Knows(NodeIdentity identity) =>
         SlotMap.IndexOf(identity.Name) is >= 0 and var index && Owners[index].Record.Identity == identity;
 
+    /// <summary>Whether a known member has made this version as the leader of a change: see <see cref="ChangeOrigin"/>.</summary>
+    public bool IsChange(EntryVersion version) => View.Members.Any(member => ~member.Record.Identity.Origin == version.Origin);
+
     public Member this[ushort index] => Owners[index];
 
     public bool IsSelf(Member member) => member.Name == View.Self.Name;

@@ -52,6 +52,12 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>After a write has skipped a silent primary, the members take no lease from that primary for this long.</summary>
     public TimeSpan LeaseBan => Operation;
 
+    /// <summary>A coordinator relies on its ban for half of the ban's time, counted from sending it, and then sends it again.</summary>
+    public TimeSpan LeaseBanRenewal => LeaseBan / 2;
+
+    /// <summary>The pause before a failed recall of near copies is repeated. A few attempts fit into one lease.</summary>
+    public TimeSpan RecallRetry => LeaseAtPrimary / 4;
+
     /// <summary>A process that did nothing for this long was paused: after <see cref="ReplicaReply"/> other nodes skip it.</summary>
     public TimeSpan ActivityGap => Longer(ReplicaReply, ShortestPause);
 

@@ -149,7 +149,7 @@ internal sealed class Workload
                     break;
                 case 4 when _update is not { } running || HasEnded(running):
                     // One update at a time, as under the row's lock in a database.
-                    var update = UpdateAsync(HybridOf(process), token);
+                    var update = UpdateAsync(HybridOf(process), life, token);
                     _update = (life, update);
                     await update;
                     break;
@@ -202,11 +202,12 @@ internal sealed class Workload
         _isLocked = false;
     }
 
-    private async Task UpdateAsync(HybridCache cache, CancellationToken token)
+    private async Task UpdateAsync(HybridCache cache, Life life, CancellationToken token)
     {
-        var row = ++_row;
+        var (row, how) = (++_row, _simulation.Random.Next(3));
+        Note(life, $"updates to row {row} by {(how == 0 ? "key" : how == 1 ? "tag" : "set")}");
         await (
-            _simulation.Random.Next(3) switch
+            how switch
             {
                 0 => cache.RemoveAsync($"{_name}/object", token),
                 1 => cache.RemoveByTagAsync(_name, token),
@@ -216,6 +217,7 @@ internal sealed class Workload
             }
         );
         _invalidatedRow = row;
+        Note(life, $"has updated to row {row}");
     }
 
     private async Task ReadAsync(HybridCache cache, Life life, CancellationToken token)
@@ -236,6 +238,7 @@ internal sealed class Workload
             async factoryToken =>
             {
                 var row = _row;
+                Note(life, $"its factory reads row {row}");
                 await WorkAsync(life);
                 factoryToken.ThrowIfCancellationRequested();
                 return row;
@@ -250,6 +253,8 @@ internal sealed class Workload
         _simulation.Schedule(LongestWork * _simulation.Random.NextDouble(), life, done.SetResult);
         return done.Task;
     }
+
+    private void Note(Life life, string what) => _simulation.Trace.Write(_simulation.Elapsed, life.Node.Name, what);
 
     private void Fail(Life life, string what) => _simulation.Trace.Errors.Add($"On {life.Node.Name} at {_simulation.Elapsed}: {what}");
 }

@@ -68,7 +68,7 @@ internal sealed class DelegatedWrite(
             SkipsPrimary: false
         );
         var isSmall = entry.Value.Length <= PeerLimits.InlineBytes;
-        var total = options.Timeouts.ForValue(entry.Value.Length).Operation;
+        var timeouts = options.Timeouts.ForValue(entry.Value.Length);
         if (write.Lost is var (primary, fault))
         {
             _selector.GiveUp(primary, fault);
@@ -80,7 +80,7 @@ internal sealed class DelegatedWrite(
             var routing = routingManager.Current;
 
             // The extra time in this sum is for earlier attempts. The next request adds its own extra time to its timeout.
-            var left = total + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
+            var left = timeouts.Operation + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
             var target = left > TimeSpan.Zero ? _selector.Find(routing) : null;
             if (
                 target is null
@@ -128,7 +128,7 @@ internal sealed class DelegatedWrite(
                     .WaitAsync(cancellationToken)
                     .ConfigureAwait(false)
                 : await peerClient
-                    .SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, total), cancellationToken)
+                    .SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, timeouts), cancellationToken)
                     .ConfigureAwait(false);
             if (Consider(reply, target, routing) is { } result)
             {
@@ -152,10 +152,10 @@ internal sealed class DelegatedWrite(
     /// The first attempt gets <c>Timeouts.PrimaryReply</c>. After a time-out an attempt gets 75 % of the remaining time, in which a
     /// coordinator can wait for one silent replica. If no other node can be asked, the attempt gets all the remaining time.
     /// </summary>
-    private TimeSpan TimeoutOfAttempt(Member target, RoutingSnapshot routing, TimeSpan left, TimeSpan total) =>
+    private TimeSpan TimeoutOfAttempt(Member target, RoutingSnapshot routing, TimeSpan left, Timeouts timeouts) =>
         _selector.IsLastResort(target, routing) ? left
         : _selector.HasWaited ? left * 0.75
-        : left > total / 2 ? total / 2
+        : left > timeouts.PrimaryReply ? timeouts.PrimaryReply
         : left;
 
     /// <summary>The result of the write; null if another attempt follows.</summary>

@@ -112,11 +112,27 @@ internal sealed class ReplicaWriteHandler(
     }
 
     /// <summary>
-    /// Whether the held entry is the result of a change that was computed from this write or from a later write. The write has then taken
-    /// effect, and a retry by its writer would undo the change.
+    /// Whether the held entry is the result of changes that were computed from this write. The write has then taken effect, and a retry by
+    /// its writer would undo the changes.
     /// </summary>
     private bool IsIncluded(EntryVersion written, EntryVersion held, bool isFromWriter) =>
-        (MadeFrom.TryGet(held, out var source) && source >= written) || (isFromWriter && !Overtaken.TryRefuse(written));
+        IsMadeFrom(held, written) || (isFromWriter && !Overtaken.TryRefuse(written));
+
+    /// <summary>
+    /// Follows the changes back to the write. Comparing versions is not enough: a writer whose clock is behind gives a new write a lower
+    /// version than earlier changes have.
+    /// </summary>
+    private bool IsMadeFrom(EntryVersion held, EntryVersion written)
+    {
+        var version = held;
+        while (version > written && MadeFrom.TryGet(version, out var source) && source < version)
+        {
+            version = source;
+        }
+
+        // If the trail ends at a change whose copy has not arrived here, that change may have been computed from the write.
+        return version == written || (version > written && version != held && routingManager.Current.IsChange(version));
+    }
 
     /// <summary>
     /// Stores the copy of a change that another node leads, unless this node has a third node's version that the change was not made from.

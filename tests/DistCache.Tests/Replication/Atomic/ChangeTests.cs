@@ -230,6 +230,21 @@ internal sealed class ChangeTests
         Assert.That(engine.Lifecycle.IsIdle);
     }
 
+    /// <summary>The write begins after the changes, but has a lower version than the entry that the last change was made from.</summary>
+    [Test]
+    public async Task Set_FromANodeWhoseClockIsBehind_ReplacesEarlierChanges([Values] bool beginsWithPlainWrite)
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c");
+        var (primary, writer) = (cluster.Nodes[0], cluster.Nodes[1]);
+        var key = cluster.KeyOfOthers(writer, primary);
+        primary.Clock.TryMerge(HybridClock.Add(primary.Clock.Next(), TimeSpan.FromMilliseconds(50)));
+        await (beginsWithPlainWrite ? primary.SetAsync(key, "1"u8.ToArray()) : (Task)IncrementAsync(primary, key));
+        await IncrementAsync(primary, key);
+
+        Assert.That((await writer.SetAsync(key, "100"u8.ToArray())).Outcome, Is.EqualTo(WriteOutcome.Acknowledged));
+        Assert.That(cluster.OwnersOf(key).Select(owner => Text(owner.Held(key))), Is.All.EqualTo("100"));
+    }
+
     private static Task<ChangeReply> IncrementAsync(InMemoryNode node, byte[] key) =>
         node.Engine.Changes.ChangeAsync(new IncrementRequest(key, 1, RemainingTime.Unlimited, 0), CancellationToken.None);
 
