@@ -80,14 +80,14 @@ internal sealed class NodeStore(
     {
         Check(key.Span);
         var isWatched = TryGetWatched(key, out var version);
-        if (isWatched && condition == ChangeCondition.Nothing && version != default)
+        if (isWatched && condition == ChangeCondition.Absent && version != default)
         {
             return false;
         }
 
         if (isWatched)
         {
-            (condition, expected) = (version == default ? ChangeCondition.Nothing : ChangeCondition.Version, version);
+            (condition, expected) = (version == default ? ChangeCondition.Absent : ChangeCondition.Version, version);
         }
 
         var bytes = value?.ToBytes() ?? default;
@@ -247,7 +247,7 @@ internal sealed class NodeStore(
 
     private async ValueTask<ChangeReply> ChangeAsync(ChangeRequest request)
     {
-        var reply = await node.Entries.ChangeAsync(request, CancellationToken.None, continuesInline: true).ConfigureAwait(false);
+        var reply = await node.Entries.ChangeAsync(request, ChangeMode.ContinuesInline, CancellationToken.None).ConfigureAwait(false);
         return reply.Outcome switch
         {
             ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NoNumber => reply,

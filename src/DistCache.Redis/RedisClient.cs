@@ -165,7 +165,7 @@ internal sealed class RedisClient(ConnectionContext connection, RedisPort port, 
     private async ValueTask BeginAsync(ReadOnlyMemory<byte>[] arguments)
     {
         var command = CommandTable.Find(arguments[0].Span);
-        if (command is null || !command.Takes(arguments.Length) || (!IsAuthenticated && !command.IsFree))
+        if (command is null || !command.Takes(arguments.Length) || (!IsAuthenticated && !command.IsAllowedBeforeAuth))
         {
             Transaction.HasError = true;
             _running.Enqueue(new(Refuse(command, arguments)));

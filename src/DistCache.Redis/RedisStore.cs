@@ -89,7 +89,7 @@ internal abstract class RedisStore(TimeProvider time)
                     (value is null && !held.Exists)
                     || await TryWriteAsync(
                             key,
-                            held.Exists ? ChangeCondition.Version : ChangeCondition.Nothing,
+                            held.Exists ? ChangeCondition.Version : ChangeCondition.Absent,
                             held.Version,
                             value,
                             update.Remaining

@@ -107,7 +107,7 @@ internal sealed class CacheStore : RedisStore
         }
 
         return await _cache
-            .TrySetAsync(_key, value.ToBytes(), version, condition == ChangeCondition.Nothing ? _whenCreated : null, Cancellation)
+            .TrySetAsync(_key, value.ToBytes(), version, condition == ChangeCondition.Absent ? _whenCreated : null, Cancellation)
             .ConfigureAwait(false)
             is not null;
     }

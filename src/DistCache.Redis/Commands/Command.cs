@@ -24,7 +24,7 @@ internal sealed record Command(
     public bool IsExclusive { get; init; }
 
     /// <summary>The command is allowed before authentication.</summary>
-    public bool IsFree => Name is "auth" or "hello" or "quit" or "reset";
+    public bool IsAllowedBeforeAuth => Name is "auth" or "hello" or "quit" or "reset";
 
     /// <summary>The command runs at once inside a transaction, instead of being queued.</summary>
     public bool IsTransaction => Name is "exec" or "discard" or "multi" or "watch" or "quit" or "reset";

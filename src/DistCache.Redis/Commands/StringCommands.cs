@@ -19,7 +19,7 @@ internal static class StringCommands
             static async call =>
                 Reply.Of(
                     await call
-                        .Store.TryWriteAsync(call[1], ChangeCondition.Nothing, default, new StringValue(call[2]), RemainingTime.Unlimited)
+                        .Store.TryWriteAsync(call[1], ChangeCondition.Absent, default, new StringValue(call[2]), RemainingTime.Unlimited)
                         .ConfigureAwait(false)
                 ),
             1,
@@ -103,7 +103,7 @@ internal static class StringCommands
 
         if (!returnsOld && equal is null && !exists)
         {
-            var condition = isNew ? ChangeCondition.Nothing : ChangeCondition.Always;
+            var condition = isNew ? ChangeCondition.Absent : ChangeCondition.Always;
             return await call.Store.TryWriteAsync(call[1], condition, default, value, remaining).ConfigureAwait(false)
                 ? Reply.Ok
                 : Reply.Null;

@@ -11,12 +11,12 @@ public sealed class DistCacheCluster
     private readonly CacheEngine _engine;
 
     // The number of view updates whose event has not finished yet. The first update queues the work item that raises the events.
-    private int _changes;
+    private int _viewUpdates;
 
     internal DistCacheCluster(CacheEngine engine)
     {
         _engine = engine;
-        engine.Topology.Changed += Publish;
+        engine.Topology.Changed += QueueViewChanged;
     }
 
     /// <summary>
@@ -151,9 +151,9 @@ public sealed class DistCacheCluster
     }
 
     // Called by the node's own loops, which handlers must not block.
-    private void Publish()
+    private void QueueViewChanged()
     {
-        if (ViewChanged is not null && Interlocked.Increment(ref _changes) == 1)
+        if (ViewChanged is not null && Interlocked.Increment(ref _viewUpdates) == 1)
         {
 #pragma warning disable RS0030 // Handlers may block. The simulation does not subscribe to this event.
             ThreadPool.UnsafeQueueUserWorkItem(static cluster => cluster.RaiseWhileStale(), this, preferLocal: false);
@@ -163,7 +163,7 @@ public sealed class DistCacheCluster
 
     private void RaiseWhileStale()
     {
-        for (var changes = Volatile.Read(ref _changes); changes > 0; changes = Interlocked.Add(ref _changes, -changes))
+        for (var changes = Volatile.Read(ref _viewUpdates); changes > 0; changes = Interlocked.Add(ref _viewUpdates, -changes))
         {
             try
             {

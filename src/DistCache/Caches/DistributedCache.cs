@@ -261,7 +261,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     {
         if (reply is null)
         {
-            engine.ReadFailures.Apply(ReadFailurePolicy.Unanswered(_reads.WhyUnanswered));
+            engine.ReadFailures.Apply(ReadFailure.Unanswered(_reads.WhyUnanswered));
         }
 
         return reply;
@@ -384,7 +384,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         }
 
         _blockingWait.LogStarved();
-        engine.ReadFailures.Apply(ReadFailurePolicy.Unanswered("no thread was free to complete it in time"));
+        engine.ReadFailures.Apply(ReadFailure.Unanswered("no thread was free to complete it in time"));
         return null;
     }
 

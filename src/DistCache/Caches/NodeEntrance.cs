@@ -23,6 +23,6 @@ internal sealed record NodeEntrance(
     Func<string, IDistCache> NoticesWithPrefix
 )
 {
-    /// <summary>Makes the host start the node, even if the application uses another <c>IDistributedCache</c>.</summary>
+    /// <summary>Counts as resolving one of the caches, so that the host and the health check regard the node as in use.</summary>
     public Action MarkUsed { get; init; } = static () => { };
 }

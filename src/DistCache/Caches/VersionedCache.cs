@@ -111,7 +111,7 @@ internal sealed class VersionedCache(
         CancellationToken cancellationToken = default
     )
     {
-        var condition = expected == CacheVersion.None ? ChangeCondition.Nothing : ChangeCondition.Version;
+        var condition = expected == CacheVersion.None ? ChangeCondition.Absent : ChangeCondition.Version;
         var request = new CompareAndSetRequest(
             Encode(key),
             condition,
@@ -377,7 +377,7 @@ internal sealed class VersionedCache(
     }
 
     private ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken) =>
-        ChangeAsync(name, () => _entries.ChangeAsync(request, cancellationToken), valueLength);
+        ChangeAsync(name, () => _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken), valueLength);
 
     /// <summary>Acquires or releases a lock, and waits as <see cref="IEntries.ChangeAsync"/> does.</summary>
     private async ValueTask<ChangeReply> LockAsync(Func<Task<ChangeReply>> begin, CancellationToken cancellationToken)

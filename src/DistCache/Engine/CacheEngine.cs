@@ -38,7 +38,7 @@ internal sealed class CacheEngine : IDisposable
         Routing = new RoutingManager(seams.Self, Departed, new SilentOwners(clock, time), replication.ReplicaCount, logger);
         Membership = new MembershipLink(Routing, seams.Time);
         PeerClient = new PeerClient(seams.Transport, time, Membership.ExchangeAsync);
-        PauseDetector = new PauseDetector(Routing, Departed, time, seams.HeartbeatTime, replication.Timeouts, Tasks);
+        PauseDetector = new PauseDetector(Routing, Departed, time, seams.ActivityTime, replication.Timeouts, Tasks);
 
         // Near copies.
         var agreement = new SlotMapAgreement(PeerClient);

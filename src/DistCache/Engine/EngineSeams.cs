@@ -34,7 +34,7 @@ internal sealed record EngineSeams(
     public TimeProvider LifetimeTime { get; init; } = Time;
 
     /// <summary>Timers that also tick while the thread pool is starved. They tell a starved process from a paused one.</summary>
-    public TimeProvider HeartbeatTime { get; init; } = Time;
+    public TimeProvider ActivityTime { get; init; } = Time;
 
     /// <summary>Where entries are saved; null if they are not.</summary>
     public IDisk? Disk { get; init; }

@@ -184,7 +184,7 @@ internal sealed class HybridStore(
             return new ChangeReply(ChangeOutcome.TooLarge, 0);
         }
 
-        var condition = expected == default ? ChangeCondition.Nothing : ChangeCondition.Version;
+        var condition = expected == default ? ChangeCondition.Absent : ChangeCondition.Version;
         var request = new CompareAndSetRequest(
             key,
             condition,
@@ -198,15 +198,7 @@ internal sealed class HybridStore(
         {
             IsExpendable = true,
         };
-        try
-        {
-            return await entries.ChangeAsync(request, CancellationToken.None).ConfigureAwait(false);
-        }
-        catch (DistCacheUnavailableException)
-        {
-            // The node cannot start. The caller goes on without the cluster.
-            return new ChangeReply(ChangeOutcome.Refused, 0);
-        }
+        return await entries.ChangeAsync(request, ChangeMode.Passive, CancellationToken.None).ConfigureAwait(false);
     }
 
     /// <summary>Repeats an attempt in the background until it returns true, or the time is over.</summary>

@@ -6,7 +6,7 @@ namespace DistCache.Membership;
 /// <summary>
 /// The membership protocol (SWIM with Lifeguard, docs/architecture.md) as a state machine without clock, tasks or locks. Its input is a
 /// message, a reply or a tick, with the current time. Its output, requests to send and state changes, is taken with
-/// <see cref="TakeEffects"/>. Not thread-safe.
+/// <see cref="TakeActions"/>. Not thread-safe.
 /// </summary>
 internal sealed class Swim
 {
@@ -84,7 +84,7 @@ internal sealed class Swim
         return _wakeAt;
     }
 
-    public SwimActions TakeEffects() => _actions.Take();
+    public SwimActions TakeActions() => _actions.Take();
 
     public MembershipView BuildView(SwimTime now)
     {

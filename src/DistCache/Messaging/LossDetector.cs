@@ -124,7 +124,7 @@ internal sealed class LossDetector(
     public bool TakeMessage(NodeIdentity from, long number) => Take(from, static sender => sender.Messages, number);
 
     /// <summary>Records the arrival of a report of changed keys. Returns false for a duplicate.</summary>
-    public bool TakeChanges(NodeIdentity from, long number) => Take(from, static sender => sender.Changes, number);
+    public bool TakeWrittenKeys(NodeIdentity from, long number) => Take(from, static sender => sender.Changes, number);
 
     private bool Take(NodeIdentity from, Func<Sender, ReceivedNumbers> numbersOf, long number)
     {

@@ -139,11 +139,11 @@ internal sealed class MessageBus
 
     public Ack Handle(KeysChangedRequest changed)
     {
-        if (!_watches.IsEmpty && _losses.TakeChanges(changed.Sender, changed.Number))
+        if (!_watches.IsEmpty && _losses.TakeWrittenKeys(changed.Sender, changed.Number))
         {
             foreach (var key in changed.Keys)
             {
-                DeliverChange(key.Span);
+                DeliverWrittenKey(key.Span);
             }
 
             foreach (var prefix in changed.Prefixes)
@@ -221,7 +221,7 @@ internal sealed class MessageBus
         Array.ForEach(subscriptions, subscription => subscription.Add(kept, kept.Length));
     }
 
-    private void DeliverChange(ReadOnlySpan<byte> key)
+    private void DeliverWrittenKey(ReadOnlySpan<byte> key)
     {
         var text = Encoding.UTF8.GetString(key);
         foreach (var subscription in _watches.FindPrefixesOf(text))
@@ -247,7 +247,7 @@ internal sealed class MessageBus
 
         if (!_watches.IsEmpty)
         {
-            DeliverChange(key);
+            DeliverWrittenKey(key);
         }
 
         _feed.Add(key, isPrefix: false);

@@ -174,7 +174,7 @@ internal sealed class WarmStart(
         while (true)
         {
             var replies = await SendToAllAsync(request, SaveReplyTimeout, cancellationToken).ConfigureAwait(false);
-            if (replies.FirstOrDefault(static reply => reply.Problem.Length > 0 && reply != SaveReply.TakenBack) is { } failed)
+            if (replies.FirstOrDefault(static reply => reply.Problem.Length > 0 && reply != SaveReply.Withdrawn) is { } failed)
             {
                 return failed.Problem;
             }
@@ -185,7 +185,7 @@ internal sealed class WarmStart(
             }
 
             // If a concurrent save has failed or was cancelled, it has cancelled this save too. Start again with a new number.
-            request = replies.Contains(SaveReply.TakenBack) ? new SaveRequest(clock.Next()) : request;
+            request = replies.Contains(SaveReply.Withdrawn) ? new SaveRequest(clock.Next()) : request;
             await Task.Delay(StartBarrier.Interval, time, CancellationToken.None).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
         }
@@ -202,7 +202,7 @@ internal sealed class WarmStart(
                         : await peerClient.SendAsync(member.Address, request, timeout, cancellationToken).ConfigureAwait(false);
                     return reply switch
                     {
-                        SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.TakenBack => failed with
+                        SaveReply { Problem.Length: > 0 } failed when failed != SaveReply.Withdrawn => failed with
                         {
                             Problem = $"{member.Name}: {failed.Problem}",
                         },
@@ -232,7 +232,7 @@ internal sealed class WarmStart(
 
             if (_save is null)
             {
-                return SaveReply.TakenBack;
+                return SaveReply.Withdrawn;
             }
 
             return new SaveReply(

@@ -378,7 +378,7 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
     /// member's is not. The rule is asymmetric, so that two paused nodes never both reset.
     /// </summary>
     private bool IsCountedLocked(SlotInventoryReply reply, NodeIdentity identity) =>
-        !Names(reply, identity) || (reply.IsWhole && _isDataPossiblyStale && IsPauseTooLongLocked());
+        !Names(reply, identity) || (reply.IsImportComplete && _isDataPossiblyStale && IsPauseTooLongLocked());
 
     /// <summary>Whether the reply reports the given node as away for too long. A node reports itself if it was paused.</summary>
     private static bool Names(SlotInventoryReply reply, NodeIdentity identity) =>

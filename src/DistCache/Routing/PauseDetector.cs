@@ -13,14 +13,14 @@ namespace DistCache.Routing;
 /// <param name="routingManager">Starts the revalidation after a pause.</param>
 /// <param name="departed">Measures the time for which this node runs.</param>
 /// <param name="time">The monotonic clock, and the timer of the heartbeat.</param>
-/// <param name="wallTime">The wall clock, and the timer of activity.</param>
+/// <param name="activityTime">The wall clock, and the timer of activity.</param>
 /// <param name="timeouts">Says which gaps count as a pause.</param>
 /// <param name="tasks">Runs the timers.</param>
 internal sealed class PauseDetector(
     RoutingManager routingManager,
     DepartedMembers departed,
     TimeProvider time,
-    TimeProvider wallTime,
+    TimeProvider activityTime,
     Timeouts timeouts,
     BackgroundTasks tasks
 )
@@ -45,10 +45,10 @@ internal sealed class PauseDetector(
 
     public void Start()
     {
-        Note(time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
+        Note(time.GetTimestamp(), activityTime.GetUtcNow().Ticks);
         _isRunning = true;
         tasks.Tick(nameof(PauseDetector), IntervalFor(_heartbeatGap), Heartbeat, time);
-        tasks.Tick(nameof(PauseDetector), ActivityInterval, CheckForPause, wallTime);
+        tasks.Tick(nameof(PauseDetector), ActivityInterval, CheckForPause, activityTime);
     }
 
     /// <summary>Must be called before the timers stop: without heartbeats each check would detect a pause.</summary>
@@ -90,7 +90,7 @@ internal sealed class PauseDetector(
     private void Heartbeat()
     {
         departed.RecordHeartbeat();
-        var (now, wall) = (time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
+        var (now, wall) = (time.GetTimestamp(), activityTime.GetUtcNow().Ticks);
         if (Lateness(now, wall) is null)
         {
             Note(now, wall);
@@ -112,7 +112,7 @@ internal sealed class PauseDetector(
         routingManager.RequireRevalidation(
             () =>
             {
-                (now, wall) = (time.GetTimestamp(), wallTime.GetUtcNow().Ticks);
+                (now, wall) = (time.GetTimestamp(), activityTime.GetUtcNow().Ticks);
                 return Lateness(now, wall);
             },
             () => Note(now, wall)

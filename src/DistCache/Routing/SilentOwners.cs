@@ -117,10 +117,10 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     }
 
     /// <summary>All other members have answered under the slot map of this routing.</summary>
-    public void HasHeardAll(RoutingSnapshot routing) => _informed = routing.Epoch;
+    public void MarkAllHeard(RoutingSnapshot routing) => _informed = routing.Epoch;
 
     /// <summary>The member's address refuses connections, so its process has ended and its entries are gone.</summary>
-    public void HasEnded(NodeIdentity identity)
+    public void MarkEnded(NodeIdentity identity)
     {
         lock (_lock)
         {
@@ -129,7 +129,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     }
 
     /// <summary>Records that the member's address does not answer at all. Returns true the first time.</summary>
-    public bool IsSilent(NodeIdentity identity)
+    public bool MarkSilent(NodeIdentity identity)
     {
         lock (_lock)
         {

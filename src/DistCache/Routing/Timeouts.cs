@@ -98,5 +98,8 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>The longest time that any operation takes, if values have at most this length.</summary>
     public TimeSpan LongestOperation(int maximumValueBytes) => Longer(LongestWrite(maximumValueBytes), LongestRead);
 
+    /// <summary>An attempt after a time-out gets three quarters of what is left. Its coordinator can wait for one silent replica.</summary>
+    public static TimeSpan AfterTimeOut(TimeSpan left) => left * 0.75;
+
     private static TimeSpan Longer(TimeSpan first, TimeSpan second) => first > second ? first : second;
 }

@@ -136,7 +136,12 @@ internal static class DashboardNumbers
                 {
                     StatusRequest => Tell(),
                     RecallRequest recall => new RecallReply(recall.Number, recall.SlotMapHash),
-                    SlotInventoryRequest inventory => new SlotInventoryReply(inventory.SlotMapHash, new SlotSet(), [], IsWhole: true),
+                    SlotInventoryRequest inventory => new SlotInventoryReply(
+                        inventory.SlotMapHash,
+                        new SlotSet(),
+                        [],
+                        IsImportComplete: true
+                    ),
                     _ => Ack.Instance,
                 }
             );

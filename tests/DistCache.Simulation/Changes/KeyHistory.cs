@@ -53,7 +53,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     public Task<ChangeReply> CompareAndSetAsync(SimulatedNode node, EntryVersion expected, bool remove = false)
     {
         var number = _lastSet += 1_000_000;
-        var condition = expected == default ? ChangeCondition.Nothing : ChangeCondition.Version;
+        var condition = expected == default ? ChangeCondition.Absent : ChangeCondition.Version;
         var value = remove ? [] : Encoding.UTF8.GetBytes($"{number}");
         return RunAsync(
             node,

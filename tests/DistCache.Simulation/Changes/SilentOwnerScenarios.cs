@@ -240,7 +240,7 @@ public sealed class SilentOwnerScenarios
             byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes($"job{i}")];
             var acquire = new CompareAndSetRequest(
                 key,
-                ChangeCondition.Nothing,
+                ChangeCondition.Absent,
                 default,
                 false,
                 false,

@@ -36,7 +36,7 @@ public sealed class SizeScenarios
 
         swim.Exchanged(records[1].Identity, new ExchangeRequest([records[1], Record("one-too-many")]), now);
         Assert.That(swim.BuildView(now).Members, Has.Length.EqualTo(SwimTiming.MaximumMembers));
-        Assert.That(swim.TakeEffects().Rejections, Is.EqualTo(new[] { RecordRejection.TableFull }));
+        Assert.That(swim.TakeActions().Rejections, Is.EqualTo(new[] { RecordRejection.TableFull }));
     }
 
     [Test]

@@ -43,7 +43,7 @@ public sealed class ReachabilityTests
 
         _swim.Exchanged(record.Identity, new ExchangeRequest([record]), At(SwimTiming.Lan.RedialInterval));
         _swim.Tick(At(SwimTiming.Lan.ProbeInterval));
-        var probe = _swim.TakeEffects().Sends.First(send => send.Kind == SendKind.Probe);
+        var probe = _swim.TakeActions().Sends.First(send => send.Kind == SendKind.Probe);
         _swim.Replied(probe, new ProbeReply([record]), At(1));
 
         Assert.That(StateOf("late"), Is.EqualTo(MemberState.Alive));
@@ -90,7 +90,7 @@ public sealed class ReachabilityTests
         ExchangeWithOther(accusation);
 
         Assert.That(Counting(), Is.EqualTo(new[] { "other" }));
-        Assert.That(_swim.TakeEffects().AddressProblems, Is.Empty, "it may have been a moment in which nothing got through");
+        Assert.That(_swim.TakeActions().AddressProblems, Is.Empty, "it may have been a moment in which nothing got through");
     }
 
     [Test]
@@ -105,7 +105,7 @@ public sealed class ReachabilityTests
         }
 
         Assert.That(
-            _swim.TakeEffects().AddressProblems,
+            _swim.TakeActions().AddressProblems,
             Is.EqualTo(new[] { new AddressProblem(_swim.Self.Identity.Name, _swim.Self.Address, Sharer: null) })
         );
     }
@@ -132,7 +132,7 @@ public sealed class ReachabilityTests
         _swim = New("self", isNamedByAddress: true);
         var twin = _swim.Self with { Identity = _swim.Self.Identity with { Incarnation = Start + 500 } };
         _swim.Exchanged(Record("other").Identity, new ExchangeRequest([Record("other"), twin]), At(1));
-        var check = _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.NameCheck);
+        var check = _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.NameCheck);
         Assert.That(check.To, Is.EqualTo(_swim.Self.Address));
 
         _swim.Replied(check, isAnother ? new ProbeReply([twin]) : new PeerFault(FaultKind.Self, ""), At(1));
@@ -147,7 +147,7 @@ public sealed class ReachabilityTests
             )
         );
         Assert.That(Counting(), Is.EqualTo(isAnother ? new[] { "other" } : ["other", "self"]));
-        Assert.That(_swim.TakeEffects().AddressProblems, Has.Count.EqualTo(isAnother ? 1 : 0));
+        Assert.That(_swim.TakeActions().AddressProblems, Has.Count.EqualTo(isAnother ? 1 : 0));
     }
 
     [Test]
@@ -155,12 +155,12 @@ public sealed class ReachabilityTests
     {
         var twin = _swim.Self with { Identity = _swim.Self.Identity with { Incarnation = Start + 500 } };
         _swim.Exchanged(Record("other").Identity, new ExchangeRequest([Record("other"), twin]), At(1));
-        var check = _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.NameCheck);
+        var check = _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.NameCheck);
 
         _swim.Replied(check, new ProbeReply([twin]), At(1));
 
         Assert.That(_swim.IsTakingPart, Is.False);
-        Assert.That(_swim.TakeEffects().NameLostTo, Is.EqualTo(_swim.Self.Address));
+        Assert.That(_swim.TakeActions().NameLostTo, Is.EqualTo(_swim.Self.Address));
     }
 
     /// <summary>Two that started in the same millisecond have one record: nothing else tells them apart.</summary>
@@ -172,7 +172,7 @@ public sealed class ReachabilityTests
         _swim.Tick(At(2 * SwimTiming.Lan.RedialInterval));
 
         Assert.That(
-            _swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.NameCheck).Select(send => send.To),
+            _swim.TakeActions().Sends.Where(send => send.Kind == SendKind.NameCheck).Select(send => send.To),
             Is.EqualTo(new[] { _swim.Self.Address })
         );
     }
@@ -185,7 +185,7 @@ public sealed class ReachabilityTests
 
         _swim.Tick(At(2 * SwimTiming.Lan.RedialInterval));
 
-        Assert.That(_swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.NameCheck), Is.Empty);
+        Assert.That(_swim.TakeActions().Sends.Where(send => send.Kind == SendKind.NameCheck), Is.Empty);
     }
 
     /// <summary>Two containers, each behind the bridge of its own machine, have one address and so one name. Neither is the other's past.</summary>
@@ -208,7 +208,7 @@ public sealed class ReachabilityTests
 
         Assert.That(_swim.Self.Identity.Incarnation, Is.EqualTo(Start));
         Assert.That(
-            _swim.TakeEffects().AddressProblems,
+            _swim.TakeActions().AddressProblems,
             Is.EqualTo(new[] { new AddressProblem(twin.Identity.Name, twin.Address, twin.Identity.Name) })
         );
     }
@@ -220,7 +220,7 @@ public sealed class ReachabilityTests
         Meet("first");
         var second = Record("second") with { Address = Record("first").Address };
         _swim.Exchanged(second.Identity, new ExchangeRequest([second]), At(1));
-        _swim.TakeEffects();
+        _swim.TakeActions();
 
         var probed = new HashSet<NodeName>();
         for (var i = 0; i < 4; i++)
@@ -229,7 +229,7 @@ public sealed class ReachabilityTests
             _swim.Heard(second.Identity.Name, _now);
             _swim.Tick(At(0));
             probed.UnionWith(
-                _swim.TakeEffects().Sends.Select(send => send.Request).OfType<ProbeRequest>().Select(probe => probe.Target.Name)
+                _swim.TakeActions().Sends.Select(send => send.Request).OfType<ProbeRequest>().Select(probe => probe.Target.Name)
             );
         }
 
@@ -258,7 +258,7 @@ public sealed class ReachabilityTests
     private void Meet(string name)
     {
         _swim.Exchanged(Record(name).Identity, new ExchangeRequest([Record(name)]), At(1));
-        _swim.TakeEffects();
+        _swim.TakeActions();
     }
 
     /// <summary>The other answers with what it thinks of this node, whatever that says of itself.</summary>
@@ -287,13 +287,13 @@ public sealed class ReachabilityTests
         for (var i = 0; i < 3; i++)
         {
             _swim.Tick(At(SwimTiming.Lan.ProbeInterval));
-            var actions = _swim.TakeEffects();
+            var actions = _swim.TakeActions();
             foreach (var probe in actions.Sends.Where(send => send.Kind == SendKind.Probe))
             {
                 _swim.Replied(probe, Refused, At(1));
             }
 
-            foreach (var some in (SwimActions[])[actions, _swim.TakeEffects()])
+            foreach (var some in (SwimActions[])[actions, _swim.TakeActions()])
             {
                 all.Changes.AddRange(some.Changes);
                 all.AddressProblems.AddRange(some.AddressProblems);

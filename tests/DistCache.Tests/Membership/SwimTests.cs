@@ -135,7 +135,7 @@ public sealed class SwimTests
             Address = new("elsewhere", 7_600),
         };
         _swim.Exchanged(Teller, new ExchangeRequest([twin]), At(1));
-        var check = _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.NameCheck);
+        var check = _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.NameCheck);
 
         _swim.Replied(check, isAlive ? new ProbeReply([twin]) : PeerFault.TimedOut, At(2));
 
@@ -160,11 +160,11 @@ public sealed class SwimTests
             );
         Know("Alive 10.5", [.. others]);
         _swim.Broke(new("peer", 7_600), At(10));
-        var probe = _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe);
+        var probe = _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.Probe);
 
         _swim.Replied(probe, new PeerFault(FaultKind.NotListening, ""), At(11));
         foreach (
-            var (ask, number) in _swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.IndirectProbe).Select((send, i) => (send, i))
+            var (ask, number) in _swim.TakeActions().Sends.Where(send => send.Kind == SendKind.IndirectProbe).Select((send, i) => (send, i))
         )
         {
             _swim.Replied(ask, new IndirectProbeReply(Reached: false, Refused: number < confirmations, []), At(12));
@@ -181,22 +181,22 @@ public sealed class SwimTests
         Know("Alive 10.5", witness);
         _swim.Broke(witness.Address, At(10));
         _swim.Replied(
-            _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe),
+            _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.Probe),
             new PeerFault(FaultKind.NotListening, ""),
             At(11)
         );
         _swim.Gossiped(Teller, new GossipRequest([witness with { Identity = witness.Identity with { Incarnation = 2 } }]), At(12));
-        _swim.TakeEffects();
+        _swim.TakeActions();
 
         _swim.Broke(new("peer", 7_600), At(13));
         _swim.Replied(
-            _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Probe),
+            _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.Probe),
             new PeerFault(FaultKind.NotListening, ""),
             At(14)
         );
 
         Assert.That(Believed(), Is.EqualTo("Alive 10.5"));
-        Assert.That(_swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.IndirectProbe).To, Is.EqualTo(witness.Address));
+        Assert.That(_swim.TakeActions().Sends.Single(send => send.Kind == SendKind.IndirectProbe).To, Is.EqualTo(witness.Address));
     }
 
     [Test]
@@ -372,13 +372,13 @@ public sealed class SwimTests
         Assert.That(Counting(0), Is.EqualTo(new[] { "peer", "self", "teller" }), "nobody for certain");
 
         Assert.That(
-            _swim.TakeEffects().Sends.Single(send => send.Kind == SendKind.Exchange).To,
+            _swim.TakeActions().Sends.Single(send => send.Kind == SendKind.Exchange).To,
             Is.EqualTo(teller.Address),
             "it has to know"
         );
         Assert.That(_swim.HasMet, Is.False);
         _swim.Exchanged(Teller, new ExchangeRequest([teller, peer, earlier]), At(0));
-        Assert.That(_swim.TakeEffects().Sends.Where(send => send.Kind == SendKind.Exchange), Is.Empty, "once for each life");
+        Assert.That(_swim.TakeActions().Sends.Where(send => send.Kind == SendKind.Exchange), Is.Empty, "once for each life");
 
         _swim.Exchanged(Teller, new ExchangeRequest([teller, peer, _swim.Self]), At(1));
         Assert.That(Counting(1), Is.EqualTo(new[] { "self", "teller" }));
@@ -523,7 +523,7 @@ public sealed class SwimTests
         _swim.Gossiped(Teller, new GossipRequest([(MemberRecord)record]), At(1));
 
         Assert.That(_swim.BuildView(At(1)).Members, Has.Length.EqualTo(1));
-        return _swim.TakeEffects().Rejections.Single();
+        return _swim.TakeActions().Rejections.Single();
     }
 
     [TestCase(65, false)]
@@ -538,7 +538,7 @@ public sealed class SwimTests
 
         Assert.That(reply, Is.InstanceOf<PeerFault>());
         Assert.That(_swim.BuildView(At(1)).Members, Has.Length.EqualTo(1));
-        Assert.That(_swim.TakeEffects().Rejections, Is.EqualTo(new[] { RecordRejection.TooManyRecords }));
+        Assert.That(_swim.TakeActions().Rejections, Is.EqualTo(new[] { RecordRejection.TooManyRecords }));
     }
 
     [Test]
@@ -554,7 +554,7 @@ public sealed class SwimTests
 
         Assert.That(_swim.Self.Identity.Incarnation, Is.EqualTo(Start));
         Assert.That(
-            _swim.TakeEffects().Rejections,
+            _swim.TakeActions().Rejections,
             Is.EqualTo(new[] { RecordRejection.IncarnationTooFarAhead, RecordRejection.IncarnationTooFarAhead }),
             "the record, and the target of the probe"
         );
@@ -595,7 +595,7 @@ public sealed class SwimTests
         }
 
         _swim.Gossiped(Teller, new GossipRequest([record]), At(0));
-        _swim.TakeEffects();
+        _swim.TakeActions();
         Assert.That(Believed(), Is.EqualTo(text));
     }
 
@@ -604,7 +604,7 @@ public sealed class SwimTests
     private List<SwimRequest> Tick(long elapsed)
     {
         _swim.Tick(At(elapsed));
-        return _swim.TakeEffects().Sends;
+        return _swim.TakeActions().Sends;
     }
 
     private bool IsDialled(long elapsed, PeerAddress address) =>

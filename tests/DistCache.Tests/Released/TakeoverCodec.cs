@@ -39,7 +39,7 @@ internal static class TakeoverCodec
             writer.Write(absence.Milliseconds);
         }
 
-        writer.Write(reply.IsWhole);
+        writer.Write(reply.IsImportComplete);
         writer.Write((long)reply.TombstoneLifetime.TotalMilliseconds);
     }
 
@@ -195,7 +195,7 @@ internal static class TakeoverCodec
     public static void Write(in MessagePackWriter writer, uint id, ulong clock, DigestReply reply)
     {
         new MessageHead(MessageKind.DigestReply, id, clock, 2).Write(writer);
-        writer.Write(reply.IsSameTable);
+        writer.Write(reply.IsSameSlotMap);
         Write(writer, reply.Differing);
     }
 

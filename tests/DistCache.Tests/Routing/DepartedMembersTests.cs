@@ -50,7 +50,7 @@ public sealed class DepartedMembersTests
         var hearer = Of(1);
         hearer.Merge(
             Other,
-            new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Away, 60_000)], IsWhole: true),
+            new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Away, 60_000)], IsImportComplete: true),
             _time.GetTimestamp(),
             RoutingOf(),
             ViewOf(MemberState.Dead)
@@ -68,7 +68,7 @@ public sealed class DepartedMembersTests
         var hearer = Of(1);
         hearer.Merge(
             Other,
-            new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true, TimeSpan.FromSeconds(1)),
+            new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true, TimeSpan.FromSeconds(1)),
             _time.GetTimestamp(),
             RoutingOf(),
             ViewOf(MemberState.Alive)
@@ -103,7 +103,7 @@ public sealed class DepartedMembersTests
         Assert.That(
             absences.Merge(
                 Other,
-                new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+                new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true),
                 _time.GetTimestamp(),
                 RoutingOf(),
                 ViewOf(MemberState.Alive)
@@ -133,12 +133,12 @@ public sealed class DepartedMembersTests
     {
         var absences = Of(1);
         absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Alive));
-        var report = new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Self, 0)], IsWhole: true);
+        var report = new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Self, 0)], IsImportComplete: true);
         Assert.That(absences.Merge(Other, report, _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive)), Is.True);
         Assert.That(
             absences.Merge(
                 Away,
-                new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+                new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true),
                 _time.GetTimestamp(),
                 RoutingOf(),
                 ViewOf(MemberState.Alive)
@@ -177,7 +177,7 @@ public sealed class DepartedMembersTests
         Assert.That((absences.IsDataPossiblyStale, SaysItWasAway(absences)), Is.EqualTo((true, false)));
         Assert.That(absences.Report(Self).Missing, Is.Empty);
 
-        var report = new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true, TimeSpan.FromMinutes(20));
+        var report = new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true, TimeSpan.FromMinutes(20));
         absences.Merge(Other, report, _time.GetTimestamp(), RoutingOf(), ViewOf(MemberState.Alive));
         Assert.That(SaysItWasAway(absences), Is.True, "some forget removals earlier");
     }
@@ -190,13 +190,19 @@ public sealed class DepartedMembersTests
         var askedAt = _time.GetTimestamp();
         Live(TimeSpan.FromSeconds(1), absences);
         absences.RecordPause(TimeSpan.FromHours(8), ViewOf(MemberState.Dead));
-        absences.Merge(Other, new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true), askedAt, RoutingOf(), ViewOf(MemberState.Dead));
+        absences.Merge(
+            Other,
+            new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true),
+            askedAt,
+            RoutingOf(),
+            ViewOf(MemberState.Dead)
+        );
         absences.Admit(ViewOf(MemberState.Dead));
         Assert.That(absences.IsDataPossiblyStale, Is.True);
 
         absences.Merge(
             Other,
-            new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+            new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true),
             _time.GetTimestamp(),
             RoutingOf(),
             ViewOf(MemberState.Dead)
@@ -218,7 +224,7 @@ public sealed class DepartedMembersTests
 
         absences.Merge(
             Other,
-            new SlotInventoryReply(0, new SlotSet(), [], IsWhole: true),
+            new SlotInventoryReply(0, new SlotSet(), [], IsImportComplete: true),
             _time.GetTimestamp(),
             RoutingOf(),
             ViewOf(MemberState.Alive)
@@ -234,7 +240,7 @@ public sealed class DepartedMembersTests
         var absences = Of(1);
         absences.Merge(
             Other,
-            new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Other, 0)], IsWhole: true),
+            new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Other, 0)], IsImportComplete: true),
             _time.GetTimestamp(),
             RoutingOf(),
             ViewOf(MemberState.Alive)
@@ -249,7 +255,7 @@ public sealed class DepartedMembersTests
     public void TooLateMember_OfTheTable_IsJudgedByWhoSaysIt(bool isOfTheTable, bool isOtherAStranger, bool isAwayAStranger)
     {
         var absences = Of(1);
-        var report = new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Away, 0)], IsWhole: true);
+        var report = new SlotInventoryReply(0, new SlotSet(), [new DepartedMember(Away, 0)], IsImportComplete: true);
         var routing = isOfTheTable ? RoutingOf(Self, Other, Away) : RoutingOf(Self, Away);
         Assert.That(absences.Merge(Other, report, _time.GetTimestamp(), routing, ViewOf(MemberState.Alive)), Is.True);
         absences.Admit(ViewOf(MemberState.Alive));
@@ -317,7 +323,7 @@ public sealed class DepartedMembersTests
     }
 
     private static SlotInventoryReply Answer(ulong slotMapHash, params DepartedMember[] missing) =>
-        new(slotMapHash, new SlotSet(), missing, IsWhole: true);
+        new(slotMapHash, new SlotSet(), missing, IsImportComplete: true);
 
     /// <summary>After a long pause a node tells the others that it was away for too long, until all of them have answered.</summary>
     private static bool SaysItWasAway(DepartedMembers absences) => absences.Report(Self).Missing.Contains(new DepartedMember(Self, 0));
@@ -339,7 +345,7 @@ public sealed class DepartedMembersTests
         var (missing, lifetime) = teller.Report(Other);
         hearer.Merge(
             Other,
-            new SlotInventoryReply(0, new SlotSet(), missing, IsWhole: true, lifetime),
+            new SlotInventoryReply(0, new SlotSet(), missing, IsImportComplete: true, lifetime),
             _time.GetTimestamp(),
             RoutingOf(),
             ViewOf(MemberState.Dead)

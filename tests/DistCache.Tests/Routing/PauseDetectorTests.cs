@@ -135,14 +135,14 @@ public sealed class PauseDetectorTests : IDisposable
         Assert.That(_doubts, Is.EqualTo(1));
     }
 
-    private PauseDetector Start(TimeProvider time, TimeProvider heartbeatTime)
+    private PauseDetector Start(TimeProvider time, TimeProvider activityTime)
     {
         var routingManager = _cluster.Nodes[0].Engine.Routing;
         var pulse = new PauseDetector(
             routingManager,
             new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
             time,
-            heartbeatTime,
+            activityTime,
             new Timeouts(Timeout),
             new BackgroundTasks(time, _logger)
         );

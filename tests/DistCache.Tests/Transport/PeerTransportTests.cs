@@ -51,7 +51,7 @@ internal sealed class PeerTransportTests
             return ValueTask.FromResult<PeerReply>(
                 request.Channel switch
                 {
-                    PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true),
+                    PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsImportComplete: true),
                     PeerChannel.Data => TestNode.Echo(request),
                     _ => new TransferReply([], 5, IsEnd: true, Lookups: 0),
                 }
@@ -465,7 +465,9 @@ internal sealed class PeerTransportTests
             arrived.Release();
             return request switch
             {
-                SlotInventoryRequest => ValueTask.FromResult<PeerReply>(new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true)),
+                SlotInventoryRequest => ValueTask.FromResult<PeerReply>(
+                    new SlotInventoryReply(7, new SlotSet(), [], IsImportComplete: true)
+                ),
                 ReadRequest read when Text(read.Key) == "never" => new ValueTask<PeerReply>(never.Task),
                 _ => ValueTask.FromResult(TestNode.Echo(request)),
             };

@@ -28,7 +28,7 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
     {
         if (!_gate.IsOpen && !mode.IsPassive && await _gate.WaitAsync(cancellationToken).ConfigureAwait(false) is { } failure)
         {
-            return new EntryRead(ReadStatus.NotStarted) { Failure = StartGate.Unanswered(failure) };
+            return new EntryRead(ReadStatus.NotStarted) { Failure = ReadFailure.NotStarted(failure) };
         }
 
         if (mode.WaitsForOwnWrites && engine.Writes.InFlight.EndOf(key.Span) is { } write)
@@ -43,7 +43,7 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
 
         var reply = await engine.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
         return reply is null
-            ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailurePolicy.Unanswered(engine.Reads.WhyUnanswered) }
+            ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(engine.Reads.WhyUnanswered) }
             : _reader.FromReply(key, slot, mode, reply);
     }
 
@@ -54,11 +54,15 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
     public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
         _gate.IsOpen && engine.Routing.Current.Owners.Length == 1 && engine.LoneWriter.Set(key, value, expiration) == LoneWrite.Stored;
 
-    public async ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, CancellationToken cancellationToken, bool continuesInline = false)
+    public async ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken)
     {
-        await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        if (!mode.HasFlag(ChangeMode.Passive))
+        {
+            await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        }
+
         var reply = engine.Changes.ChangeAsync(change, cancellationToken);
-        return await (continuesInline ? new(reply) : LeaveLeaderAsync(reply, _time)).ConfigureAwait(false);
+        return await (mode.HasFlag(ChangeMode.ContinuesInline) ? new(reply) : LeaveLeaderAsync(reply, _time)).ConfigureAwait(false);
     }
 
     /// <summary>

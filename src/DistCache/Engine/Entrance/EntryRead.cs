@@ -67,7 +67,7 @@ internal readonly record struct EntryRead(
     /// <summary>
     /// Why it is not known whether there is an entry; null if that is known. Pass it to <see cref="ReadFailurePolicy.Apply"/>.
     /// </summary>
-    public DistCacheUnavailableException? Failure { get; init; }
+    public ReadFailure? Failure { get; init; }
 
     public bool IsHit => Status == ReadStatus.Hit;
 }

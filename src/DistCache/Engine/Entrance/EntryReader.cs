@@ -158,7 +158,7 @@ internal sealed class EntryReader(
         if (accesses.Round is var round && round != reportedRound)
         {
             reportedRound = round;
-            accesses.UsedCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
+            accesses.UsedNearCopy(ticket.Key.Span, new EntryInfo(ticket.Version, Expiration.None, 0, EntryFlags.None));
         }
 
         return true;
@@ -220,7 +220,7 @@ internal sealed class EntryReader(
         var outcome = nearCopies.Read(key, slot, destination, out info, out length, out ticket);
         if (isUse && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
         {
-            accesses.UsedCopy(key, info);
+            accesses.UsedNearCopy(key, info);
         }
 
         return outcome;

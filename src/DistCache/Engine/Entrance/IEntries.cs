@@ -9,8 +9,9 @@ namespace DistCache.Engine;
 internal delegate void EntryVisitor(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value);
 
 /// <summary>
-/// The entries of the cluster, by keys of any bytes. With <see cref="ITopology"/> it is all that features use of a node. Its asynchronous
-/// methods start the node if necessary, and wait until it has joined. A key must not change until its operation has ended.
+/// The entries of the cluster, by keys of any bytes. With <see cref="ITopology"/> it is the way into a node for all features. Reads,
+/// changes and removals of tags start the node if necessary and wait until it has joined, unless their mode is passive. A key must not
+/// change until its operation has ended.
 /// </summary>
 internal interface IEntries
 {
@@ -53,19 +54,17 @@ internal interface IEntries
 
     /// <summary>Makes an atomic operation at the node that leads the key. If the caller cancels, it may still be made.</summary>
     /// <param name="change">The operation.</param>
+    /// <param name="mode">How the call waits.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <param name="continuesInline">
-    /// The caller never blocks and runs no code of the application, so it may continue on the thread that makes the changes of the key.
-    /// </param>
     /// <exception cref="DistCacheUnavailableException">The node cannot start.</exception>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
-    ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, CancellationToken cancellationToken, bool continuesInline = false);
+    ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken);
 
     /// <summary>Makes all objects with these tags stale, on each member that answers.</summary>
     /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
     Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken);
 
-    /// <summary>Whether the tag was removed at or after a value of <see cref="Clock"/>.</summary>
+    /// <summary>Whether the tag was removed after a value of <see cref="Clock"/>.</summary>
     bool IsTagRemovedSince(ulong tag, ulong moment);
 
     /// <summary>Visits a page of the entries of which a member is the primary. Null if that member does not answer.</summary>
@@ -86,6 +85,19 @@ internal interface IEntries
     /// <param name="within">The time.</param>
     /// <param name="attempt">The attempt.</param>
     void Retry(string part, TimeSpan within, Func<Task<bool>> attempt);
+}
+
+/// <summary>How <see cref="IEntries.ChangeAsync"/> waits.</summary>
+[Flags]
+internal enum ChangeMode
+{
+    Default = 0,
+
+    /// <summary>The call neither starts the node nor waits for its start. For a change that follows a read.</summary>
+    Passive = 1,
+
+    /// <summary>The caller never blocks and runs no application code, so it may continue on the thread that leads the key.</summary>
+    ContinuesInline = 2,
 }
 
 /// <summary>Where the next page of a scan begins, or that there is none.</summary>

@@ -1,5 +1,3 @@
-using DistCache.Diagnostics;
-
 namespace DistCache.Engine;
 
 /// <summary>
@@ -68,13 +66,6 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
         return joined.Exception?.InnerException;
     }
 
-    /// <summary>The failure of a read on a node that cannot start. Counts the read as unanswered.</summary>
-    public static DistCacheUnavailableException Unanswered(Exception failure)
-    {
-        Metrics.ReadUnanswered();
-        return new($"The read was not answered, because the node cannot start: {failure.Message}", failure);
-    }
-
     private static DistCacheUnavailableException Rejected(Exception failure) =>
         new($"The write was rejected, because the node cannot start: {failure.Message}", failure);
 
@@ -93,7 +84,7 @@ internal sealed class StartGate(ClusterOptions options, ReadFailurePolicy readFa
     {
         if (failure is not null)
         {
-            readFailures.Apply(Unanswered(failure));
+            readFailures.Apply(ReadFailure.NotStarted(failure));
         }
 
         return failure is null;

@@ -17,13 +17,13 @@ internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, Ti
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
     /// <summary>How long an imbalance, or its end, must last before it is reported. Deployments, restarts and bursts are shorter.</summary>
-    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
+    public static readonly TimeSpan HoldTime = TimeSpan.FromMinutes(10);
 
     /// <summary>
     /// The smallest average number of entries, or of reads per minute, that is compared. Below it, a few large or popular entries would
     /// dominate the result.
     /// </summary>
-    public const int FewestThatTell = 10_000;
+    public const int MinimumSample = 10_000;
 
     private const int MembersAsked = 8;
     private const double Least = 0.8;
@@ -66,8 +66,8 @@ internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, Ti
         var all = others.Append(own).ToList();
         var entries = all.Average(static load => load.Entries);
         var reads = all.Average(static load => load.Reads);
-        var memoryUsed = entries < FewestThatTell ? 1 : own.Bytes / all.Average(static load => load.Bytes);
-        var found = Describe((slots, "slots"), (memoryUsed, "memory"), (reads < FewestThatTell ? 1 : own.Reads / reads, "reads"));
+        var memoryUsed = entries < MinimumSample ? 1 : own.Bytes / all.Average(static load => load.Bytes);
+        var found = Describe((slots, "slots"), (memoryUsed, "memory"), (reads < MinimumSample ? 1 : own.Reads / reads, "reads"));
         if ((found is null) == (Problem is null))
         {
             (Problem, _differsSince) = (found, null);
@@ -75,7 +75,7 @@ internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, Ti
         }
 
         _differsSince ??= time.GetTimestamp();
-        if (time.GetElapsedTime(_differsSince.Value) < Patience)
+        if (time.GetElapsedTime(_differsSince.Value) < HoldTime)
         {
             return;
         }

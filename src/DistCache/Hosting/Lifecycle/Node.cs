@@ -61,7 +61,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         {
             MayHavePeers = HasPort,
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
-            HeartbeatTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
+            ActivityTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
             Disk = HasPort && Options.Persistence.Folder is { } folder ? disk ?? new FolderDisk(Path.GetFullPath(folder)) : null,
             Application = settings.Application,
         };

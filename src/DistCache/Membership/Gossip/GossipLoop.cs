@@ -256,7 +256,7 @@ internal sealed class GossipLoop : IMembership
             var now = Now();
             _swim.NoticePause(now.Elapsed);
             decide(now);
-            actions = _swim.TakeEffects();
+            actions = _swim.TakeActions();
             self = _swim.Self.Identity.Name;
             if (actions.IsViewStale)
             {

@@ -77,7 +77,7 @@ internal sealed record CompareAndSetRequest(
     /// means that the key is absent.
     /// </summary>
     public static CompareAndSetRequest IsAbsent(ReadOnlyMemory<byte> key) =>
-        new(key, ChangeCondition.Nothing, default, Remove: true, KeepsExpiration: false, default, default, 0);
+        new(key, ChangeCondition.Absent, default, Remove: true, KeepsExpiration: false, default, default, 0);
 }
 
 internal enum ChangeCondition : byte
@@ -86,7 +86,7 @@ internal enum ChangeCondition : byte
     Always,
 
     /// <summary>There is no entry.</summary>
-    Nothing,
+    Absent,
 
     /// <summary>The entry has exactly this version.</summary>
     Version,

@@ -63,5 +63,5 @@ internal sealed record SaveReply(bool IsDone, string Problem) : PeerReply
     /// The save was cancelled, possibly by another caller. Only a higher number starts a new save, so that a late request cannot restart a
     /// cancelled save.
     /// </summary>
-    public static readonly SaveReply TakenBack = new(IsDone: false, "taken back");
+    public static readonly SaveReply Withdrawn = new(IsDone: false, "taken back");
 }

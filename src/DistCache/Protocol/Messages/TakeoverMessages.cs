@@ -18,7 +18,7 @@ internal sealed record SlotInventoryRequest(ulong SlotMapHash) : PeerRequest
 /// Departed and stale members. Includes the sender itself if it was paused and does not know yet whether the others declared it dead
 /// meanwhile.
 /// </param>
-/// <param name="IsWhole">The sender has imported all slots that it owns.</param>
+/// <param name="IsImportComplete">The sender has imported all slots that it owns.</param>
 /// <param name="TombstoneLifetime">
 /// The shortest tombstone lifetime in the cluster, as far as the sender knows; zero if the sender's release does not send it.
 /// </param>
@@ -26,7 +26,7 @@ internal sealed record SlotInventoryReply(
     ulong SlotMapHash,
     SlotSet Held,
     IReadOnlyList<DepartedMember> Missing,
-    bool IsWhole,
+    bool IsImportComplete,
     TimeSpan TombstoneLifetime = default
 ) : PeerReply
 {
@@ -92,6 +92,6 @@ internal sealed record DigestRequest(SlotSet Slots, IReadOnlyList<long> Digests,
 }
 
 /// <summary>
-/// The slots with a different digest. Empty, with <paramref name="IsSameTable"/> false, if the nodes have different slot maps.
+/// The slots with a different digest. Empty, with <paramref name="IsSameSlotMap"/> false, if the nodes have different slot maps.
 /// </summary>
-internal sealed record DigestReply(bool IsSameTable, SlotSet Differing) : PeerReply;
+internal sealed record DigestReply(bool IsSameSlotMap, SlotSet Differing) : PeerReply;

@@ -140,7 +140,7 @@ internal sealed class ChangeCoordinator(
                     break;
                 case ChangeReply { Outcome: ChangeOutcome.NotMine or ChangeOutcome.Refused } refusal:
                     // The leader has another slot map, or lacks an answer of another member. Both are usually transient.
-                    search.Refuses(target, routing, refusal.SlotMapHash);
+                    search.MarkRefused(target, routing, refusal.SlotMapHash);
                     break;
                 case ChangeReply answer:
                     return answer;

@@ -90,7 +90,7 @@ internal static class ChangeFunction
         var isExpected = request.Condition switch
         {
             ChangeCondition.Always => true,
-            ChangeCondition.Nothing => !held.Exists,
+            ChangeCondition.Absent => !held.Exists,
             _ => held.Exists && held.Version == request.Expected,
         };
         var isOwnLock = !request.LockId.IsEmpty && held.Exists && held.Value.Span.SequenceEqual(request.LockId.Span);
@@ -99,7 +99,7 @@ internal static class ChangeFunction
             return (held, ChangeOutcome.NotExpected, 0);
         }
 
-        if (request is { Condition: ChangeCondition.Nothing, Remove: true, LockId.IsEmpty: true })
+        if (request is { Condition: ChangeCondition.Absent, Remove: true, LockId.IsEmpty: true })
         {
             // This request only asks whether the key is absent. Write no tombstone, because it would replace the copies of owners that are
             // away. The release of a lock does need the tombstone, because an owner that is away may have stored the lock.

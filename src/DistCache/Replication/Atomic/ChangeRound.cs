@@ -312,7 +312,7 @@ internal sealed class ChangeRound(
     private static bool TakesLock(ChangeRequest request, in ChangeState held) =>
         !held.Exists
         && EntryKey.IsPinned(request.Key.Span)
-        && request is CompareAndSetRequest { Condition: ChangeCondition.Nothing, Remove: false };
+        && request is CompareAndSetRequest { Condition: ChangeCondition.Absent, Remove: false };
 
     /// <summary>
     /// The deadline bounds the version, not the moment of storing. So this node may be paused at any point, and its wall clock may be

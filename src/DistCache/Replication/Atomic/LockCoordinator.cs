@@ -24,7 +24,7 @@ internal sealed class LockCoordinator(
         BinaryPrimitives.WriteUInt64LittleEndian(id, clock.Next());
         BinaryPrimitives.WriteUInt32LittleEndian(id.AsSpan(sizeof(ulong)), routingManager.Current.Origin);
         var remaining = new RemainingTime((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0);
-        return new CompareAndSetRequest(key, ChangeCondition.Nothing, default, Remove: false, KeepsExpiration: false, remaining, id, 0);
+        return new CompareAndSetRequest(key, ChangeCondition.Absent, default, Remove: false, KeepsExpiration: false, remaining, id, 0);
     }
 
     /// <summary>
@@ -47,7 +47,7 @@ internal sealed class LockCoordinator(
             {
                 // The release cannot overtake the acquire: either the acquire is past its deadline, or the release waits for it in
                 // WriteOrder.
-                ReleaseInBackground(ReleaseOf(acquire, ChangeCondition.Nothing, default), acquire);
+                ReleaseInBackground(ReleaseOf(acquire, ChangeCondition.Absent, default), acquire);
             }
         }
     }

@@ -57,7 +57,7 @@ internal sealed class SilentOwnerProbe(
             ];
             if (unheard.Length == 0 && routingManager.Current.Epoch == routing.Epoch)
             {
-                _silent.HasHeardAll(routing);
+                _silent.MarkAllHeard(routing);
             }
 
             return unheard.Length == 0;
@@ -69,9 +69,9 @@ internal sealed class SilentOwnerProbe(
         var reply = await peerClient.PingAsync(owner.Address, Interval / 2, tasks.Stopping, isGreeting: true).ConfigureAwait(false);
         if (reply is PeerFault { Kind: FaultKind.NotListening or FaultKind.Self })
         {
-            _silent.HasEnded(owner.Identity);
+            _silent.MarkEnded(owner.Identity);
         }
-        else if (reply is PeerFault && _silent.IsSilent(owner.Identity))
+        else if (reply is PeerFault && _silent.MarkSilent(owner.Identity))
         {
             if (options.MinimumMembers > 1)
             {

@@ -101,7 +101,7 @@ internal sealed class AccessSync
     /// Records a use of a near copy, or of an object that was made from an entry. This node may be an owner too, and its store has not seen
     /// that use. <paramref name="before"/> is the state of the near copy before the use.
     /// </summary>
-    public void UsedCopy(ReadOnlySpan<byte> key, in EntryInfo before)
+    public void UsedNearCopy(ReadOnlySpan<byte> key, in EntryInfo before)
     {
         var now = before.Expiration.Window == 0 ? 0 : Now;
         if (MovesExpiration(before, now))

@@ -102,8 +102,7 @@ internal sealed class QuorumRead(
 
     private int AnswersWanted => options.ReadFrom == ReadFrom.Majority ? (routing.SlotMap.Owners(pending.Slot).Length / 2) + 1 : 1;
 
-    private TimeSpan TimeLeft =>
-        options.Timeout + (pending.IsFollowing ? PeerLimits.TimeForLargeReply : TimeSpan.Zero) - time.GetElapsedTime(_startedAt);
+    private TimeSpan TimeLeft => (pending.IsFollowing ? options.Timeouts.LongestRead : options.Timeout) - time.GetElapsedTime(_startedAt);
 
     /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
     private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeouts.PrimaryReply ? left : options.Timeouts.PrimaryReply;

@@ -48,7 +48,7 @@ internal sealed class ImportPause(EntryStore store, TimeProvider time)
             return false;
         }
 
-        if (_start is not { } start || !ReferenceEquals(start.Table, routing.SlotMap))
+        if (_start is not { } start || !ReferenceEquals(start.SlotMap, routing.SlotMap))
         {
             _start = start = new Start(routing.SlotMap, time.GetTimestamp());
         }
@@ -62,5 +62,5 @@ internal sealed class ImportPause(EntryStore store, TimeProvider time)
         return held.Count(slot => routing.RoleOf(slot) == SlotRole.NonOwner) >= ManyForeignSlots * held.Count;
     }
 
-    private sealed record Start(SlotMap Table, long At);
+    private sealed record Start(SlotMap SlotMap, long At);
 }

@@ -41,7 +41,9 @@ internal sealed class SafeShutdownCheck(
                     .AsTask()
             );
         var replies = await Task.WhenAll(asked).ConfigureAwait(false);
-        return replies.All(reply => reply is SlotInventoryReply { IsWhole: true } holdings && holdings.SlotMapHash == routing.SlotMap.Hash)
+        return replies.All(reply =>
+                reply is SlotInventoryReply { IsImportComplete: true } holdings && holdings.SlotMapHash == routing.SlotMap.Hash
+            )
             && ReferenceEquals(routingManager.Current.SlotMap, routing.SlotMap)
             && IsSafeHere(routingManager.Current);
     }

@@ -67,7 +67,7 @@ internal sealed class SlotSync(
     {
         var reply = await SendAsync(member, new DigestRequest(slots, [.. slots.Select(store.DigestOf)], routing.SlotMap.Hash), routing)
             .ConfigureAwait(false);
-        return reply is DigestReply { IsSameTable: true } digest ? digest.Differing : null;
+        return reply is DigestReply { IsSameSlotMap: true } digest ? digest.Differing : null;
     }
 
     public DigestReply Handle(DigestRequest request)

@@ -35,7 +35,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     /// asked.
     /// </summary>
     private readonly HashSet<(NodeIdentity Identity, ulong SlotMapHash)> _ahead = [];
-    private bool _tablesDiffer;
+    private bool _slotMapsDiffer;
 
     /// <summary>A member was silent for the whole time that it was given. The next coordinator does not wait for it again.</summary>
     public bool HasWaited { get; private set; }
@@ -52,7 +52,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
         // An owner whose earlier incarnation was silent may be silent again: nothing is known about the new incarnation yet.
         return owners.Find(owner => peerClient.IsReachable(owner, routing) && !_lost.Any(one => one.Name == owner.Name))
             ?? owners.FirstOrDefault()
-            ?? (_tablesDiffer && mayGuess ? FindByOtherTables(routing) : null);
+            ?? (_slotMapsDiffer && mayGuess ? FindByOtherSlotMaps(routing) : null);
     }
 
     /// <summary>A member was silent or could not be asked, and no other owner could be asked after the target.</summary>
@@ -70,9 +70,9 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     /// <summary>
     /// The member does not own the slot in the slot map that it names, is not ready yet, or another owner has not stored its copy.
     /// </summary>
-    public void Refuses(Member member, RoutingSnapshot routing, ulong slotMapHash)
+    public void MarkRefused(Member member, RoutingSnapshot routing, ulong slotMapHash)
     {
-        _tablesDiffer |= slotMapHash != routing.SlotMap.Hash;
+        _slotMapsDiffer |= slotMapHash != routing.SlotMap.Hash;
         _refused.Add((member.Record.Identity, routing.SlotMap.Hash));
     }
 
@@ -80,7 +80,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     /// Records that this member has this version or a later one, and need not be asked again. Returns how many such members there are under
     /// this slot map.
     /// </summary>
-    public int IsAhead(Member member, RoutingSnapshot routing)
+    public int MarkAhead(Member member, RoutingSnapshot routing)
     {
         _ahead.Add((member.Record.Identity, routing.SlotMap.Hash));
         return _ahead.Count(one => one.SlotMapHash == routing.SlotMap.Hash);
@@ -111,7 +111,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
         }
 
         _refused.Clear();
-        _tablesDiffer = false;
+        _slotMapsDiffer = false;
         await Task.Delay(rest, time, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false);
         return true;
     }
@@ -126,7 +126,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
     /// <summary>
     /// Takes a few candidates first and then checks which were asked, so that a round is limited even if many do not answer.
     /// </summary>
-    private Member? FindByOtherTables(RoutingSnapshot routing) =>
+    private Member? FindByOtherSlotMaps(RoutingSnapshot routing) =>
         routing
             .WaitingFrom(slot)
             .Where(member => !routing.IsSelf(member))

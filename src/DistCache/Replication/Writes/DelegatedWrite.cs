@@ -149,12 +149,12 @@ internal sealed class DelegatedWrite(
     }
 
     /// <summary>
-    /// The first attempt gets <c>Timeouts.PrimaryReply</c>. After a time-out an attempt gets 75 % of the remaining time, in which a
-    /// coordinator can wait for one silent replica. If no other node can be asked, the attempt gets all the remaining time.
+    /// The first attempt gets <c>Timeouts.PrimaryReply</c>, and one after a time-out <c>Timeouts.AfterTimeOut</c>.
+    /// If no other node can be asked, the attempt gets all the remaining time.
     /// </summary>
     private TimeSpan TimeoutOfAttempt(Member target, RoutingSnapshot routing, TimeSpan left, Timeouts timeouts) =>
         _selector.IsLastResort(target, routing) ? left
-        : _selector.HasWaited ? left * 0.75
+        : _selector.HasWaited ? Timeouts.AfterTimeOut(left)
         : left > timeouts.PrimaryReply ? timeouts.PrimaryReply
         : left;
 
@@ -169,7 +169,7 @@ internal sealed class DelegatedWrite(
                 _needsNewVersion = true;
                 return null;
             case WriteReply { Outcome: WriteOutcome.Older } superseded
-                when write.IsAwaited && Math.Max(superseded.Copies, _selector.IsAhead(target, routing)) < superseded.NeededCopies:
+                when write.IsAwaited && Math.Max(superseded.Copies, _selector.MarkAhead(target, routing)) < superseded.NeededCopies:
                 // Other callers write this key continuously. Their later version may win, since they wrote while this write was waiting.
                 // But that version may still be on its way to the other owners, and both writes would be lost if the coordinator died now.
                 // So enough owners must have one of the two versions.
@@ -179,14 +179,14 @@ internal sealed class DelegatedWrite(
                 _acknowledged = written with { Outcome = WriteOutcome.Acknowledged };
                 return routingManager.IsCurrent(routing) ? _acknowledged : null;
             case WriteReply { Outcome: WriteOutcome.NotMine } refusal:
-                _selector.Refuses(target, routing, refusal.SlotMapHash);
+                _selector.MarkRefused(target, routing, refusal.SlotMapHash);
                 return null;
             case WriteReply { Outcome: WriteOutcome.Unavailable, Copies: > 0 } incomplete:
                 // A reachable owner has not stored its copy. Most likely it has restarted, and the call ended with its earlier
                 // incarnation.
                 _incomplete = incomplete;
                 _cause ??= incomplete.Cause ?? $"Node {target.Name} at {target.Address} could not send a copy to another owner.";
-                _selector.Refuses(target, routing, incomplete.SlotMapHash);
+                _selector.MarkRefused(target, routing, incomplete.SlotMapHash);
                 return null;
             case WriteReply last:
                 return _acknowledged ?? last;

@@ -106,7 +106,7 @@ internal sealed class WriteCoordinator(
         var slot = Slot.Of(key);
         var owners = routing.SlotMap.Owners(slot);
         var isLarge = value.Length > PeerLimits.InlineBytes;
-        var isDirect = !isLarge && IsWhole(routing, owners);
+        var isDirect = !isLarge && CanWriteDirectly(routing, owners);
         var rented = isDirect ? ArrayPool<byte>.Shared.Rent(key.Length + (int)value.Length) : [];
         var version = new EntryVersion(clock.Next(), routing.Origin);
         var flags = remove ? EntryFlags.Tombstone : EntryFlags.None;
@@ -221,7 +221,7 @@ internal sealed class WriteCoordinator(
     /// Whether a write can go to the owners directly: the slot map has enough of them, all are likely to answer, and enough members are
     /// reachable.
     /// </summary>
-    private bool IsWhole(RoutingSnapshot routing, ReadOnlySpan<ushort> owners)
+    private bool CanWriteDirectly(RoutingSnapshot routing, ReadOnlySpan<ushort> owners)
     {
         foreach (var index in owners)
         {

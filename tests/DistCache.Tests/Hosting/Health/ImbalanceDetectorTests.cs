@@ -12,7 +12,7 @@ namespace DistCache.Tests.Hosting;
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class ImbalanceDetectorTests : IDisposable
 {
-    private const int Enough = ImbalanceDetector.FewestThatTell;
+    private const int Enough = ImbalanceDetector.MinimumSample;
 
     private static readonly NodeLoad Average = new(Enough, Enough * 100, Enough);
 

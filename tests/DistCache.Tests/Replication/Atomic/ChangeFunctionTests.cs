@@ -35,7 +35,7 @@ internal sealed class ChangeFunctionTests
     {
         var request = new CompareAndSetRequest(
             default,
-            ChangeCondition.Nothing,
+            ChangeCondition.Absent,
             default,
             Remove: true,
             KeepsExpiration: false,
@@ -69,8 +69,8 @@ internal sealed class ChangeFunctionTests
 
     [TestCase(ChangeCondition.Always, "a", true)]
     [TestCase(ChangeCondition.Always, null, true)]
-    [TestCase(ChangeCondition.Nothing, "a", false)]
-    [TestCase(ChangeCondition.Nothing, null, true)]
+    [TestCase(ChangeCondition.Absent, "a", false)]
+    [TestCase(ChangeCondition.Absent, null, true)]
     [TestCase(ChangeCondition.Version, "a", true)]
     [TestCase(ChangeCondition.Version, null, false)]
     public void CompareAndSet_UnderACondition_ChangesOnlyWhatIsExpected(ChangeCondition condition, string? held, bool isChanged)

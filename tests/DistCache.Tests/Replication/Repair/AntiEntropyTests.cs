@@ -178,7 +178,7 @@ public sealed class AntiEntropyTests
             cluster.Nodes[0].HandleAsync(cluster.Nodes[1].Identity, new DigestRequest(SlotSet.All(), new long[Slot.Count], 1)).Result;
         Assert.Multiple(() =>
         {
-            Assert.That(reply.IsSameTable, Is.False);
+            Assert.That(reply.IsSameSlotMap, Is.False);
             Assert.That(reply.Differing.IsEmpty, Is.True);
         });
     }

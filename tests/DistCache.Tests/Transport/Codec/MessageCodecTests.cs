@@ -106,7 +106,7 @@ internal sealed class MessageCodecTests
     [Test]
     public void HoldingsReply_WithoutALifetime_IsRead()
     {
-        var reply = new SlotInventoryReply(1, new SlotSet(), [], IsWhole: true);
+        var reply = new SlotInventoryReply(1, new SlotSet(), [], IsImportComplete: true);
         var message = Encode(reply);
         message[0]--;
 
@@ -121,7 +121,7 @@ internal sealed class MessageCodecTests
             1,
             new SlotSet(),
             [new DepartedMember(SampleMessages.Identity, long.MaxValue)],
-            IsWhole: true,
+            IsImportComplete: true,
             TimeSpan.FromHours(1)
         );
         Assert.That(() => Decode(Encode(reply), out _), Throws.TypeOf<ProtocolViolationException>());

@@ -83,7 +83,7 @@ internal static class SampleMessages
         }
 
         yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1) { AreOwnersSilent = true };
-        yield return new SlotInventoryReply(Table, Slots(), [], IsWhole: true, TimeSpan.FromHours(1))
+        yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {
             Silent = [new SilentOwner(Identity, new PeerAddress("host", 7_600), Slots(), ulong.MaxValue, 5_000)],
         };
@@ -155,7 +155,13 @@ internal static class SampleMessages
         yield return new ProbeReply([Member]);
         yield return new IndirectProbeReply(Reached: true, Refused: true, [Member]);
         yield return new ExchangeReply([Member, Member]);
-        yield return new SlotInventoryReply(Table, Slots(), [new DepartedMember(Identity, 5_000)], IsWhole: true, TimeSpan.FromHours(1));
+        yield return new SlotInventoryReply(
+            Table,
+            Slots(),
+            [new DepartedMember(Identity, 5_000)],
+            IsImportComplete: true,
+            TimeSpan.FromHours(1)
+        );
         yield return new TransferReply(
             [Entry, Entry with { Value = default, Flags = EntryFlags.Tombstone }],
             99,
@@ -163,7 +169,7 @@ internal static class SampleMessages
             Lookups: 1L << 40
         );
         yield return new CompareReply(IsOwner: true, [0, 1, 70_000]);
-        yield return new DigestReply(IsSameTable: true, Slots());
+        yield return new DigestReply(IsSameSlotMap: true, Slots());
     }
 
     public static ReadOnlyMemory<byte> Bytes(string text) => System.Text.Encoding.UTF8.GetBytes(text);

@@ -318,7 +318,7 @@ internal sealed class BadInputTests
             ValueTask.FromResult<PeerReply>(
                 request.Channel switch
                 {
-                    PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsWhole: true),
+                    PeerChannel.Control => new SlotInventoryReply(7, new SlotSet(), [], IsImportComplete: true),
                     PeerChannel.Data => TestNode.Echo(request),
                     _ => new TransferReply([], 5, IsEnd: true, Lookups: 0),
                 }

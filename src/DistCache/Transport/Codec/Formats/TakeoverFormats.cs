@@ -24,7 +24,7 @@ internal static class TakeoverFormats
                     .Write(reply.SlotMapHash)
                     .Write(reply.Held)
                     .List(reply.Missing, WriteDepartedMember)
-                    .Write(reply.IsWhole)
+                    .Write(reply.IsImportComplete)
                     .Write((long)reply.TombstoneLifetime.TotalMilliseconds);
 
                 // The last field is optional, and omitted if its list is empty.
@@ -38,7 +38,7 @@ internal static class TakeoverFormats
                     SlotMapHash: reader.ReadUInt64(),
                     Held: reader.ReadSlots(),
                     Missing: reader.ReadList(ReadDepartedMember),
-                    IsWhole: reader.ReadBoolean(),
+                    IsImportComplete: reader.ReadBoolean(),
                     TombstoneLifetime: reader.HasMore ? TimeSpan.FromMilliseconds((double)reader.ReadInt32()) : default
                 )
                 {
@@ -92,8 +92,8 @@ internal static class TakeoverFormats
         ),
         MessageFormat.Reply<DigestReply>(
             MessageKind.DigestReply,
-            write: (ref writer, reply) => writer.Write(reply.IsSameTable).Write(reply.Differing),
-            read: (ref reader) => new(IsSameTable: reader.ReadBoolean(), Differing: reader.ReadSlots())
+            write: (ref writer, reply) => writer.Write(reply.IsSameSlotMap).Write(reply.Differing),
+            read: (ref reader) => new(IsSameSlotMap: reader.ReadBoolean(), Differing: reader.ReadSlots())
         ),
     ];
 
