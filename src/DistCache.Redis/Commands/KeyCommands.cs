@@ -127,7 +127,7 @@ internal static class KeyCommands
         var left = (number * unit) - (isMoment ? call.Store.Now : 0);
         return call.Store.UpdateAsync(call[1], held =>
         {
-            var present = Lifetimes.Of(held.Remaining);
+            var present = held.Remaining.Left;
             if (
                 !held.Exists
                 || (isNew && present is not null)
@@ -153,7 +153,7 @@ internal static class KeyCommands
 
     private static ValueTask<Reply> PersistAsync(CommandCall call) =>
         call.Store.UpdateAsync(call[1], static held =>
-            held.Exists && Lifetimes.Of(held.Remaining) is not null
+            held.Exists && held.Remaining.Left is not null
                 ? (new RedisUpdate(held.Value, RemainingTime.Unlimited), Reply.One)
                 : (null, Reply.Zero)
         );
@@ -163,7 +163,7 @@ internal static class KeyCommands
         var entry = await call.Store.ReadAsync(call[1], isUse: false, withValue: false).ConfigureAwait(false);
         return Reply.Of(
             !entry.Exists ? -2
-            : Lifetimes.Of(entry.Remaining) is { } left ? convert(left, call.Store.Now)
+            : entry.Remaining.Left is { } left ? convert(left, call.Store.Now)
             : -1
         );
     }

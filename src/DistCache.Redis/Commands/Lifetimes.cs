@@ -41,12 +41,4 @@ internal static class Lifetimes
         // A time in the past gives an entry that expires at once.
         return new RemainingTime(isMoment ? Math.Max(0, (number * unit) - call.Store.Now) : number * unit, 0, 0);
     }
-
-    /// <summary>The milliseconds until an entry expires; null if it does not.</summary>
-    public static long? Of(in RemainingTime remaining)
-    {
-        var sliding = remaining.Window > 0 ? Math.Max(0, remaining.Window - remaining.Idle) : Expiration.Never;
-        var left = Math.Min(remaining.Absolute, sliding);
-        return left == Expiration.Never ? null : left;
-    }
 }

@@ -326,12 +326,8 @@ internal sealed class VersionedCache(
         }
 
         // The read has renewed a sliding expiration, so the whole window remains.
-        var milliseconds = remaining.Window > 0 ? Math.Min(remaining.Absolute, remaining.Window) : remaining.Absolute;
-        return new CacheItem(
-            value,
-            new CacheVersion(version),
-            milliseconds == Expiration.Never ? null : TimeSpan.FromMilliseconds(milliseconds)
-        );
+        var left = (remaining with { Idle = 0 }).Left;
+        return new CacheItem(value, new CacheVersion(version), left is null ? null : TimeSpan.FromMilliseconds(left.Value));
     }
 
     /// <summary>

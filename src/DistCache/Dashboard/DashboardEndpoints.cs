@@ -90,19 +90,13 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
             [.. node.Cluster.View.OwnersOf(key)],
             Slot.Of(bytes).Number,
             read.IsHit ? new CacheVersion(read.Version).ToString() : null,
-            read.IsHit ? MillisecondsLeft(read.Remaining) : null,
+            read.IsHit ? read.Remaining.Left : null,
             read.IsHit ? read.Value.Length : null,
             read.IsHit && options.ShowValues ? Encoding.UTF8.GetString(shown.Span) : null
         );
         await context
             .Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted)
             .ConfigureAwait(false);
-    }
-
-    private static long? MillisecondsLeft(in RemainingTime remaining)
-    {
-        var left = remaining.Window > 0 ? Math.Min(remaining.Absolute, Math.Max(0, remaining.Window - remaining.Idle)) : remaining.Absolute;
-        return left == Expiration.Never ? null : left;
     }
 
     private static byte[] ReadPage()

@@ -68,6 +68,12 @@ internal readonly record struct RemainingTime(long Absolute, long Window, long I
 {
     public static readonly RemainingTime Unlimited = new(Expiration.Never, 0, 0);
 
+    /// <summary>The milliseconds until the entry expires if it is not used again; null if it never expires.</summary>
+    public long? Left =>
+        Math.Min(Absolute, Window > 0 ? Math.Max(0, Window - Idle) : Expiration.Never) is var left && left != Expiration.Never
+            ? left
+            : null;
+
     /// <summary>The expiration by the receiver's clock, whose time is <paramref name="now"/>.</summary>
     public Expiration ToExpiration(long now) =>
         new(Absolute == Expiration.Never ? Expiration.Never : Expiration.AddSaturated(now, Math.Max(0, Absolute)), Math.Max(0, Window));

@@ -72,7 +72,7 @@ internal sealed class CacheCluster : IDisposable
     public Func<SimulatedNode, string, bool> JudgesRead { get; set; } = static (_, _) => false;
 
     /// <summary>While tables differ reads are promised nothing; over good links that is too short to tell.</summary>
-    public bool JudgesWhileTablesDiffer { get; set; } = true;
+    public bool JudgesWhileSlotMapsDiffer { get; set; } = true;
 
     /// <summary>How many near copies were equal to their owner's entry after quiet.</summary>
     public int NearCopiesChecked { get; private set; }
@@ -174,7 +174,14 @@ internal sealed class CacheCluster : IDisposable
         return answer.Result;
     }
 
-    private bool HasOneTable =>
+    /// <summary>
+    /// Nodes remove a dead owner from their slot maps up to a tenth of a second apart. Meanwhile its successor may lead the key in one slot
+    /// map, while the reader still takes itself for the only owner.
+    /// </summary>
+    private bool AreReadsPromised(SimulatedNode reader) =>
+        HasOneSlotMap || (JudgesWhileSlotMapsDiffer && !CacheOf(reader).Engine.Routing.Current.HasDeadOwners);
+
+    private bool HasOneSlotMap =>
         Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
 
     /// <summary>Nobody is passed over because its answers take longer than a writer waits for a replica.</summary>
@@ -363,7 +370,7 @@ internal sealed class CacheCluster : IDisposable
 
     private async Task ReadAndJudgeAsync(SimulatedNode node, string key)
     {
-        var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, JudgesWhileTablesDiffer || HasOneTable);
+        var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, AreReadsPromised(node));
         var cache = CacheOf(node);
         var waitsForOwnWrite = cache.Engine.Writes.InFlight.EndOf(Encoding.UTF8.GetBytes(key)) is not null;
         var (answered, value) = await cache.ReadAsync(key);
@@ -376,7 +383,7 @@ internal sealed class CacheCluster : IDisposable
             : hadStopped || Staleness > TimeSpan.Zero ? null
             : $"{key} was not answered";
         History.Use(key, Simulation.Elapsed);
-        if ((JudgesReads || JudgesRead(node, key)) && isPromised && (JudgesWhileTablesDiffer || HasOneTable) && wrong is not null)
+        if ((JudgesReads || JudgesRead(node, key)) && isPromised && (AreReadsPromised(node)) && wrong is not null)
         {
             Simulation.Trace.Errors.Add($"On {node.Name} at {start}: {wrong}");
         }

@@ -28,7 +28,7 @@ public sealed class BlueGreenSwarm
         var (cluster, simulation) = (deployment.Cluster, deployment.Cluster.Simulation);
         deployment.Fill(share: isFull ? 0.75 : 0.02);
         cluster.Members.Network.Default = isFull ? SlowLink : Link.Good;
-        cluster.JudgesWhileTablesDiffer = false;
+        cluster.JudgesWhileSlotMapsDiffer = false;
 
         deployment.StartNewNodes(isFull ? shape.Next(3, 5) : shape.Next(1, 5));
         cluster.StartLoad(operationsPerSecond: 20);

@@ -1,3 +1,4 @@
+using DistCache.Membership;
 using DistCache.Simulation.Membership;
 
 namespace DistCache.Simulation.Replication;
@@ -48,7 +49,7 @@ public sealed class ChurnSwarm
         if (isSlow)
         {
             cluster.Members.Network.Default = SlowLink;
-            cluster.JudgesWhileTablesDiffer = false;
+            cluster.JudgesWhileSlotMapsDiffer = false;
         }
 
         cluster.Members.Seeds.Clear();
@@ -122,8 +123,12 @@ public sealed class ChurnSwarm
                 node.Start();
                 break;
             default:
-                // Who is silent holds up whoever asks it, and a table that is about to change leaves nobody else who may answer.
-                node.Crash(isMachineOff: how == 2 && cluster.Simulation.RunningNodes.All(member => IsCountedByAll(cluster, member)));
+                // A silent node delays whoever asks it, and writes may fail if the slot map changes at the same time. That also happens
+                // in the first settle windows of a cluster, whose slot map has all members before any of them is settled.
+                var isSteady =
+                    cluster.Simulation.Elapsed > LongestGap + (SwimTiming.MaximumSettleWindows * cluster.Members.SettleWindow)
+                    && cluster.Simulation.RunningNodes.All(member => IsCountedByAll(cluster, member));
+                node.Crash(isMachineOff: how == 2 && isSteady);
                 break;
         }
     }
