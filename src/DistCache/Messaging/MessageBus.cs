@@ -261,6 +261,10 @@ internal sealed class MessageBus
     {
         await Task.Delay(_timeout, _time).ConfigureAwait(false);
         ReportWrite(key, hasEnded: true);
+
+        // An owner that was paused stores the write when it continues, and may have been skipped by reads until then.
+        await Task.Delay(new Timeouts(_timeout).LongestInFlight, _time).ConfigureAwait(false);
+        ReportWrite(key, hasEnded: true);
     }
 
     private void ReportClear(ReadOnlySpan<byte> prefix)

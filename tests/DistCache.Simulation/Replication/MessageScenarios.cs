@@ -305,6 +305,10 @@ public sealed class MessageScenarios
         Assert.That(cluster.Simulation.Trace.Errors, Is.Empty, () => cluster.Simulation.Describe());
     }
 
+    /// <summary>In this seed a write fails, and its paused owners store it more than two seconds later.</summary>
+    [Test]
+    public void Watch_OfAFailedWriteThatLandsLate_ReportsTheKeyAgain() => WatchUnderFaults(seed: 320);
+
     private static void WatchUnderFaults(int seed)
     {
         using var cluster = new CacheCluster(4, seed, keys: 12).Form();
