@@ -168,11 +168,13 @@ internal sealed class Lookup<T>(
 
             if (
                 settings.ReadsLocally
-                && scope.Objects.Peek(key) is KeptObject<T> { IsLocalOnly: true } made
+                && scope.Objects.Peek(key) is KeptObject<T> made
+                && (made.IsLocalOnly || !settings.ReadsCluster)
                 && !ReferenceEquals(made, before)
             )
             {
-                // Another flight has ended since this caller looked. A local-only object has no entry that would prevent a second run.
+                // Another flight has ended since this caller looked. Its entry would not prevent a second run: a local-only object has no
+                // entry, and a caller that does not read the cluster ignores it.
                 first.Withdraw();
                 return default;
             }

@@ -411,6 +411,27 @@ internal sealed class HybridContractTests
     }
 
     [Test]
+    public async Task Caller_HasMissedJustBeforeAnotherFactoryEnds_RunsNoFactory(
+        [Values(None, DisableDistributedCache, DisableDistributedCacheRead, DisableDistributedCacheWrite)] HybridCacheEntryFlags flags,
+        CancellationToken token
+    )
+    {
+        var cache = Create();
+        await GetAsync(cache, "starts the node", key: "other");
+
+        var got = await cache.GetOrCreateAsync("k", static _ => new ValueTask<string>("second"), new() { Flags = flags }, Tags(), token);
+
+        Assert.That(got, Is.EqualTo("first"));
+
+        // The cache reads the tags after the miss, and before it starts a factory.
+        IEnumerable<string> Tags()
+        {
+            Assert.That(GetAsync(cache, "first", flags).AsTask().Wait(Patience.Time, token), Is.True);
+            yield break;
+        }
+    }
+
+    [Test]
     public async Task CacheOfASource_ValueThatLosesData_IsLoadedByEachCaller([Values] bool isSerializable, CancellationToken token)
     {
         Create();
