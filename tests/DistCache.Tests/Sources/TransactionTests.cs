@@ -395,9 +395,13 @@ internal sealed class TransactionTests : TableTest
     public async Task Write_OverAValueWrittenBehindSinceTheTransactionsFirstWrite_KeepsItOrReplacesIt([Values] bool commits)
     {
         var cache = await StartNodeAsync(SourceWrite.Through);
+        CacheLock? otherWriter;
         using (var scope = NewScope())
         {
             await cache.SetAsync(1, "first", Token);
+
+            // Without the lock, this node's search for abandoned records could begin to save the value before the second write.
+            otherWriter = await Records.TryLockAsync("1", Patience.Time, Patience.Time, Token);
             await WriteBehindElsewhereAsync();
             await cache.SetAsync(1, "new", Token);
             Assert.That(await cache.GetAsync(1, Token), Is.EqualTo("new"));
@@ -407,9 +411,12 @@ internal sealed class TransactionTests : TableTest
             }
         }
 
+        await otherWriter!.DisposeAsync();
         await Wait.UntilAsync(() => !HasRecords());
         Assert.That(new[] { Table[1], await cache.GetAsync(1, Token) }, Is.All.EqualTo(commits ? "new" : "pending"));
     }
+
+    private IDistCache Records => Hosts[0].Services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("notes:");
 
     private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -430,8 +437,7 @@ internal sealed class TransactionTests : TableTest
 
     private async Task WriteBehindElsewhereAsync()
     {
-        var records = Hosts[0].Services.GetRequiredService<NodeLife>().Use().Items.RecordsWithPrefix("notes:");
-        await records.SetAsync(
+        await Records.SetAsync(
             "1",
             new SourceRecord(SourceTask.Save, Writer: 0, "pending"u8.ToArray()).ToBytes(),
             cancellationToken: Token
