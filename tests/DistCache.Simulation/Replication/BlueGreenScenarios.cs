@@ -40,6 +40,23 @@ public sealed class BlueGreenScenarios
         CheckEachOldNodeHasWarned(deployment, BlueGreenDeployment.NotHandedOver);
     }
 
+    /// <summary>Under the slot map from before its announcement the node owns all that it has, and would seem to be done.</summary>
+    [Test]
+    public void HandOver_ThatIsCancelledBeforeTheSlotMapHasChanged_DoesNotClaimSuccess()
+    {
+        using var cluster = new CacheCluster(2).Form();
+        var (simulation, node) = (cluster.Simulation, cluster.Nodes[0]);
+        simulation.Observe(cluster.WriteAsync(node, "key"));
+        simulation.Run(TimeSpan.FromSeconds(1));
+        var cache = CacheCluster.CacheOf(node);
+        cache.SlotMapDelay = TimeSpan.FromMilliseconds(100);
+
+        var left = cache.Engine.Lifecycle.LeaveAsync(TimeSpan.FromSeconds(1), new CancellationToken(canceled: true));
+        simulation.RunUntil(() => left.IsCompleted, TimeSpan.FromSeconds(1), "the wait ends");
+
+        Assert.That(simulation.Trace.ToString(), Does.Not.Contain("were handed over: True"));
+    }
+
     [Test]
     public void HandOver_WhoseHostHasNoMoreTime_EndsAndWarns()
     {

@@ -78,8 +78,9 @@ internal sealed class EngineLifecycle(CacheEngine engine)
         engine.WarmStart?.Leave();
         await membership.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-        // Under the slot map from before the announcement this node would seem to have nothing to hand over.
-        await engine.Membership.CatchUpAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        // Under the slot map from before the announcement this node would seem to have nothing to hand over. This wait is only
+        // for a computation, so it is not cancelled.
+        await engine.Membership.CatchUpAsync(CancellationToken.None).ConfigureAwait(false);
         if (engine.WarmStart is not { KeepsEntries: true })
         {
             handOver.Begin();

@@ -12,7 +12,7 @@ internal sealed class DelayedMembership : IMembership
 
     public DelayedMembership(MembershipProcess process, TimeProvider time)
     {
-        (_process, _time, View) = (process, time, process.View);
+        (_process, _time) = (process, time);
         process.Loop.ViewChanged += Pass;
     }
 
@@ -21,7 +21,7 @@ internal sealed class DelayedMembership : IMembership
     /// <summary>How late a view arrives. Only ever raise it: a later view must not overtake an earlier one.</summary>
     public TimeSpan Delay { get; set; }
 
-    public MembershipView View { get; private set; }
+    public MembershipView View => _process.View;
 
     public bool IsRejected => _process.Loop.IsRejected;
 
@@ -49,11 +49,11 @@ internal sealed class DelayedMembership : IMembership
     {
         if (Delay == TimeSpan.Zero)
         {
-            ViewChanged?.Invoke(View = view);
+            ViewChanged?.Invoke(view);
         }
         else
         {
-            _time.CreateTimer(_ => ViewChanged?.Invoke(View = view), null, Delay, Timeout.InfiniteTimeSpan);
+            _time.CreateTimer(_ => ViewChanged?.Invoke(view), null, Delay, Timeout.InfiniteTimeSpan);
         }
     }
 }
