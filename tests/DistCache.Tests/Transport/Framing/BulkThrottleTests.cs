@@ -107,6 +107,9 @@ internal sealed class BulkThrottleTests
         {
             var sent = Is.InRange(chunks * length, (chunks * length) + (chunks * TransportLimits.ChunkOverheadBytes));
             Assert.That(() => batches.Length, sent.After(Patience.Milliseconds, 1));
+
+            // The rest begins a moment after the chunk is sent, and each rest has a timer.
+            await Wait.UntilAsync(() => _time.ActiveTimers >= chunks);
             _time.Advance(TransportLimits.ShortestRest);
             NoteSmall();
         }
