@@ -1,7 +1,9 @@
 using System.Globalization;
 using DistCache.Simulation.Application;
+using DistCache.Simulation.Persistence;
 using DistCache.Simulation.Replication;
 using DistCache.Simulation.Sources;
+using NUnit.Framework.Internal;
 
 namespace DistCache.Simulation;
 
@@ -13,6 +15,7 @@ internal static class Program
         ["cache"] = CacheSwarm.Run,
         ["application"] = ApplicationSwarm.Run,
         ["source"] = SourceSwarm.Run,
+        ["restart"] = RestartSwarm.Run,
     };
 
     private static int Main(string[] arguments)
@@ -23,7 +26,21 @@ internal static class Program
             return 2;
         }
 
-        Array.ForEach(arguments[1..], seed => Console.WriteLine(run(int.Parse(seed, CultureInfo.InvariantCulture))));
-        return 0;
+        var failures = 0;
+        foreach (var seed in arguments[1..])
+        {
+            using var _ = new TestExecutionContext.IsolatedContext();
+            try
+            {
+                Console.WriteLine(run(int.Parse(seed, CultureInfo.InvariantCulture)));
+            }
+            catch (AssertionException failure)
+            {
+                failures++;
+                Console.WriteLine($"seed {seed} fails: {failure.Message.TrimStart()}");
+            }
+        }
+
+        return failures == 0 ? 0 : 1;
     }
 }

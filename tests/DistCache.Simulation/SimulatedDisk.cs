@@ -5,19 +5,18 @@ namespace DistCache.Simulation;
 
 /// <summary>
 /// The disk of a machine. A process that is killed leaves what it wrote, but for the end of a write that was under way. A loss of power also takes what was not synced, in
-/// whole or in part, and may bring back files that were deleted a moment ago.
+/// whole or in part, and may undo the deletions and renamings since the folder was last synced. As on Windows, a file that is open cannot be deleted or renamed.
 /// </summary>
 internal sealed class SimulatedDisk(Simulation simulation, int seed)
 {
     private static readonly TimeSpan LongestOperation = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>A deletion survives a loss of power after this time.</summary>
-    private static readonly TimeSpan DeletionDelay = TimeSpan.FromSeconds(5);
-
     private const int SectorBytes = 512;
 
     private readonly Random _random = new(seed);
-    private readonly Dictionary<string, (Content Content, TimeSpan At)> _deleted = [];
+
+    /// <summary>What undoes each change of a name that is not synced, in the order of the changes.</summary>
+    private readonly List<Action> _unsynced = [];
     private Dictionary<string, Content> _files = [];
 
     /// <summary>Called before each operation.</summary>
@@ -32,31 +31,75 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
     /// <summary>Why each operation fails; null while none does.</summary>
     public string? Fault { get; set; }
 
-    public IReadOnlyCollection<string> Names => _files.Keys;
+    /// <summary>Nothing can be appended to a file. Files can still be read, created empty, renamed and deleted.</summary>
+    public bool IsFull { get; set; }
+
+    /// <summary>The files in the folder itself.</summary>
+    public IReadOnlyCollection<string> Names =>
+        [.. _files.Keys.Where(static name => Path.GetFileName(name) == name).Order(StringComparer.Ordinal)];
+
+    /// <summary>The files in sub-folders.</summary>
+    public IReadOnlyCollection<string> SetAside => [.. _files.Keys.Except(Names)];
+
+    public byte[] Read(string name) => [.. _files[name].Bytes];
+
+    /// <summary>An operator copies a file into the folder.</summary>
+    public void Write(string name, byte[] bytes)
+    {
+        _files[name] = new Content { Synced = bytes.Length, Written = bytes.Length };
+        _files[name].Bytes.AddRange(bytes);
+    }
 
     public IDisk Mount(Life life) => new Mounted(this, life);
 
     /// <summary>The machine gets a new disk.</summary>
-    public void Replace() => _files = [];
+    public void Replace()
+    {
+        _files = [];
+        _unsynced.Clear();
+    }
 
     public void Crash(bool isMachineOff)
     {
-        foreach (var content in _files.Values)
+        if (isMachineOff)
         {
-            content.Crash(_random, isMachineOff);
-        }
-
-        foreach (var (name, (content, at)) in _deleted.OrderBy(static deleted => deleted.Key, StringComparer.Ordinal))
-        {
-            if (isMachineOff && simulation.Elapsed - at < DeletionDelay && _random.Next(2) == 0)
+            // A journaling file system keeps the order of the changes.
+            foreach (var undo in _unsynced.Skip(_random.Next(_unsynced.Count + 1)).Reverse())
             {
-                content.Crash(_random, isMachineOff);
-                _files.TryAdd(name, content);
+                undo();
             }
         }
 
-        _deleted.Clear();
-        _files = _files.Where(file => !isMachineOff || file.Value.Synced > 0 || _random.Next(2) == 0).ToDictionary();
+        _unsynced.Clear();
+        foreach (var (_, content) in _files.OrderBy(static file => file.Key, StringComparer.Ordinal))
+        {
+            content.Crash(_random, isMachineOff);
+        }
+    }
+
+    /// <summary>Gives a name another content, or none.</summary>
+    private Action Set(string name, Content? content)
+    {
+        _files.Remove(name, out var before);
+        if (before is { OpenHandles: > 0 })
+        {
+            _files[name] = before;
+            throw new IOException($"{name} is open");
+        }
+
+        if (content is not null)
+        {
+            _files[name] = content;
+        }
+
+        return () =>
+        {
+            _files.Remove(name);
+            if (before is not null)
+            {
+                _files[name] = before;
+            }
+        };
     }
 
     private sealed class Content
@@ -68,8 +111,11 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
         /// <summary>The end of what was written completely.</summary>
         public int Written { get; set; }
 
+        public int OpenHandles { get; set; }
+
         public void Crash(Random random, bool isMachineOff)
         {
+            OpenHandles = 0;
             var certain = isMachineOff ? Synced : Written;
             var length = random.Next(certain, Bytes.Count + 1);
             Bytes.RemoveRange(length, Bytes.Count - length);
@@ -89,36 +135,59 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
     {
         public string Name => $"/{life.Node.Name}";
 
-        public ValueTask<IReadOnlyList<string>> OpenAsync() =>
-            disk.Do<IReadOnlyList<string>>(life, () => [.. disk._files.Keys.Order(StringComparer.Ordinal)]);
+        public ValueTask<IReadOnlyList<string>> OpenAsync() => disk.Do<IReadOnlyList<string>>(life, () => [.. disk.Names]);
 
-        public ValueTask<IDiskFile> CreateAsync(string name) =>
-            disk.Do<IDiskFile>(life, () => new OpenFile(disk, life, disk._files[name] = new Content()));
-
-        public ValueTask<IDiskFile> ReadAsync(string name) => disk.Do<IDiskFile>(life, () => new OpenFile(disk, life, disk._files[name]));
-
-        public async ValueTask DeleteAsync(string name) => await disk.Do(life, () =>
+        public ValueTask<IDiskFile> CreateAsync(string name) => disk.Do<IDiskFile>(life, () =>
             {
-                if (disk._files.Remove(name, out var content))
-                {
-                    disk._deleted[name] = (content, life.Node.Simulation.Elapsed);
-                }
-
-                return true;
+                disk._unsynced.Add(disk.Set(name, new Content()));
+                return Open(name);
             });
 
-        /// <summary>No node looks into a sub-folder, so a move is a deletion here. A loss of power may undo it in the same way.</summary>
-        public ValueTask MoveAsync(string name, string subFolder) => DeleteAsync(name);
+        public ValueTask<IDiskFile> ReadAsync(string name) => disk.Do<IDiskFile>(life, () => Open(name));
+
+        public ValueTask DeleteAsync(string name) => DoAsync(() => disk._unsynced.Add(disk.Set(name, null)));
+
+        public ValueTask MoveAsync(string name, string newName) =>
+            DoAsync(() =>
+            {
+                var content = disk._files[name];
+                var restore = disk.Set(name, null);
+                disk._unsynced.Add(
+                    disk.Set(disk._files.ContainsKey(newName) ? $"{newName}.{disk._files.Count}" : newName, content) + restore
+                );
+            });
+
+        public ValueTask SyncAsync() => DoAsync(disk._unsynced.Clear);
 
         public void Dispose() { }
+
+        private OpenFile Open(string name)
+        {
+            var content = disk._files.GetValueOrDefault(name) ?? throw new FileNotFoundException(name);
+            content.OpenHandles++;
+            return new OpenFile(disk, life, content);
+        }
+
+        private async ValueTask DoAsync(Action operation) => await disk.Do(life, () =>
+            {
+                operation();
+                return true;
+            });
     }
 
     private sealed class OpenFile(SimulatedDisk disk, Life life, Content content) : IDiskFile
     {
+        private bool _isOpen = true;
+
         public long Length => content.Bytes.Count;
 
         public async ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> pieces)
         {
+            if (disk.IsFull)
+            {
+                throw new IOException("No space left on device");
+            }
+
             foreach (var piece in pieces)
             {
                 content.Bytes.AddRange(piece.Span);
@@ -137,7 +206,7 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
             return count;
         }
 
-        public void Dispose() { }
+        public void Dispose() => (content.OpenHandles, _isOpen) = (content.OpenHandles - (_isOpen && !life.IsOver ? 1 : 0), false);
     }
 
     /// <summary>Completes after a while, if the process lives that long.</summary>
@@ -153,9 +222,26 @@ internal sealed class SimulatedDisk(Simulation simulation, int seed)
         var done = new TaskCompletionSource<T>();
         if (!life.IsOver && !IsHanging)
         {
-            simulation.Schedule(Delay + (LongestOperation * _random.NextDouble()), life, () => done.SetResult(operation()));
+            simulation.Schedule(Delay + (LongestOperation * _random.NextDouble()), life, Complete);
         }
 
         return new ValueTask<T>(done.Task);
+
+        void Complete()
+        {
+            T result;
+            try
+            {
+                result = operation();
+            }
+            catch (IOException exception)
+            {
+                simulation.Trace.Errors.Add($"{life.Node.Name}: {exception.Message}");
+                done.SetException(exception);
+                return;
+            }
+
+            done.SetResult(result);
+        }
     }
 }

@@ -39,7 +39,8 @@ internal sealed class SimulatedNode(
     /// <summary>Its place in the cluster, from 0.</summary>
     public int Number { get; } = number;
 
-    public string Name { get; } = name;
+    /// <summary>May be changed while it is down.</summary>
+    public string Name { get; set; } = name;
 
     public PeerAddress Address { get; set; } = address;
 
@@ -47,7 +48,8 @@ internal sealed class SimulatedNode(
     public SimulatedDisk Disk { get; } = new(simulation, unchecked((simulation.Seed * 31) + number));
 
     /// <summary>What its release understands.</summary>
-    public PeerFeatures Features { get; set; } = PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies;
+    public PeerFeatures Features { get; set; } =
+        PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | PeerFeatures.Roster;
 
     /// <summary>The address that it tells the others, where that is not its own.</summary>
     public PeerAddress? Advertised { get; set; }

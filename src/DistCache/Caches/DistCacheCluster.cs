@@ -43,21 +43,21 @@ public sealed class DistCacheCluster
         _engine.ShutdownCheck.IsSafeAsync(cancellationToken);
 
     /// <summary>
-    /// Writes the entries of all nodes to their disks, before a planned stop of the whole cluster. Nodes that stop within the next ten
-    /// minutes keep their entries there instead of handing them over to others, which stop as well and may lack the memory for them.
+    /// Makes each node write a snapshot of its entries, for a backup or before a planned stop of the whole cluster. Nodes that stop within
+    /// the next ten minutes keep their entries on disk instead of handing them over to others, which may lack the memory for them.
     /// </summary>
-    /// <remarks>Stop all nodes within 50 seconds of each other afterwards. Writes after this call are kept too.</remarks>
+    /// <remarks>Writes after this call are kept too, in the logs.</remarks>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="DistCacheUnavailableException">
-    /// A node cannot write its entries, or does not answer; the message names the reason.
+    /// A node cannot write its entries, has saved files that wait for missing members, or does not answer; the message names the reason.
     /// </exception>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task SaveAsync(CancellationToken cancellationToken = default)
     {
         await _engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        var problem = _engine.WarmStart is { } warmStart
-            ? await warmStart.SaveAllAsync(cancellationToken).ConfigureAwait(false)
-            : WarmStart.NoFolder.Problem;
+        var problem = _engine.Save is { } save
+            ? await save.SaveAllAsync(cancellationToken).ConfigureAwait(false)
+            : ClusterSave.NoFolder.Problem;
         if (problem is not null)
         {
             throw new DistCacheUnavailableException($"Not all entries were saved: {problem}");

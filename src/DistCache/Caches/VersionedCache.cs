@@ -423,6 +423,11 @@ internal sealed class VersionedCache(
                     + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, "
                     + $"when the key counts as absent."
             ),
+            ChangeOutcome.Refused when reply.WaitsForFiles => new DistCacheUnavailableException(
+                $"The {operation} was rejected, and nothing was changed: the key may be in saved files that are not loaded yet. "
+                    + $"Start the nodes that the health check names, or set Persistence.OnMissingMembers to Load. "
+                    + $"After {AwaitedFiles.Limit.TotalMinutes} minutes the key counts as absent."
+            ),
             ChangeOutcome.Unknown => new DistCacheUnavailableException(
                 $"Whether the {operation} took effect is unknown: a node did not answer in time."
             ),

@@ -604,47 +604,4 @@ internal static partial class Log
     public static partial void CommittedKeysNotForgotten(ILogger logger, string source, Exception? exception);
 
     // Persistence
-
-    [LoggerMessage(800, LogLevel.Information, "Reading the entries in {Folder}: {Bytes} bytes, written until {Age} ago.")]
-    public static partial void ReadingSavedEntries(ILogger logger, string folder, long bytes, TimeSpan age);
-
-    [LoggerMessage(801, LogLevel.Information, "Read {Count} entries from {Folder} in {Milliseconds:F0} ms.")]
-    public static partial void SavedEntriesRead(ILogger logger, long count, string folder, double milliseconds);
-
-    [LoggerMessage(
-        802,
-        LogLevel.Warning,
-        "This node has not loaded the entries in {Folder}: {Reason}. The files ({Bytes} bytes) were moved to {UnusedFolder}. "
-            + "If the cluster has its entries, delete that folder. To load them, stop all nodes, replace the .log and .snapshot files of "
-            + "each node with its moved ones, and start all nodes within Cluster.JoinTimeout."
-    )]
-    public static partial void SavedEntriesDiscarded(ILogger logger, string folder, string reason, long bytes, string unusedFolder);
-
-    [LoggerMessage(803, LogLevel.Warning, "The files in {Folder} cannot be used: {Reason}. This node starts empty and sets them aside.")]
-    public static partial void SavedEntriesDamaged(ILogger logger, string folder, string reason);
-
-    [LoggerMessage(804, LogLevel.Error, "Entries are no longer written to {Folder}, until this node starts again: {Reason}")]
-    public static partial void PersistenceOff(ILogger logger, string folder, string reason);
-
-    [LoggerMessage(
-        805,
-        LogLevel.Warning,
-        "Persistence.Folder is not set on {Members}. Set it there too, "
-            + "or a restart of the whole cluster may lose the entries that this node saves."
-    )]
-    public static partial void MembersWithoutFolder(ILogger logger, string members);
-
-    [LoggerMessage(806, LogLevel.Information, "This node is still starting: it {Progress}.")]
-    public static partial void StartProgress(ILogger logger, string progress);
-
-    [LoggerMessage(
-        807,
-        LogLevel.Warning,
-        "The disk of {Folder} has not responded for {Seconds:F0} s. "
-            + "The cache goes on, but this node saves no changes until the disk responds."
-    )]
-    public static partial void DiskStalled(ILogger logger, string folder, double seconds);
-
-    [LoggerMessage(808, LogLevel.Information, "The disk of {Folder} responds again.")]
-    public static partial void DiskResponds(ILogger logger, string folder);
 }

@@ -26,15 +26,15 @@ internal sealed class CacheEngine : IDisposable
         (Options, Seams) = (options, seams);
         var (replication, time, clock, logger) = (options.Replication, seams.LifetimeTime, seams.Clock, seams.Logger);
 
-        // Memory. Without peers nothing can bring a removed entry back, so no tombstones are needed.
+        // Memory. Without peers and files nothing can bring a removed entry back, so no tombstones are needed.
         Budget = MemoryBudget.Of(options, seams.MayHavePeers);
-        var tombstoneLifetime = seams.MayHavePeers ? replication.TombstoneLifetime : TimeSpan.Zero;
+        var tombstoneLifetime = seams.MayHavePeers || seams.Disk is not null ? replication.TombstoneLifetime : TimeSpan.Zero;
         Store = new EntryStore(Budget.ForEntries, options.Memory.Eviction, time, logger, seams.StoreLayout, tombstoneLifetime);
         NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
 
         // Routing.
         Tasks = new BackgroundTasks(time, logger);
-        Departed = new DepartedMembers(time, replication.TombstoneLifetime);
+        Departed = new DepartedMembers(time, replication.TombstoneLifetime, seams.MayHavePeers);
         Routing = new RoutingManager(seams.Self, Departed, new SilentOwners(clock, time), replication.ReplicaCount, logger);
         Membership = new MembershipLink(Routing, seams.Time);
         PeerClient = new PeerClient(seams.Transport, time, Membership.ExchangeAsync);
@@ -109,11 +109,45 @@ internal sealed class CacheEngine : IDisposable
         ShutdownCheck = new SafeShutdownCheck(Routing, Store, PeerClient, hints, Handoff, replication);
 
         // Restart from disk, and pub/sub.
-        StartBarrier = new StartBarrier(Routing, PeerClient, seams.Time, hasFolder: seams.Disk is not null);
-        DiskLog = seams.Disk is { } disk
-            ? new DiskLog(disk, seams.Time, seams.Random, options.Cluster.Name, seams.Application, () => SnapshotSource.Read(Store), logger)
-            : null;
-        WarmStart = DiskLog is null ? null : new WarmStart(Routing, PeerClient, StartBarrier, DiskLog, Store, clock, seams.Time, logger);
+        var restart = new RestartSettings(
+            HasFolder: seams.Disk is not null,
+            seams.MayHavePeers,
+            LoadsAtOnce: seams.Disk is not null && options.Persistence.OnMissingMembers == OnMissingMembers.Load,
+            Copies: replication.ReplicaCount + 1,
+            options.Cluster.JoinTimeout,
+            DepartedMembers.TooLong(replication.TombstoneLifetime)
+        );
+        StartBarrier = new StartBarrier(Routing, PeerClient, seams.Time, restart.HasFolder);
+        Roster = new RosterKeeper(Routing, PeerClient, Store, clock, restart, seams.Time, seams.Random, logger);
+        RosterExchange = new RosterExchange(Roster, Routing, PeerClient, Tasks, restart.HasFolder);
+        if (seams.Disk is { } disk)
+        {
+            var folder = new SavedFolder(disk, options.Cluster.Name, seams.Time, logger);
+            DiskLog = new DiskLog(
+                folder,
+                new LogContent(Roster, Routing, Store, seams.Time),
+                seams.Application,
+                seams.Time,
+                seams.Random,
+                logger
+            );
+            var loader = new FileLoader(folder, DiskLog, Roster, Routing, Store, Cleaner, clock, restart, seams.Time, seams.Random, logger);
+            WarmStart = new WarmStart(
+                Routing,
+                PeerClient,
+                StartBarrier,
+                Roster,
+                RosterExchange,
+                loader,
+                DiskLog,
+                Store,
+                restart,
+                seams.Time,
+                logger
+            );
+            Save = new ClusterSave(Routing, PeerClient, DiskLog, loader, clock, seams.Time);
+        }
+
         Messages = new MessageBus(Routing, PeerClient, Writes, Cleaner, seams.Time, replication.Timeout, logger);
 
         // The ways in. They come last, because they use the parts above.
@@ -214,6 +248,14 @@ internal sealed class CacheEngine : IDisposable
 
     /// <summary>Reads back what this node saved; null if it saves nothing.</summary>
     public WarmStart? WarmStart { get; }
+
+    /// <summary>Saves the entries of all members; null if this node saves nothing.</summary>
+    public ClusterSave? Save { get; }
+
+    /// <summary>Knows which saved files exist in the cluster. Nodes without a folder keep it too.</summary>
+    public RosterKeeper Roster { get; }
+
+    public RosterExchange RosterExchange { get; }
 
     public MessageBus Messages { get; }
 

@@ -25,7 +25,7 @@ internal sealed record EngineSeams(
     ILogger Logger
 )
 {
-    /// <summary>False for a local cache, which never joins a cluster. It needs neither tombstones nor near copies.</summary>
+    /// <summary>False for a local cache, which has no peers. It needs no near copies, and tombstones only for its files.</summary>
     public bool MayHavePeers { get; init; } = true;
 
     /// <summary>

@@ -80,7 +80,8 @@ internal sealed class RequestRoutes(CacheEngine engine)
 
     private void AddRestart(RequestRouter router)
     {
-        router.Add<SaveRequest>((_, save) => engine.WarmStart?.Handle(save) ?? WarmStart.NoFolder);
+        router.Add<SaveRequest>((_, save) => engine.Save?.Handle(save) ?? ClusterSave.NoFolder);
+        router.AddAwaited<RosterRequest>((_, roster) => ExchangeRosterAsync(roster), SenderIsNotStale);
         router.Add<StartStateRequest>(
             (_, _) =>
                 engine.WarmStart?.ReportState()
@@ -119,6 +120,16 @@ internal sealed class RequestRoutes(CacheEngine engine)
         return mayCoordinate
             ? engine.ReplicaWrites.HandleAsync(write)
             : new(new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
+    }
+
+    private async ValueTask<PeerReply> ExchangeRosterAsync(RosterRequest request)
+    {
+        if (request.WantsSync && engine.DiskLog is { } log)
+        {
+            await log.SyncAsync().ConfigureAwait(false);
+        }
+
+        return engine.RosterExchange.Handle(request);
     }
 
     private ValueTask<PeerReply> LeadAsync(NodeIdentity _, ChangeRequest change) => engine.Leader.HandleAsync(change, IsOpen);

@@ -54,6 +54,12 @@ internal sealed class HybridClock(TimeProvider time)
     /// <summary>Adds a duration, rounded up to a millisecond, to a clock value.</summary>
     public static ulong Add(ulong value, TimeSpan duration) => value + ((ulong)Math.Ceiling(duration.TotalMilliseconds) << CounterBits);
 
+    /// <summary>The clock value that lies a duration earlier; 0 if there is none.</summary>
+    public static ulong Subtract(ulong value, TimeSpan duration) => value - Math.Min(value, Add(0, duration));
+
+    /// <summary>The time since 1970 that a clock value stands for, or the duration of a difference between two values.</summary>
+    public static TimeSpan ToDuration(ulong value) => TimeSpan.FromMilliseconds((long)(value >> CounterBits));
+
     /// <summary>
     /// Advances the clock so that <see cref="Next()"/> is above <paramref name="remote"/>. Returns false, and leaves the clock as it is, if
     /// the remote clock is too far ahead.

@@ -5,7 +5,7 @@ namespace DistCache.Entries;
 /// <summary>
 /// Is notified after each modification of a node's entries. The calls run inside the application's reads and writes, so an implementation
 /// must only copy the data that it needs, and must not throw. Notifications for one key may arrive out of order; the versions give the true
-/// order. The entries of a cleared prefix are reported under their shard's lock, so an implementation must not call the store.
+/// order. Evicted and cleared entries are reported under their shard's lock, so an implementation must not call the store.
 /// </summary>
 internal interface IEntryJournal
 {
@@ -17,6 +17,9 @@ internal interface IEntryJournal
 
     /// <summary>The entry was removed here without a tombstone, because other nodes own it.</summary>
     void Forgotten(ReadOnlySpan<byte> key, EntryVersion version);
+
+    /// <summary>The value was removed to free memory. It leaves a tombstone if another node may still have an older version.</summary>
+    void Evicted(ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone);
 
     /// <summary>All older entries with this prefix were removed.</summary>
     void Cleared(in PrefixClear clear);

@@ -26,9 +26,11 @@ internal sealed class LogBuffer : IEntryJournal
     private long _bytes;
     private volatile bool _hasGap;
     private bool _isClosed;
+    private volatile bool _hasWrites;
 
     public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
+        NoteWrite();
         var length = RecordFormat.EntryBytes(key.Length, info, (int)value.Length);
         if (length > ChunkBytes / 4)
         {
@@ -61,7 +63,22 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version) => AddKey(RecordKind.Forget, key, version);
 
-    public void Cleared(in PrefixClear clear) => AddKey(RecordKind.Clear, clear.Prefix.Span, clear.Version);
+    public void Evicted(ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone)
+    {
+        lock (_lock)
+        {
+            if (TryReserve(RecordFormat.EvictedBytes(key.Length), out var record))
+            {
+                RecordFormat.WriteEvicted(record, key, version, leavesTombstone);
+            }
+        }
+    }
+
+    public void Cleared(in PrefixClear clear)
+    {
+        NoteWrite();
+        AddKey(RecordKind.Clear, clear.Prefix.Span, clear.Version);
+    }
 
     public void ClearedAll()
     {
@@ -80,6 +97,12 @@ internal sealed class LogBuffer : IEntryJournal
             BeginGapLocked();
         }
     }
+
+    /// <summary>Whether any entry was ever stored or cleared. Until then the files of earlier runs lack nothing.</summary>
+    public bool HasWrites => _hasWrites;
+
+    /// <summary>Whether records wait to be taken.</summary>
+    public bool HasRecords => Volatile.Read(ref _bytes) > 0;
 
     /// <summary>Whether records were dropped. No new records are buffered until <see cref="EndGap"/>.</summary>
     public bool HasGap => _hasGap;
@@ -110,6 +133,19 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
+    /// <summary>Puts taken records back in front of the others, because the disk has not accepted them.</summary>
+    public void PutBack(IReadOnlyList<ReadOnlyMemory<byte>> pieces)
+    {
+        lock (_lock)
+        {
+            if (!_hasGap)
+            {
+                _full.InsertRange(0, pieces);
+                _bytes += pieces.Sum(static piece => (long)piece.Length);
+            }
+        }
+    }
+
     /// <summary>Returns buffers for reuse after they were written to disk.</summary>
     public void Return(IEnumerable<ReadOnlyMemory<byte>> pieces)
     {
@@ -122,6 +158,15 @@ internal sealed class LogBuffer : IEntryJournal
                     _unused.Push(array.Array);
                 }
             }
+        }
+    }
+
+    private void NoteWrite()
+    {
+        // Test before writing: otherwise every write on every thread would invalidate the CPU cache line.
+        if (!_hasWrites)
+        {
+            _hasWrites = true;
         }
     }
 

@@ -20,4 +20,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node keeps its entries on disk.</summary>
     Persistence = 8,
+
+    /// <summary>The node keeps a roster of saved files; see <see cref="RosterRequest"/>.</summary>
+    Roster = 16,
 }

@@ -65,6 +65,28 @@ internal sealed class PrefixCleaner(
         return [.. silent];
     }
 
+    /// <summary>
+    /// Applies clears that an earlier run saved, here and on all members. If there are more prefixes than a node can remember, the latest
+    /// are kept. A member that does not answer gets the clears later.
+    /// </summary>
+    public async Task RestoreAsync(IEnumerable<PrefixClear> saved, CancellationToken cancellationToken)
+    {
+        List<PrefixClear> restored = [];
+        foreach (var clear in saved.OrderByDescending(static clear => clear.Version))
+        {
+            if (!store.Cleared.IsFull || RemovedTags.IsRecord(clear.Prefix.Span))
+            {
+                Apply(clear);
+                restored.Add(clear);
+            }
+        }
+
+        foreach (var batch in InBatches(restored, static clear => clear.Prefix))
+        {
+            await AskAllAsync(new ClearRequest(batch), cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Asks the other members what was cleared, before this node answers its first caller.</summary>
     public Task LearnAsync(CancellationToken cancellationToken) =>
         Task.WhenAll(routingManager.Current.Others.Select(member => LearnAsync(member, cancellationToken)));
@@ -112,7 +134,7 @@ internal sealed class PrefixCleaner(
     {
         if (RemovedTags.IsRecord(clear.Prefix.Span))
         {
-            store.Cleared.Add(clear);
+            store.Clear(clear);
             return;
         }
 

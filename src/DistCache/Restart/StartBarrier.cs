@@ -14,8 +14,7 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// The time limit for reading saved entries; after it they are discarded. The other members wait equally long. The limit must not
-    /// exceed the shortest lifetime of tombstones, or entries that the other members remove after their wait could come back.
+    /// How long a start waits for saved entries, its own and those of other members. After that the node opens, and the loading goes on.
     /// </summary>
     public static readonly TimeSpan ReadTimeout = ReplicationOptions.SmallestTombstoneLifetime;
 
@@ -25,7 +24,7 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
     /// The longest wait until the slot map has all members. It is longer than three settle windows, after which all members are in the slot
     /// map. Without the wait each of the first nodes would import the entries of all other nodes.
     /// </summary>
-    private static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(15);
+    public static readonly TimeSpan MapTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>
     /// How long members that are alive and do not answer are waited for. A node that starts may be too busy for some seconds.
@@ -52,7 +51,7 @@ internal sealed class StartBarrier(RoutingManager routingManager, PeerClient pee
                 others.Any(static other => other.State?.Phase is StartPhase.Deciding or StartPhase.Reading)
                 || (IsReplyAwaited && !IsAnyRunning(others) && IsAnyFolderKnown());
 
-            // The check of the files has its own time limit, and the time for reading begins after the check.
+            // A member ends its wait for its own check by itself, and the time for reading begins after the check.
             startedAt = others.Any(static other => other.State is { IsChecking: true }) ? time.GetTimestamp() : startedAt;
             if (!isAnyBusy || time.GetElapsedTime(startedAt) > ReadTimeout)
             {

@@ -19,7 +19,7 @@ namespace DistCache.Routing;
 /// they have answered.
 /// </para>
 /// </summary>
-internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
+internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime, bool mayHavePeers = true)
 {
     /// <summary>The maximum number of members in a cluster. If there are more, the one that departed first is forgotten.</summary>
     private const int MaximumDeparted = 256;
@@ -73,7 +73,8 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime)
             lock (_lock)
             {
                 UpdateTimeLocked();
-                return !_since.Values.Any(since => SinceLocked(since) < _lifetime) && (_hasMetOthers || SinceLocked(0) > _lifetime);
+                return !_since.Values.Any(since => SinceLocked(since) < _lifetime)
+                    && (_hasMetOthers || !mayHavePeers || SinceLocked(0) > _lifetime);
             }
         }
     }

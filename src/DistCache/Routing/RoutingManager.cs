@@ -31,6 +31,9 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
     /// <summary>The slots whose owners have all gone silent.</summary>
     public SilentOwners Silent => silent;
 
+    /// <summary>The saved files that may still be loaded.</summary>
+    public AwaitedFiles Files { get; } = new();
+
     /// <summary>Whether this node still uses the slot map of <paramref name="routing"/>.</summary>
     public bool IsCurrent(RoutingSnapshot routing) => ReferenceEquals(_current.SlotMap, routing.SlotMap);
 
@@ -108,6 +111,26 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         if (routing.IsDataPossiblyStale && !old.IsDataPossiblyStale)
         {
             Log.DataPossiblyStale(logger, pauseLength);
+        }
+
+        Announce(old, routing);
+    }
+
+    /// <summary>
+    /// Records that a member, or this node, has loaded saved entries. This node imports all its slots from that member, and its reads ask
+    /// that member until then. The new epoch ends all leases and tickets, and tells watchers that keys may have changed.
+    /// </summary>
+    public void RequireImportFrom(NodeName loader)
+    {
+        RoutingSnapshot old;
+        RoutingSnapshot routing;
+        lock (_lock)
+        {
+            old = _current;
+            var import = ImportFor(old, old.View, old.SlotMap, revalidatesAll: false, loader: loader);
+            routing = new RoutingSnapshot(old.View, old.SlotMap, import, old.IsDataPossiblyStale);
+            silent.Follow(old, routing);
+            _current = routing;
         }
 
         Announce(old, routing);
@@ -216,7 +239,8 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         MembershipView view,
         SlotMap slotMap,
         bool revalidatesAll,
-        bool onlyNewcomers = false
+        bool onlyNewcomers = false,
+        NodeName? loader = null
     )
     {
         var next = new RoutingSnapshot(view, slotMap, SlotImportState.Nothing());
@@ -231,15 +255,17 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
         List<Member> waiting = revalidatesAll || old.MissingOwners > 0 ? [] : [.. next.LiveMembers.Where(IsWaiting)];
         var theirMap = waiting.Count == 0 ? slotMap : BuildSlotMap(waiting, replicaCount);
         return new SlotImportState(
-            next.Others.Select(member =>
-                (
-                    member,
-                    IsCurrent(member) ? taken
-                    : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held)
-                    : held
-                )
-            )
+            next.Others.Select(member => (member, SlotsAt(member))),
+            [.. next.Others.Select(static member => member.Name).Where(IsLoader)]
         );
+
+        bool IsLoader(NodeName name) => name == loader || old.Import.HasLoadedEntriesAt(name);
+
+        SlotSet SlotsAt(Member member) =>
+            IsLoader(member.Name) ? held
+            : IsCurrent(member) ? taken
+            : waiting.Contains(member) ? RoutingSnapshot.SlotsOf(member, theirMap, held)
+            : held;
 
         bool IsTaken(Slot slot) =>
             old.RoleOf(slot) switch

@@ -13,13 +13,16 @@ internal sealed class SlotImportState
 {
     private readonly Lock _lock = new();
     private readonly (Member Member, SlotSet Remaining)[] _sources;
+    private readonly NodeName[] _loaders;
 
     /// <summary>The set is replaced, never modified, so that reads need no lock. Null when all slots are imported.</summary>
     private volatile SlotSet? _pending;
 
     /// <param name="sources">The members that may have entries, and the slots to import from each.</param>
-    public SlotImportState(IEnumerable<(Member Member, SlotSet Slots)> sources)
+    /// <param name="loaders">The sources that have loaded saved entries, which may be of any slot.</param>
+    public SlotImportState(IEnumerable<(Member Member, SlotSet Slots)> sources, NodeName[]? loaders = null)
     {
+        _loaders = loaders ?? [];
         _sources = [.. sources.Select(static source => (source.Member, source.Slots.Copy()))];
         _pending = FindPending();
     }
@@ -37,6 +40,15 @@ internal sealed class SlotImportState
 
     /// <summary>The slots that are not imported yet.</summary>
     public SlotSet PendingSlots() => _pending?.Copy() ?? [];
+
+    /// <summary>Whether the member has loaded saved entries that this node has not imported yet. The next import must ask it again.</summary>
+    public bool HasLoadedEntriesAt(NodeName name)
+    {
+        lock (_lock)
+        {
+            return _loaders.Contains(name) && _sources.Any(source => source.Member.Name == name && !source.Remaining.IsEmpty);
+        }
+    }
 
     /// <summary>The members that may still have entries of a pending slot.</summary>
     public IReadOnlyList<PeerAddress> HoldersOf(Slot slot)

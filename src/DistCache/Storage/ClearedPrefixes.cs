@@ -10,7 +10,8 @@ namespace DistCache.Storage;
 /// may come back with an older copy. Thread-safe; reads take no lock.
 /// </summary>
 /// <param name="lifetime">How long a clear is remembered, in milliseconds. Pauses of the process do not count.</param>
-internal sealed class ClearedPrefixes(long lifetime)
+/// <param name="maximum">The number of prefixes that can be remembered.</param>
+internal sealed class ClearedPrefixes(long lifetime, int maximum = ClearedPrefixes.Maximum)
 {
     /// <summary>The maximum number of prefixes. They take about a megabyte, which is small compared with the budget.</summary>
     public const int Maximum = 10_000;
@@ -27,7 +28,7 @@ internal sealed class ClearedPrefixes(long lifetime)
     public bool IsEmpty => Volatile.Read(ref _count) == 0;
 
     /// <summary>Whether the limit is reached, so that no new prefix can be added.</summary>
-    public bool IsFull => Volatile.Read(ref _count) >= Maximum;
+    public bool IsFull => Volatile.Read(ref _count) >= maximum;
 
     /// <summary>The sequence number of the last clear. Each clear that this node learns of gets the next number.</summary>
     public long LastNumber { get; private set; }
@@ -56,10 +57,10 @@ internal sealed class ClearedPrefixes(long lifetime)
 
             if (!_clears.ContainsKey(prefix))
             {
-                if (_count >= Maximum)
+                if (_count >= maximum)
                 {
                     throw new InvalidOperationException(
-                        $"{Maximum} different prefixes were cleared within {TimeSpan.FromMilliseconds(lifetime)} "
+                        $"{maximum} different prefixes were cleared within {TimeSpan.FromMilliseconds(lifetime)} "
                             + "(Replication.TombstoneLifetime), which is as many as a node remembers. "
                             + "Clear a shorter prefix that they have in common."
                     );
@@ -129,14 +130,14 @@ internal sealed class ClearedPrefixes(long lifetime)
     }
 
     /// <summary>
-    /// Forgets the clears whose lifetime has ended, or all clears. The caller must first remove the cleared entries, including entries that
-    /// were written concurrently with the clear.
+    /// Forgets the clears whose lifetime has ended. The caller must first remove the cleared entries, including entries that were
+    /// written concurrently with the clear.
     /// </summary>
-    public void Forget(bool all)
+    public void Forget()
     {
         lock (_lock)
         {
-            foreach (var (prefix, _) in _clears.Where(clear => all || clear.Value.ForgetAt <= _now))
+            foreach (var (prefix, _) in _clears.Where(clear => clear.Value.ForgetAt <= _now))
             {
                 _clears.TryRemove(prefix, out _);
                 _count--;

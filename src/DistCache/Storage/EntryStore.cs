@@ -36,6 +36,7 @@ internal sealed class EntryStore : IDisposable
     private EntryWriter? _writer;
     private ExpirationScanner? _scanner;
     private long _earlyMisses;
+    private ulong _highestConfirmed;
     private volatile bool _isDisposed;
 
     /// <param name="sizeLimit">The memory budget in bytes, including all overhead.</param>
@@ -243,7 +244,17 @@ internal sealed class EntryStore : IDisposable
     /// Confirms that, for the slot's entries with versions below this clock, no other node holds an older version. From now on these
     /// entries leave no tombstone when they expire or are evicted, and tombstones below this clock are removed early.
     /// </summary>
-    public void Confirm(Slot slot, ulong clock) => _state?.Confirm(slot, clock);
+    public void Confirm(Slot slot, ulong clock)
+    {
+        Volatile.Write(ref _highestConfirmed, Math.Max(_highestConfirmed, clock));
+        _state?.Confirm(slot, clock);
+    }
+
+    /// <summary>The highest clock that was confirmed for any slot. Removals up to this clock may have left no trace.</summary>
+    public ulong HighestConfirmed => Volatile.Read(ref _highestConfirmed);
+
+    /// <summary>Begins to restore the order in which entries are evicted. Call it before the entries are restored.</summary>
+    public RecencyRestorer RestoreRecency() => new(GetOrCreateMemory());
 
     /// <summary>Removes an entry without a tombstone if exactly this version is stored.</summary>
     public bool Forget(ReadOnlySpan<byte> key, EntryVersion version)
@@ -346,6 +357,7 @@ internal sealed class EntryStore : IDisposable
         using var pin = state.Pool.Memory.Handle.Pin();
         state.RemoveWhere(static (_, _) => true);
         state.ForgetConfirmations();
+        Volatile.Write(ref _highestConfirmed, 0);
         Journal?.ClearedAll();
 
         // The first call only finds out which pages are idle.
@@ -365,21 +377,6 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>Runs one round of the <see cref="ExpirationScanner"/>.</summary>
     internal void Sweep() => _scanner?.Sweep();
-
-    /// <summary>
-    /// Applies a clear that an earlier run saved. A log may hold more clears than a node can remember. At that limit, the earlier clears
-    /// are applied to the entries and then forgotten. That is safe because no older entry follows them in the log.
-    /// </summary>
-    public void Restore(in PrefixClear clear)
-    {
-        if (Cleared.IsFull)
-        {
-            RemoveCleared();
-            Cleared.Forget(all: true);
-        }
-
-        Clear(clear);
-    }
 
     /// <summary>Removes the entries that a cleared prefix covers, which frees their memory.</summary>
     public void RemoveCleared() =>
@@ -420,7 +417,7 @@ internal sealed class EntryStore : IDisposable
             ObjectDisposedException.ThrowIf(_isDisposed, this);
             if (_state is null)
             {
-                state = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now);
+                state = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now, () => Journal);
 
                 // Set _state last: a thread that sees it may use the writer and the scanner at once.
                 _writer = new EntryWriter(state, Eviction, _time);

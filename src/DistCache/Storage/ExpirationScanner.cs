@@ -68,7 +68,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             if (store.Cleared.Pass(Interlocked.Exchange(ref _ticks, 0) * (long)EntryStore.SweepInterval.TotalMilliseconds))
             {
                 store.RemoveCleared();
-                store.Cleared.Forget(all: false);
+                store.Cleared.Forget();
             }
 
             FreeMemory(now);

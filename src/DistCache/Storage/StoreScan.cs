@@ -39,15 +39,23 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         {
             uint pinned;
             EntryInfo info;
+            Recency? recency;
             using (shardLock.Change())
             {
+                if (visitor.WantsRecency)
+                {
+                    store.SettleUses();
+                }
+
                 if (!ShowBucketsLocked(slots, ref position, visitor, now, out pinned, out info))
                 {
                     return false;
                 }
+
+                recency = pinned != 0 && visitor.WantsRecency ? store.RecencyOf(pinned) : null;
             }
 
-            if (pinned != 0 && !ShowPinned(pinned, info, visitor))
+            if (pinned != 0 && !ShowPinned(pinned, info, recency, visitor))
             {
                 return false;
             }
@@ -84,7 +92,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
     private bool ShowBucketsLocked(SlotSet slots, ref ulong position, IScanVisitor visitor, long now, out uint pinned, out EntryInfo info)
     {
         (pinned, info) = (0, default);
-        var shownBytes = 0;
+        var (shownBytes, wantsRecency) = (0, visitor.WantsRecency);
         for (var i = 0; i < Batch && position >> RankBits < store.Index.EndPosition; i++)
         {
             var next = FindInBucketLocked(slots, position, now);
@@ -105,7 +113,7 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
                     return true;
                 }
 
-                var value = new StoredValue(memory, handle);
+                var value = new StoredValue(memory, handle) { Recency = wantsRecency ? store.RecencyOf(handle) : null };
                 if (!visitor.Visit(store.Index.KeyOf(handle), info, value))
                 {
                     return false;
@@ -161,11 +169,11 @@ internal sealed class StoreScan(SequenceLock shardLock, ShardEntries store, Page
         return next;
     }
 
-    private bool ShowPinned(uint handle, in EntryInfo info, IScanVisitor visitor)
+    private bool ShowPinned(uint handle, in EntryInfo info, Recency? recency, IScanVisitor visitor)
     {
         try
         {
-            return visitor.Visit(store.Index.KeyOf(handle), info, new StoredValue(memory, handle));
+            return visitor.Visit(store.Index.KeyOf(handle), info, new StoredValue(memory, handle) { Recency = recency });
         }
         finally
         {

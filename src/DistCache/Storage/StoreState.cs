@@ -42,14 +42,22 @@ internal sealed class StoreState : IDisposable
     private static readonly long LateSweeper = 2 * (long)EntryStore.SweepInterval.TotalMilliseconds;
 
     private readonly uint[] _confirmed;
+    private readonly Func<IEntryJournal?>? _journal;
     private int _recordCount;
     private long _pinnedBytes;
     private long _ranAt;
     private long _tombstonesStayUntil;
 
-    public StoreState(long sizeLimit, Eviction eviction, StoreTestOptions tuning, long tombstoneLifetime, long now)
+    public StoreState(
+        long sizeLimit,
+        Eviction eviction,
+        StoreTestOptions tuning,
+        long tombstoneLifetime,
+        long now,
+        Func<IEntryJournal?>? journal = null
+    )
     {
-        _ranAt = now;
+        (_ranAt, _journal) = (now, journal);
         SizeLimit = sizeLimit;
         TombstoneLifetime = tombstoneLifetime;
         _confirmed = new uint[tombstoneLifetime > 0 ? Slot.Count : 0];
@@ -81,6 +89,9 @@ internal sealed class StoreState : IDisposable
     }
 
     public long SizeLimit { get; }
+
+    /// <summary>Is notified of evictions; null if nothing is recorded.</summary>
+    public IEntryJournal? Journal => _journal?.Invoke();
 
     /// <summary>The bytes of the pinned entries (locks, source records and notices) in all shards.</summary>
     public long PinnedBytes => Volatile.Read(ref _pinnedBytes);

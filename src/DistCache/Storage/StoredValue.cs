@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Storage;
@@ -5,6 +6,9 @@ namespace DistCache.Storage;
 /// <summary>A view of a stored value, which may span several pages. It is valid only during the call that provides it.</summary>
 internal readonly ref struct StoredValue(PageMemory memory, uint handle)
 {
+    /// <summary>Null unless the visitor wants it and the value can be evicted.</summary>
+    public Recency? Recency { get; init; }
+
     public int Length => memory.Header(handle).Shape.ValueLength;
 
     /// <summary>Copies the whole value.</summary>

@@ -102,7 +102,7 @@ internal abstract class DiskScenarios
     /// <summary>Returns the problem, or null.</summary>
     protected static string? Save(CacheCluster cluster)
     {
-        var saved = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.WarmStart!.SaveAllAsync(CancellationToken.None);
+        var saved = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None);
         cluster.Simulation.RunUntil(() => saved.IsCompleted, StartLimit, "the save ends");
         return saved.Result;
     }

@@ -113,7 +113,7 @@ internal sealed class RestartScenarios : DiskScenarios
     public void Power_FailsAtAnyStepOfASnapshot_LosesNothing([ValueSource(nameof(Seeds))] int seed, [Range(1, 24)] int step)
     {
         using var cluster = Loaded(2, seed);
-        _ = CacheCluster.CacheOf(cluster.Nodes[0]).Log!.SaveAsync(CancellationToken.None);
+        _ = CacheCluster.CacheOf(cluster.Nodes[0]).Log!.SaveAsync();
         var left = step;
         var hasFailed = false;
         cluster.Nodes[0].Disk.Touched = () => hasFailed |= --left == 0;
@@ -153,7 +153,7 @@ internal sealed class RestartScenarios : DiskScenarios
     )
     {
         using var cluster = Loaded(3, seed);
-        var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Engine.WarmStart!.SaveAllAsync(CancellationToken.None);
+        var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Engine.Save!.SaveAllAsync(CancellationToken.None);
         cluster.Simulation.RunUntil(() => saved.IsCompleted, TimeSpan.FromSeconds(10), "all have saved");
         Assert.That(saved.Result, Is.Null);
         foreach (var node in cluster.Nodes)
@@ -242,7 +242,7 @@ internal sealed class RestartScenarios : DiskScenarios
                 changed.Add(($"{step}:{i}:", simulation.Elapsed));
                 if (i == 30)
                 {
-                    _ = CacheCluster.CacheOf(node).Log!.SaveAsync(CancellationToken.None);
+                    _ = CacheCluster.CacheOf(node).Log!.SaveAsync();
                     node.Disk.Touched = () => left--;
                 }
             }

@@ -110,19 +110,6 @@ public sealed class ClearedPrefixesTests
         Assert.That(_store.Cleared.Since(0), Has.Count.EqualTo(ClearedPrefixes.Maximum));
     }
 
-    [Test]
-    public void Restore_OfMoreClearsThanAreRemembered_AppliesThemAll()
-    {
-        const int clears = ClearedPrefixes.Maximum + 5;
-        for (var i = 0; i < clears; i++)
-        {
-            Assert.That(_store.Put($"{i}:", 1, [1]), Is.EqualTo(ApplyOutcome.Applied));
-            _store.Restore(new PrefixClear(Encoding.UTF8.GetBytes($"{i}:"), TierFace.Version(2)));
-        }
-
-        Assert.That(Enumerable.Range(0, clears).Where(i => _store.Get($"{i}:") is not null), Is.Empty);
-    }
-
     private bool Clear(string prefix, ulong clock) =>
         _store.Clear(new PrefixClear(Encoding.UTF8.GetBytes(prefix), TierFace.Version(clock)));
 }

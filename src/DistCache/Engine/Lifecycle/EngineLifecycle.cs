@@ -3,8 +3,8 @@ using DistCache.Membership;
 namespace DistCache.Engine;
 
 /// <summary>
-/// The steps by which a node joins, leaves and stops, in their order. The host decides when: see <c>NodeLife</c>. A local cache takes none
-/// of these steps but the stop.
+/// The steps by which a node joins, leaves and stops, in their order. The host decides when: see <c>NodeLife</c>. A local cache without
+/// a persistence folder takes none of these steps but the stop.
 /// </summary>
 internal sealed class EngineLifecycle(CacheEngine engine)
 {
@@ -37,21 +37,25 @@ internal sealed class EngineLifecycle(CacheEngine engine)
     /// <param name="cancellationToken">Ends the start.</param>
     public async Task StartAsync(Func<Task<IMembership>> createMembership, CancellationToken cancellationToken)
     {
-        engine.WarmStart?.Open();
         var membership = await createMembership().ConfigureAwait(false);
         engine.PeerClient.Heard += membership.Heard;
         engine.Membership.Attach(membership, beforeRequests: StartBackgroundWork);
         await membership.JoinAsync(cancellationToken).ConfigureAwait(false);
         await engine.Membership.CatchUpAsync(cancellationToken).ConfigureAwait(false);
 
-        var haveAllRead = engine.WarmStart?.RunAsync(engine.Options.Cluster.JoinTimeout, cancellationToken)
-            ?? engine.StartBarrier.WaitAsync(hasRead: false, cancellationToken);
+        engine.Roster.NoteJoined();
+        var haveAllRead = engine.WarmStart?.RunAsync(cancellationToken) ?? engine.StartBarrier.WaitAsync(hasRead: false, cancellationToken);
         await haveAllRead.ConfigureAwait(false);
+
+        // Before its first change this node must know whether keys may be in files that are not loaded.
+        await engine.RosterExchange.ExchangeAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        engine.Roster.NoteOpen();
         engine.WarmStart?.Finish();
         _isOpen = true;
 
         await GreetAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
         await engine.Cleaner.LearnAsync(cancellationToken).ConfigureAwait(false);
+        await (engine.WarmStart?.WaitForLoadsAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
         _hasJoined = true;
     }
 
@@ -75,13 +79,19 @@ internal sealed class EngineLifecycle(CacheEngine engine)
             engine.Seams.Logger
         );
         _hasAnnouncedLeave = true;
-        engine.WarmStart?.Leave();
+        var keepsEntries = engine.Save is { KeepsEntries: true };
+        if (keepsEntries)
+        {
+            engine.Roster.KeepOwn();
+        }
+
+        await (engine.WarmStart?.StopLoadingAsync() ?? Task.CompletedTask).ConfigureAwait(false);
         await membership.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         // Under the slot map from before the announcement this node would seem to have nothing to hand over. This wait is only
         // for a computation, so it is not cancelled.
         await engine.Membership.CatchUpAsync(CancellationToken.None).ConfigureAwait(false);
-        if (engine.WarmStart is not { KeepsEntries: true })
+        if (!keepsEntries)
         {
             handOver.Begin();
         }
@@ -115,8 +125,12 @@ internal sealed class EngineLifecycle(CacheEngine engine)
             await DrainAsync(limit).ConfigureAwait(false);
 
             // Check this only now: callers may have written since the hand-over, while the others stopped as well.
-            isHandedOver = _handOver is { IsComplete: true };
+            isHandedOver =
+                _isOpen
+                && _handOver is { IsComplete: true }
+                && engine.Routing.Current.Others.Any(static member => member.State == MemberState.Alive);
             _handOver?.Report();
+            await engine.RosterExchange.SayGoodbyeAsync(isHandedOver).ConfigureAwait(false);
             if (_hasAnnouncedLeave)
             {
                 await membership.LeftAsync(CancellationToken.None).ConfigureAwait(false);
@@ -165,6 +179,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
 
     private void StartBackgroundWork()
     {
+        engine.WarmStart?.Open();
         engine.Routing.RoutingChanged += FollowMembers;
         engine.PauseDetector.Start();
         engine.Rebalancer.Start();

@@ -25,9 +25,10 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         CheckNear(options.Near, options.Memory.SizeLimit, failures);
         CheckReplication(options.Replication, failures);
         CheckHybrid(options.Hybrid, failures);
-        if (options.Persistence.Folder is { } folder && string.IsNullOrWhiteSpace(folder))
+        CheckEnum("Persistence.OnMissingMembers", options.Persistence.OnMissingMembers, failures);
+        if (options.Persistence.Folder is { } folder && FolderPath.Check(folder, options.Cluster) is { } failure)
         {
-            failures.Add($"Persistence.Folder is \"{folder}\"; it must be the path of a folder that only this node uses, or not be set.");
+            failures.Add(failure);
         }
 
         return failures.Count == 0 ? ValidateOptionsResult.Success : ValidateOptionsResult.Fail(failures);

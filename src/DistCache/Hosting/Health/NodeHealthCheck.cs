@@ -33,6 +33,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
                 HealthStatus.Degraded,
                 "The cache is private: another service provider runs the node of these registrations."
             ),
+            _ when FindWaitForFiles() is { } wait => (HealthStatus.Degraded, wait),
             _ when alive == 1
                     && (options.Value.Cluster.Seeds.Count > 0 || options.Value.Cluster.SeedFinder is not null)
                     && node.Engine.Membership.Current?.SeedProblem is { } problem => (
@@ -46,7 +47,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             _ when alive < needed => (HealthStatus.Degraded, $"{alive} members are alive; writes are rejected below {needed}."),
             _ when node.Engine.DiskLog?.Problem is { } problem => (
                 HealthStatus.Degraded,
-                $"Entries are not written to Persistence.Folder until this node starts again: {problem}"
+                $"Entries are not written to Persistence.Folder: {problem}."
             ),
             _ when node.Engine.DiskLog?.Stall is { } stall => (
                 HealthStatus.Degraded,
@@ -72,4 +73,10 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         };
         return Task.FromResult(new HealthCheckResult(status, description, exception: null, data));
     }
+
+    /// <summary>Says which saved files the cluster waits for; null if it lacks none that matter.</summary>
+    private string? FindWaitForFiles() =>
+        string.Join(' ', new[] { node.Engine.WarmStart?.Wait, node.Engine.Roster.Refusal }.OfType<string>()) is { Length: > 0 } wait
+            ? wait
+            : null;
 }

@@ -26,6 +26,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly PeerTransport _transport;
     private readonly SeedHashes _seedHashes;
     private readonly OperationRecorder _operations = new();
+    private readonly string? _folderPattern;
+    private volatile string? _folder;
     private long? _stopBeganAt;
     private TimeSpan _timeBeforeLeave;
 
@@ -48,9 +50,12 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     {
         (Options, _time) = (options.Value, time);
         HasPort = Options.Cluster.Listen is not null && BuildTool.Name is null;
+        _folderPattern = BuildTool.Name is null && Options.Persistence.Folder is { } path ? Path.GetFullPath(path) : null;
+        HasStart = HasPort || _folderPattern is not null;
         Logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
         ReplacedOptions.Warn(Options, Logger);
         MemoryBudget.WarnIfUnused(Options, Logger);
+        FolderPath.WarnIfUnused(Options.Persistence, Logger);
         MemoryBudgetCheck.Run(Options.Memory.SizeLimit, Logger);
 
         var clock = new HybridClock(time);
@@ -62,7 +67,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             MayHavePeers = HasPort,
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
             ActivityTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
-            Disk = HasPort && Options.Persistence.Folder is { } folder ? disk ?? new FolderDisk(Path.GetFullPath(folder)) : null,
+            Disk = _folderPattern is null ? null : disk ?? new FolderDisk(() => _folder ?? _folderPattern, Logger),
             Application = settings.Application,
         };
         Engine = new CacheEngine(Options, seams);
@@ -90,13 +95,17 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>The node opens a port and joins a cluster. False for a local cache.</summary>
     public bool HasPort { get; }
 
-    /// <summary>Opens the port and joins the cluster. Does nothing for a local cache.</summary>
+    /// <summary>The node must be started and stopped, because it has a port or a persistence folder.</summary>
+    public bool HasStart { get; }
+
+    /// <summary>Opens the port and joins the cluster. A local cache only loads its files, if it has a folder.</summary>
     /// <exception cref="PortTakenException">All ports are in use. Nothing has happened yet, so the node can be started again.</exception>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         if (!HasPort)
         {
+            await (HasStart ? StartLocalAsync(cancellationToken) : Task.CompletedTask).ConfigureAwait(false);
             return;
         }
 
@@ -113,7 +122,10 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Log.NodeStarted(Logger, Engine.Membership.Identity, bound, cluster.Name, seeds, Engine.Topology.Current.Members.Length);
 
         async Task<IMembership> CreateMembershipAsync() =>
-            await NodeMembership.CreateAsync(Options, bound, _transport, _time, Logger, cancellationToken).ConfigureAwait(false);
+            NameFolder(
+                await NodeMembership.CreateAsync(Options, bound, _transport, _time, Logger, cancellationToken).ConfigureAwait(false),
+                bound.Port
+            );
     }
 
     /// <summary>Waits before the next attempt to start. Ends early, without an exception, when cancelled.</summary>
@@ -169,6 +181,20 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         !AdvertisedAddress.IsLoopback(bound)
         && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
 
+    private Task StartLocalAsync(CancellationToken cancellationToken)
+    {
+        Log.LocalCache(Logger, "Cluster.Listen is not set");
+        var membership = NameFolder(new LoneMembership(Engine.Routing.Members), port: 0);
+        return Engine.Lifecycle.StartAsync(() => Task.FromResult(membership), cancellationToken);
+    }
+
+    /// <summary>Fills in the folder's placeholders, now that the node has its name and its port.</summary>
+    private IMembership NameFolder(IMembership membership, int port)
+    {
+        _folder = _folderPattern is null ? null : FolderPath.Resolve(_folderPattern, membership.View.Self.Name, port);
+        return membership;
+    }
+
     private TransportSettings SettingsOfTransport(string application)
     {
         var cluster = Options.Cluster;
@@ -176,7 +202,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         return new TransportSettings(cluster.Name)
         {
             Secret = cluster.SharedSecret is { } secret ? Encoding.UTF8.GetBytes(secret) : null,
-            Features = PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | persistence,
+            Features = PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | PeerFeatures.Roster | persistence,
             Tls = cluster.Tls is { IsOn: true } tls ? new TlsCredentials(tls, _time, Logger) : null,
             Application = Shorten(application),
             IsClusterNamed = cluster.Name != ClusterOptions.DefaultName,

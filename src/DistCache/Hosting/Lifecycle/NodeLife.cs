@@ -40,7 +40,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     public NodeLife(Node node, NodePlace place, IEnumerable<ConfiguredSection> sections)
     {
         (_node, _place, _sections) = (node, place, sections);
-        _phase = node.HasPort ? NodePhase.Starting : NodePhase.Joined;
+        _phase = node.HasStart ? NodePhase.Starting : NodePhase.Joined;
         CloseGate();
     }
 
@@ -64,12 +64,12 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         lock (_lock)
         {
-            if (!_step.IsCompleted || (_node.HasPort && _phase != NodePhase.Starting))
+            if (!_step.IsCompleted || (_node.HasStart && _phase != NodePhase.Starting))
             {
                 return;
             }
 
-            _phase = _node.HasPort ? NodePhase.Unused : _phase;
+            _phase = _node.HasStart ? NodePhase.Unused : _phase;
             LogLocalOnce("the application uses another IDistributedCache");
         }
     }
@@ -99,7 +99,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         lock (_lock)
         {
-            if (_isEnding || !_node.HasPort)
+            if (_isEnding || !_node.HasStart)
             {
                 return;
             }
@@ -167,7 +167,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     {
         lock (_lock)
         {
-            if (!_node.HasPort)
+            if (!_node.HasStart)
             {
                 return UseAsync();
             }
@@ -194,7 +194,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 return _step;
             }
 
-            if (!_node.HasPort)
+            if (!_node.HasStart)
             {
                 OpenGate(NodePhase.Joined);
                 LogLocalOnce(

@@ -18,7 +18,7 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
 
     public SourceService(IEnumerable<ISource> sources, Node node, IOptions<HostOptions> host)
     {
-        (_node, _host, _isNeeded) = (node, host.Value, node.HasPort || sources.Any());
+        (_node, _host, _isNeeded) = (node, host.Value, node.HasStart || sources.Any());
         _recovery = new SourceRecovery(sources, node.Caches.AbandonedWrites, TimeProvider.System, node.Logger);
     }
 

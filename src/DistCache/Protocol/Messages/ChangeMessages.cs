@@ -138,6 +138,9 @@ internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, Ent
     /// The request was refused because the entry may exist only on members that do not respond. An immediate retry would fail too.
     /// </summary>
     public bool AreOwnersSilent { get; init; }
+
+    /// <summary>The request was refused because the entry may exist only in saved files that are not loaded yet.</summary>
+    public bool WaitsForFiles { get; init; }
 }
 
 /// <summary>

@@ -30,6 +30,8 @@ internal sealed class ChangeCoordinator(
     ReplicationOptions options
 )
 {
+    private static readonly TimeSpan FilesPoll = TimeSpan.FromMilliseconds(100);
+
     /// <summary>The first member that is known not to support changes; null if there is none.</summary>
     public Member? FindOutdatedMember()
     {
@@ -43,7 +45,8 @@ internal sealed class ChangeCoordinator(
 
     /// <summary>Whether a miss of this key may prove nothing, so that only its leader can say that there is no entry.</summary>
     public bool HasSilentOwners(ReadOnlySpan<byte> key) =>
-        options.MinimumMembers > 1 && routingManager.Silent.DoubtOf(Slot.Of(key), routingManager.Current) is not null;
+        routingManager.Files.MayHaveKeysOf(Slot.Of(key))
+        || (options.MinimumMembers > 1 && routingManager.Silent.DoubtOf(Slot.Of(key), routingManager.Current) is not null);
 
     /// <summary>Makes a change. If the caller cancels, it may still be made, and the request's memory is still read.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
@@ -135,6 +138,15 @@ internal sealed class ChangeCoordinator(
             {
                 case ChangeReply { AreOwnersSilent: true } final:
                     return final;
+                case ChangeReply { WaitsForFiles: true } refused:
+                    // The files may be loading just now, so ask again while there is time.
+                    if (options.Timeout - time.GetElapsedTime(startedAt) < 2 * FilesPoll)
+                    {
+                        return refused;
+                    }
+
+                    await time.DelayAsync(FilesPoll, cancellationToken).ConfigureAwait(false);
+                    break;
                 case ChangeReply { Outcome: ChangeOutcome.Refused } when clock.Current > sent.Deadline:
                     // The leader's clock is ahead. Its reply has advanced this node's clock, so the next deadline lies in its future.
                     break;

@@ -73,6 +73,9 @@ internal sealed class ChangeRound(
     /// <summary>Why the key may have an entry that this node could not read; null if <see cref="_held"/> is the present one.</summary>
     private SlotDoubt? _doubt;
 
+    /// <summary>The key may have an entry in saved files that are not loaded yet.</summary>
+    private bool _mayBeInFiles;
+
     /// <summary>
     /// A version above all attempts and within the deadline. The attempts can be undone under this version, however late that happens.
     /// </summary>
@@ -83,6 +86,9 @@ internal sealed class ChangeRound(
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             pauseDetector.CheckForPause();
+
+            // Before the routing is read: when this doubt ends, the import of the loaded entries is already in the routing.
+            _mayBeInFiles = routingManager.Files.MayHaveKeysOf(_slot);
             var routing = routingManager.Current;
             var role = routing.RoleOf(_slot);
             if (role == SlotRole.NonOwner || runningWrites.IsClosed)
@@ -277,11 +283,13 @@ internal sealed class ChangeRound(
         {
             var version = TakesLock(change.Request, next) ? new(clock.Next(routing.TokenLane), routing.ChangeOrigin) : NewVersion(routing);
             var isInDoubt = IsInDoubt(change.Request, next);
-            if (_isGivenUp || isInDoubt || !IsInTime(change, version))
+            var waitsForFiles = _mayBeInFiles && next.Version == default && change.Request.NeedsPresentEntry;
+            if (_isGivenUp || isInDoubt || waitsForFiles || !IsInTime(change, version))
             {
                 change.Reply = new ChangeReply(_undone.Count == 0 ? ChangeOutcome.Refused : ChangeOutcome.Unknown, routing.SlotMap.Hash)
                 {
                     AreOwnersSilent = isInDoubt && _doubt!.IsConfirmed && _undone.Count == 0,
+                    WaitsForFiles = waitsForFiles && _undone.Count == 0,
                 };
                 continue;
             }

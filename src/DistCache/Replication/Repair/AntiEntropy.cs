@@ -62,7 +62,7 @@ internal sealed class AntiEntropy(
     public async Task CompareWithAllAsync()
     {
         stable.Note();
-        var isNobodyMissing = departed.IsNone;
+        var isNobodyMissing = IsNobodyMissing;
         var routing = routingManager.Current;
         if (routing.SelfIndex < 0 || !routing.Import.IsComplete)
         {
@@ -122,7 +122,7 @@ internal sealed class AntiEntropy(
 
         if (
             !isNobodyMissing
-            || !departed.IsNone
+            || !IsNobodyMissing
             || routing.IsDataPossiblyStale
             || !routingManager.IsCurrent(routing)
             || routingManager.Current.LiveMembers.Any(IsNew)
@@ -138,6 +138,9 @@ internal sealed class AntiEntropy(
 
         bool IsNew(Member member) => !routing.LiveMembers.Any(asked => asked.Record.Identity == member.Record.Identity);
     }
+
+    /// <summary>No older copy can return with a member, or from the files of one.</summary>
+    private bool IsNobodyMissing => departed.IsNone && !routingManager.Files.AreAny;
 
     private ulong AgreedByAll(Slot slot, ulong upTo, RoutingSnapshot routing)
     {

@@ -1,3 +1,5 @@
+using DistCache.Entries;
+
 namespace DistCache.Storage;
 
 /// <summary>
@@ -16,6 +18,12 @@ internal class EvictionPolicy(RecencyLists lists)
 
     /// <summary>Records that the entry was read or overwritten.</summary>
     public virtual void Used(uint handle, int sizeClass) => lists.MoveToNewest(handle, sizeClass, Segment.Window);
+
+    /// <summary>How often the entry was used recently; 0 if the policy does not count uses.</summary>
+    public virtual byte FrequencyOf(uint handle) => 0;
+
+    /// <summary>Restores what this policy knew about a value in an earlier run, apart from its age.</summary>
+    public virtual void Restore(uint handle, ulong keyHash, Recency recency) { }
 
     /// <summary>The value to evict; 0 if the class has none.</summary>
     public virtual uint ChooseVictim(int sizeClass) => Eldest(sizeClass);

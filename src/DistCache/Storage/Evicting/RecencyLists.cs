@@ -77,6 +77,33 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
         list.Newest = handle;
     }
 
+    /// <summary>Reorders a list by the ticks of its entries' last uses. <paramref name="tick"/> is the shard's present tick.</summary>
+    public void SortByAge(int sizeClass, Segment segment, uint tick)
+    {
+        ref var list = ref List(sizeClass, segment);
+        if (list.Count < 2)
+        {
+            return;
+        }
+
+        // The age in the upper half, the handle in the lower one.
+        var entries = new ulong[list.Count];
+        for (var (i, handle) = (0, list.Oldest); handle != 0; handle = memory.Header(handle).Newer)
+        {
+            entries[i++] = ((ulong)(tick - memory.Header(handle).UsedAt) << 32) | handle;
+        }
+
+        Array.Sort(entries);
+        var newer = 0u;
+        foreach (var entry in entries)
+        {
+            Connect(ref list, newer, (uint)entry);
+            newer = (uint)entry;
+        }
+
+        Connect(ref list, newer, 0);
+    }
+
     /// <summary>Updates the links of the neighbours after an entry was moved to <paramref name="target"/>.</summary>
     public void Relocate(uint target, int sizeClass)
     {

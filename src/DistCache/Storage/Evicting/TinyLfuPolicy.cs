@@ -1,3 +1,5 @@
+using DistCache.Entries;
+
 namespace DistCache.Storage;
 
 /// <summary>
@@ -59,6 +61,24 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
         {
             Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Protected), sizeClass, Segment.Probation);
         }
+    }
+
+    public override byte FrequencyOf(uint handle) => (byte)sketch.Estimate(index.HashOf(handle));
+
+    public override void Restore(uint handle, ulong keyHash, Recency recency)
+    {
+        // The earlier run used LRU, which has all values in the window.
+        if (recency is { Frequency: 0, Segment: 0 })
+        {
+            return;
+        }
+
+        for (var count = sketch.Estimate(keyHash); count < recency.Frequency; count++)
+        {
+            sketch.Increment(keyHash);
+        }
+
+        Lists.MoveToNewest(handle, Lists.SizeClassOf(handle), (Segment)Math.Min(recency.Segment, (byte)Segment.Protected));
     }
 
     public override uint ChooseVictim(int sizeClass)

@@ -47,6 +47,11 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
         ref var header = ref _memory.Header(handle);
         counters.EvictedForSize += header.Shape.IsTombstone ? 0 : 1;
         counters.TombstonesDropped += header.Shape.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
+        if (!header.Shape.IsTombstone && state.Journal is { } journal)
+        {
+            journal.Evicted(store.Index.KeyOf(handle), header.Version, !state.IsConfirmed(header.Shape.Slot, header.Clock));
+        }
+
         Depart(handle);
     }
 

@@ -51,6 +51,9 @@ internal interface IScanVisitor
     /// Receives an entry that is not expired. Returns false if there is no room for the entry; the scan then resumes with that entry.
     /// </summary>
     bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value);
+
+    /// <summary>Whether the scan must fill in <see cref="StoredValue.Recency"/>.</summary>
+    bool WantsRecency => false;
 }
 
 /// <summary>Counters since the start, and the present memory use.</summary>

@@ -361,5 +361,14 @@ internal sealed class ShardEntries
     /// <summary>Converts an idle time, counted in uses of the shard, to an age as <c>AgeOf</c> returns it. Rounds up.</summary>
     public static long AgeAfter(long uses) => (uses >> UsesPerTickShift) + 1;
 
-    public uint AgeOf(uint handle) => (uint)(_uses >> UsesPerTickShift) - _memory.Header(handle).UsedAt;
+    /// <summary>The shard's clock for the age of entries.</summary>
+    public uint Tick => (uint)(_uses >> UsesPerTickShift);
+
+    public uint AgeOf(uint handle) => Tick - _memory.Header(handle).UsedAt;
+
+    /// <summary>Null for tombstones and for entries that are never evicted.</summary>
+    public Recency? RecencyOf(uint handle) =>
+        Lists.SegmentOf(handle) is var segment and <= Segment.Protected
+            ? new Recency(AgeOf(handle), Policy.FrequencyOf(handle), (byte)segment)
+            : null;
 }

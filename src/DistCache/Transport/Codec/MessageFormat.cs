@@ -32,6 +32,7 @@ internal sealed record MessageFormat(
             .. PublishFormats.All,
             .. NearFormats.All,
             .. StartFormats.All,
+            .. RosterFormats.All,
             .. StatusFormats.All,
         ];
 

@@ -86,6 +86,10 @@ internal enum MessageKind : uint
     Save = 98,
     SaveReply = 99,
 
+    // RosterFormats
+    Roster = 100,
+    RosterReply = 101,
+
     // StatusFormats
     Status = 104,
     StatusReply = 105,

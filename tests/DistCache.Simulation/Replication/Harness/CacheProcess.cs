@@ -316,5 +316,16 @@ internal sealed class CacheProcess : IProcess
     }
 
     public override string ToString() =>
-        $"{Membership}, table {Engine.Routing.Current.SlotMap.Hash:x8}{(Engine.Routing.Current.Import.IsComplete ? "" : ", importing")}{(Engine.WarmStart?.Progress is { } progress ? $", {progress}" : "")}";
+        $"{Membership}, table {Engine.Routing.Current.SlotMap.Hash:x8}{(Engine.Routing.Current.Import.IsComplete ? "" : ", importing")}{(Engine.WarmStart?.Progress is { } progress ? $", {progress}" : "")}{DescribeRoster()}";
+
+    private string DescribeRoster() =>
+        Engine.Roster.View is { Entries.Count: > 0 } view
+            ? $", roster {(view.IsComplete ? "complete" : "incomplete")}, found [{string.Join(", ", Engine.Roster.Report().Found.Select(static found => $"{found.Set % 1_000} {found.Stage}"))}] {Engine.WarmStart?.Wait}"
+                + string.Concat(
+                    view.Entries.Where(static entry => !entry.IsRunning)
+                        .Select(static entry =>
+                            $"\n    set {entry.Set % 1_000} of {entry.Node}: {entry.State}, {entry.Copies} copies, votes {entry.Votes}, must load {entry.MustLoad}, away {entry.AwayMilliseconds} ms"
+                        )
+                )
+            : "";
 }

@@ -170,6 +170,8 @@ public sealed class AccessSyncTests
 
         public void Cleared(in PrefixClear clear) { }
 
+        public void Evicted(ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone) { }
+
         public void ClearedAll() { }
     }
 }

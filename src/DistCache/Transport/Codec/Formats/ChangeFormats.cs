@@ -80,7 +80,8 @@ internal static class ChangeFormats
                     .Write(reply.SlotMapHash)
                     .Write(reply.Version)
                     .Write(unchecked((ulong)reply.Number))
-                    .Write(reply.AreOwnersSilent),
+                    .Write(reply.AreOwnersSilent)
+                    .Write(reply.WaitsForFiles),
             read: (ref reader) =>
                 new(
                     Outcome: reader.ReadEnum(last: ChangeOutcome.NotUpgraded),
@@ -90,6 +91,7 @@ internal static class ChangeFormats
                 )
                 {
                     AreOwnersSilent = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                    WaitsForFiles = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
                 }
         ),
         MessageFormat.Request<ChangeCopyRequest>(

@@ -90,6 +90,10 @@ internal static class FileReader
         }
     }
 
+    /// <summary>Whether an exception of <see cref="ReadAsync"/> or of reading a record means that the file's bytes are wrong.</summary>
+    public static bool IsDamage(Exception exception) =>
+        exception is InvalidDataException or ArgumentException or IndexOutOfRangeException or FormatException;
+
     private static async ValueTask<bool> FindBlockAsync(IDiskFile file, uint salt, long from)
     {
         var window = new byte[SearchBytes];

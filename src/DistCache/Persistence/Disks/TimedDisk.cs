@@ -3,10 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Persistence;
 
-/// <summary>
-/// Detects a disk that hangs. During a start, an operation that times out fails, and its late result is ignored. At other times the stall
-/// is only reported, and the operation keeps waiting.
-/// </summary>
+/// <summary>Detects a disk that hangs. The stall is only reported, and the operation keeps waiting.</summary>
 internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) : IDisk
 {
     /// <summary>How long one operation may take. A busy disk may take seconds to sync.</summary>
@@ -15,9 +12,6 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
     private static readonly string NoResponse = $"the disk has not responded for {Limit.TotalSeconds:F0} s";
 
     private int _overdue;
-
-    /// <summary>Whether the node's start is waiting for the disk. Operations that begin in this state fail if they time out.</summary>
-    public bool IsStartWaiting { get; set; }
 
     /// <summary>A message while the disk hangs; otherwise null.</summary>
     public string? Stall => Volatile.Read(ref _overdue) > 0 ? NoResponse : null;
@@ -34,7 +28,9 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
 
     public ValueTask DeleteAsync(string name) => WaitAsync(disk.DeleteAsync(name));
 
-    public ValueTask MoveAsync(string name, string subFolder) => WaitAsync(disk.MoveAsync(name, subFolder));
+    public ValueTask MoveAsync(string name, string newName) => WaitAsync(disk.MoveAsync(name, newName));
+
+    public ValueTask SyncAsync() => WaitAsync(disk.SyncAsync());
 
     public void Dispose() => disk.Dispose();
 
@@ -48,14 +44,14 @@ internal sealed class TimedDisk(IDisk disk, TimeProvider time, ILogger logger) :
 
     private async ValueTask<T> WaitAsync<T>(ValueTask<T> operation)
     {
-        var (task, isStartWaiting) = (operation.AsTask(), IsStartWaiting);
+        var task = operation.AsTask();
         try
         {
             return await task.WaitAsync(Limit, time).ConfigureAwait(false);
         }
-        catch (TimeoutException exception)
+        catch (TimeoutException)
         {
-            return isStartWaiting ? throw new IOException(NoResponse, exception) : await WaitOverdueAsync(task).ConfigureAwait(false);
+            return await WaitOverdueAsync(task).ConfigureAwait(false);
         }
     }
 

@@ -33,11 +33,13 @@ internal static class BlockFormat
         return head;
     }
 
+    public static bool HasMagic(ReadOnlySpan<byte> head) => head.StartsWith(Magic);
+
     /// <summary>Checks the header of a file, and returns the salt.</summary>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
     public static uint ReadFileHead(ReadOnlySpan<byte> head, string name)
     {
-        if (!head.StartsWith(Magic))
+        if (!HasMagic(head))
         {
             throw new InvalidDataException($"{name} cannot be read: it does not begin as a file of DistCache does");
         }

@@ -1,15 +1,16 @@
+using DistCache.Persistence;
 using DistCache.Protocol;
 
-namespace DistCache.Persistence;
+namespace DistCache.Restart;
 
 /// <summary>What a starting node does with its files.</summary>
-/// <param name="Counts">Whether the files are loaded; null while that is undecided.</param>
+/// <param name="Loads">Whether the files are loaded; null while that is undecided.</param>
 /// <param name="Reason">Why the files are not loaded.</param>
-internal readonly record struct RestartDecision(bool? Counts, string Reason = "");
+internal readonly record struct RestartDecision(bool? Loads, string Reason = "");
 
 /// <summary>
-/// Decides whether a starting node loads its files. Files are loaded only when the whole cluster starts. Otherwise entries that were
-/// removed while this node was down could return:
+/// The rule of release 0.2, which decides while such a node is a member. That node does not keep tombstones for files that come later.
+/// So files are loaded only when the whole cluster starts. Otherwise entries that were removed while this node was down could return:
 /// <list type="number">
 /// <item>A node is killed, and the other nodes forget it.</item>
 /// <item>Entries that the killed node held are removed. A minute later no node remembers these removals.</item>
@@ -18,14 +19,8 @@ internal readonly record struct RestartDecision(bool? Counts, string Reason = ""
 /// For the same reason, a member without files counts as missing: it may have kept running after this node stopped, and no file shows what
 /// it removed.
 /// </summary>
-internal static class RestartRule
+internal static class OldRestartRule
 {
-    /// <summary>
-    /// Files that end this much earlier than the most recent files in the cluster are not loaded. A removal is remembered for at least
-    /// 60 s, ten seconds longer than this lag.
-    /// </summary>
-    public static readonly TimeSpan MaximumLag = TimeSpan.FromSeconds(50);
-
     /// <param name="self">This node's present name.</param>
     /// <param name="own">This node's own start state.</param>
     /// <param name="others">The other live members. The state is null for a member that has not answered yet.</param>
@@ -47,19 +42,27 @@ internal static class RestartRule
             .Select(static other => (other.Name, State: other.State!))
             .Prepend((Name: self, State: own))
             .ToArray();
-        HashSet<NodeName> present = [.. starting.SelectMany(static member => new[] { member.Name, member.State.SavedName })];
+
+        // A member counts by the name in its files only: its present name may be the one that a missing member had.
+        HashSet<NodeName> present = [.. starting.Select(static member => member.State.SavedName)];
         HashSet<NodeName> withFiles =
         [
-            .. starting
-                .Where(static member => member.State.SavedMembers.Count > 0)
-                .SelectMany(static member => new[] { member.Name, member.State.SavedName }),
+            .. starting.Where(static member => member.State.SavedMembers.Count > 0).Select(static member => member.State.SavedName),
         ];
         StartStateReply[] files = [.. starting.Select(static member => member.State).Where(static state => state.SavedMembers.Count > 0)];
+
+        if (own.SavedMembers.Count == 0)
+        {
+            return new RestartDecision(false, "they do not name the members, which a cluster with a node of release 0.2 needs");
+        }
 
         // Include the files of members that start empty: such a member may have removed entries until its files end.
         var latest = files.MinBy(static file => file.AgeMilliseconds)!;
         files = [.. files.Where(static file => file.Phase != StartPhase.Empty)];
-        StartStateReply[] recent = [.. files.Where(file => file.AgeMilliseconds - latest.AgeMilliseconds < MaximumLag.TotalMilliseconds)];
+        StartStateReply[] recent =
+        [
+            .. files.Where(file => file.AgeMilliseconds - latest.AgeMilliseconds < SetCheck.OldHorizonLag.TotalMilliseconds),
+        ];
 
         var isComplete =
             others.All(static other => other.State is { IsChecking: false }) && recent.All(file => file.SavedMembers.All(present.Contains));
@@ -76,9 +79,8 @@ internal static class RestartRule
         {
             return new RestartDecision(
                 false,
-                $"of the {own.SavedMembers.Count} members that were alive at last only {count} {(count == 1 ? "is" : "are")} "
-                    + $"starting with files: {string.Join(", ", own.SavedMembers)}. "
-                    + "Start all nodes at once, each with Persistence.Folder, or raise Cluster.JoinTimeout"
+                $"only {count} of the members that they name ({string.Join(", ", own.SavedMembers)}) started with files in time, "
+                    + "and a member of release 0.2 does not wait for more. Start all nodes at once, or raise Cluster.JoinTimeout"
             );
         }
 

@@ -18,11 +18,17 @@ internal interface IDisk : IDisposable
     /// <summary>Opens a file to read it.</summary>
     ValueTask<IDiskFile> ReadAsync(string name);
 
-    /// <summary>Deletes a file, if it exists.</summary>
+    /// <summary>Deletes a file that is not open, if it exists.</summary>
     ValueTask DeleteAsync(string name);
 
-    /// <summary>Moves a file to a sub-folder, which is created if necessary. Never replaces a file there.</summary>
-    ValueTask MoveAsync(string name, string subFolder);
+    /// <summary>
+    /// Renames a file that is not open. The new name may begin with a sub-folder, which is created if necessary. No file is replaced: if
+    /// the name is taken, the file gets a similar one.
+    /// </summary>
+    ValueTask MoveAsync(string name, string newName);
+
+    /// <summary>Completes when the creations, renamings and deletions so far survive a loss of power.</summary>
+    ValueTask SyncAsync();
 }
 
 /// <summary>An open file.</summary>
@@ -38,4 +44,16 @@ internal interface IDiskFile : IDisposable
 
     /// <summary>Fills the buffer from this position on. Returns fewer bytes only at the end of the file.</summary>
     ValueTask<int> ReadAsync(long position, Memory<byte> buffer);
+}
+
+/// <summary>The folder belongs to another node or cluster. Its files are left alone.</summary>
+internal sealed class FolderTakenException(string message, Exception? inner = null) : IOException(message, inner);
+
+/// <summary>Tells the errors of a disk from those of the program.</summary>
+internal static class DiskError
+{
+    public static bool Is(Exception exception) => exception is IOException or UnauthorizedAccessException or NotSupportedException;
+
+    /// <summary>The message as a clause, to be used inside a sentence.</summary>
+    public static string Describe(Exception exception) => exception.Message.TrimEnd('.');
 }

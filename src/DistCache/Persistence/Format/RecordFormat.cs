@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Text;
 using DistCache.Entries;
 
 namespace DistCache.Persistence;
@@ -25,14 +24,23 @@ internal enum RecordKind : byte
     /// <summary>All older entries with a prefix were removed.</summary>
     Clear = 5,
 
-    /// <summary>The time, this node's name and the live members. The last Alive record gives the age of the files.</summary>
+    /// <summary>The time, this node's name and the live members. Release 0.2 decides by the last one whether it loads the files.</summary>
     Alive = 6,
 
     /// <summary>The last record of a complete snapshot.</summary>
     End = 7,
 
-    /// <summary>Unknown kinds from here on can be skipped.</summary>
-    FirstOptional = 128,
+    /// <summary>The hybrid clock and the horizon. The last Heartbeat says up to when the files are complete.</summary>
+    Heartbeat = 128,
+
+    /// <summary>The file sets that this node knows of. Written when they change.</summary>
+    Roster = 129,
+
+    /// <summary>The value was evicted.</summary>
+    Evicted = 130,
+
+    /// <summary>Keys with what the eviction policy knows about them.</summary>
+    Recency = 131,
 }
 
 /// <summary>What precedes a log.</summary>
@@ -41,7 +49,7 @@ internal enum LogOrigin : byte
     /// <summary>The log before this one is complete.</summary>
     Rotation,
 
-    /// <summary>The node was started. The end of the log before this one may be cut off.</summary>
+    /// <summary>The node was started, or its disk has recovered. The end of the log before this one may be cut off.</summary>
     Start,
 
     /// <summary>Records are missing before this log, so the log can be loaded only with its own snapshot.</summary>
@@ -52,22 +60,27 @@ internal enum LogOrigin : byte
 /// The bytes of the records in format version 1. All numbers are little-endian; times are milliseconds since 1970 by the node's clocks.
 /// <code>
 /// record   kind 1, length of the rest 4, then by kind:
-/// File     origin 1, cluster name text, application text; more may follow
 /// Entry    shape 1, clock 8, origin 4, [absolute expiration 8], [sliding window 8, last use 8], key length 2, key, value
 ///          shape: 1 tombstone, 2 has an absolute expiration, 4 has a sliding one
 /// Use      clock 8, origin 4, last use 8, key
 /// Forget   clock 8, origin 4, key
 /// Clear    clock 8, origin 4, prefix
-/// Alive    time 8, this node's name text, count 2, names of the live members text each; more may follow
 /// End      length of the records between the first one and this one 8; more may follow
-/// text     length in bytes 2, UTF-8
+/// Evicted  clock 8, origin 4, leaves a tombstone 1, key
+/// Recency  for each entry: age 4, frequency (low four bits) and segment 1, key length 2, key
 /// </code>
+/// <see cref="StateRecords"/> has the other kinds.
 /// </summary>
 internal static class RecordFormat
 {
     public const int HeadBytes = 5;
 
     private const int VersionBytes = 12;
+
+    private const int RecencyHeadBytes = 7;
+
+    /// <summary>Unknown kinds from this one on can be skipped.</summary>
+    private const RecordKind FirstOptional = RecordKind.Heartbeat;
 
     private const byte TombstoneShape = 1;
     private const byte AbsoluteShape = 2;
@@ -146,34 +159,46 @@ internal static class RecordFormat
     public static (ReadOnlyMemory<byte> Key, EntryVersion Version) ReadKey(ReadOnlyMemory<byte> body) =>
         (body[VersionBytes..], ReadVersion(body.Span));
 
-    public static byte[] File(LogOrigin origin, string cluster, string application) =>
-        Record(RecordKind.File, [(byte)origin, .. Text(cluster), .. Text(application)]);
+    public static int EvictedBytes(int keyLength) => KeyBytes(keyLength) + 1;
 
-    public static (LogOrigin Origin, string Cluster, string Application) ReadFile(ReadOnlyMemory<byte> body)
+    public static void WriteEvicted(Span<byte> record, ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone)
     {
-        var rest = body.Span[1..];
-        return ((LogOrigin)body.Span[0], ReadText(ref rest), ReadText(ref rest));
+        var rest = WriteVersion(WriteHead(record, RecordKind.Evicted), version);
+        rest[0] = leavesTombstone ? (byte)1 : (byte)0;
+        key.CopyTo(rest[1..]);
     }
 
-    public static byte[] Alive(long time, string self, IReadOnlyCollection<string> members) =>
-        Record(
-            RecordKind.Alive,
-            [.. Int64(time), .. Text(self), (byte)members.Count, (byte)(members.Count >> 8), .. members.SelectMany(Text)]
-        );
+    public static (ReadOnlyMemory<byte> Key, EntryVersion Version, bool LeavesTombstone) ReadEvicted(ReadOnlyMemory<byte> body) =>
+        (body[(VersionBytes + 1)..], ReadVersion(body.Span), body.Span[VersionBytes] != 0);
 
-    public static (long Time, string Self, IReadOnlyList<string> Members) ReadAlive(ReadOnlyMemory<byte> body)
+    /// <summary>The length of one entry's part of a Recency record.</summary>
+    public static int RecencyBytes(int keyLength) => RecencyHeadBytes + keyLength;
+
+    public static void WriteRecency(Span<byte> part, ReadOnlySpan<byte> key, Recency recency)
     {
-        var rest = body.Span[8..];
-        var self = ReadText(ref rest);
-        var members = new string[BinaryPrimitives.ReadUInt16LittleEndian(rest)];
-        rest = rest[2..];
-        for (var i = 0; i < members.Length; i++)
+        BinaryPrimitives.WriteUInt32LittleEndian(part, recency.Age);
+        part[4] = (byte)(recency.Frequency | (recency.Segment << 4));
+        BinaryPrimitives.WriteUInt16LittleEndian(part[5..], (ushort)key.Length);
+        key.CopyTo(part[RecencyHeadBytes..]);
+    }
+
+    /// <summary>Takes the first entry off <paramref name="rest"/>, the unread part of a Recency record.</summary>
+    public static Recency ReadRecency(ref ReadOnlySpan<byte> rest, out ReadOnlySpan<byte> key)
+    {
+        var recency = new Recency(BinaryPrimitives.ReadUInt32LittleEndian(rest), (byte)(rest[4] & 0x0F), (byte)(rest[4] >> 4));
+        key = rest.Slice(RecencyHeadBytes, BinaryPrimitives.ReadUInt16LittleEndian(rest[5..]));
+        rest = rest[RecencyBytes(key.Length)..];
+        return recency;
+    }
+
+    /// <summary>The clock in the version of an Entry or Clear record; 0 for the other kinds.</summary>
+    public static ulong ClockOf(RecordKind kind, ReadOnlySpan<byte> body) =>
+        kind switch
         {
-            members[i] = ReadText(ref rest);
-        }
-
-        return (BinaryPrimitives.ReadInt64LittleEndian(body.Span), self, members);
-    }
+            RecordKind.Entry => ReadVersion(body[1..]).Clock,
+            RecordKind.Clear => ReadVersion(body).Clock,
+            _ => 0,
+        };
 
     public static byte[] End(long recordBytes) => Record(RecordKind.End, Int64(recordBytes));
 
@@ -192,14 +217,14 @@ internal static class RecordFormat
         var kind = (RecordKind)rest.Span[0];
         body = rest.Slice(HeadBytes, length);
         rest = rest[(HeadBytes + length)..];
-        return kind is >= RecordKind.File and <= RecordKind.End or >= RecordKind.FirstOptional
+        return kind is >= RecordKind.File and <= RecordKind.End or >= FirstOptional
             ? kind
             : throw new InvalidDataException($"A record of the unknown kind {(byte)kind}.");
     }
 
     private static bool HasAbsolute(in EntryInfo info) => info.Expiration.AbsoluteAt != Expiration.Never;
 
-    private static byte[] Record(RecordKind kind, byte[] body)
+    public static byte[] Record(RecordKind kind, ReadOnlySpan<byte> body)
     {
         var record = new byte[HeadBytes + body.Length];
         body.CopyTo(WriteHead(record, kind));
@@ -207,7 +232,7 @@ internal static class RecordFormat
     }
 
     /// <summary>Writes the kind and the length of a record that fills the whole span. Returns the span for the body.</summary>
-    private static Span<byte> WriteHead(Span<byte> record, RecordKind kind)
+    public static Span<byte> WriteHead(Span<byte> record, RecordKind kind)
     {
         record[0] = (byte)kind;
         BinaryPrimitives.WriteInt32LittleEndian(record[1..], record.Length - HeadBytes);
@@ -235,19 +260,5 @@ internal static class RecordFormat
         var bytes = new byte[8];
         BinaryPrimitives.WriteInt64LittleEndian(bytes, value);
         return bytes;
-    }
-
-    private static byte[] Text(string text)
-    {
-        var bytes = Encoding.UTF8.GetBytes(text);
-        return [(byte)bytes.Length, (byte)(bytes.Length >> 8), .. bytes];
-    }
-
-    private static string ReadText(ref ReadOnlySpan<byte> rest)
-    {
-        var length = BinaryPrimitives.ReadUInt16LittleEndian(rest);
-        var text = Encoding.UTF8.GetString(rest.Slice(2, length));
-        rest = rest[(2 + length)..];
-        return text;
     }
 }

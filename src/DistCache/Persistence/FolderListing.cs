@@ -1,0 +1,160 @@
+namespace DistCache.Persistence;
+
+/// <summary>The files of a folder as a starting node finds them, grouped into sets by their headers. No entry has been read yet.</summary>
+internal sealed class FolderListing
+{
+    private readonly Dictionary<string, FileHeader> _headers = [];
+    private readonly List<string> _leftovers = [];
+
+    /// <summary>The number of the first file that this run may write.</summary>
+    public long NextNumber { get; private set; }
+
+    /// <summary>The id of the folder; null if no earlier run has given it one.</summary>
+    public ulong? Folder { get; private set; }
+
+    /// <summary>The sets of earlier runs, oldest first. They are not checked yet.</summary>
+    public IReadOnlyList<SavedSet> Sets { get; private set; } = [];
+
+    /// <summary>The snapshots that no log continues.</summary>
+    public IReadOnlyList<string> Backups { get; private set; } = [];
+
+    /// <summary>The markers of a failed disk.</summary>
+    public IReadOnlyList<string> Markers { get; private set; } = [];
+
+    /// <summary>Files that a crash has left unfinished, and that have nothing of their own.</summary>
+    public IReadOnlyList<string> Leftovers => _leftovers;
+
+    /// <param name="disk">The folder, which this locks.</param>
+    /// <param name="cluster">The name of this node's cluster.</param>
+    /// <param name="acceptsForeignBackups">A backup may be from a cluster with another name.</param>
+    /// <exception cref="FolderTakenException">Another process uses the folder, or its files belong to another cluster.</exception>
+    public static async Task<FolderListing> ReadAsync(IDisk disk, string cluster, bool acceptsForeignBackups)
+    {
+        var listing = new FolderListing();
+        var names = (await disk.OpenAsync().ConfigureAwait(false)).Order(StringComparer.Ordinal).ToArray();
+        List<string> own = [];
+        HashSet<string> empty = [];
+        foreach (var name in names.Where(static name => FileNames.Is(name, FileNames.Log) || FileNames.Is(name, FileNames.Snapshot)))
+        {
+            if (
+                FileNames.NumberOf(name) is not null
+                || (FileNames.Is(name, FileNames.Snapshot) && await HasMagicAsync(disk, name).ConfigureAwait(false))
+            )
+            {
+                own.Add(name);
+                if (await listing.ReadHeaderAsync(disk, name).ConfigureAwait(false) == FileEnd.CutOff && FileNames.Is(name, FileNames.Log))
+                {
+                    empty.Add(name);
+                }
+            }
+        }
+
+        listing.Group(names, own, empty);
+        foreach (var (name, header) in listing._headers.Where(file => file.Value.Cluster != cluster))
+        {
+            if (!listing.Backups.Contains(name) || !acceptsForeignBackups)
+            {
+                throw new FolderTakenException(
+                    $"{name} belongs to the cluster {header.Cluster} of the application {header.Application}. "
+                        + (
+                            listing.Backups.Contains(name)
+                                ? "To restore it into this cluster, set Persistence.OnMissingMembers to Load"
+                                : "Give this node another folder, or set Cluster.Name to that name"
+                        )
+                );
+            }
+        }
+
+        return listing;
+    }
+
+    /// <summary>Snapshots come first, because a snapshot that is left without its logs would be taken for a backup.</summary>
+    private static string[] InOrderOfRemoval(IEnumerable<string> names) =>
+        [
+            .. names
+                .OrderByDescending(static name => FileNames.Is(name, FileNames.Snapshot))
+                .ThenBy(static name => name, StringComparer.Ordinal),
+        ];
+
+    private static async Task<bool> HasMagicAsync(IDisk disk, string name)
+    {
+        using var file = await disk.ReadAsync(name).ConfigureAwait(false);
+        var head = new byte[BlockFormat.FileHeadBytes];
+        await file.ReadAsync(0, head).ConfigureAwait(false);
+        return BlockFormat.HasMagic(head);
+    }
+
+    /// <summary>Reads the first block. The check of the set reports damage.</summary>
+    private async Task<FileEnd> ReadHeaderAsync(IDisk disk, string name)
+    {
+        try
+        {
+            return (
+                await FileReader.ReadAsync(disk, name, Visit, static _ => { }, BlockFormat.FileHeadBytes + 1).ConfigureAwait(false)
+            ).End;
+        }
+        catch (Exception exception) when (FileReader.IsDamage(exception))
+        {
+            return FileEnd.Damaged;
+        }
+
+        void Visit(RecordKind kind, ReadOnlyMemory<byte> body)
+        {
+            if (kind == RecordKind.File)
+            {
+                _headers[name] = StateRecords.ReadFile(body.Span);
+            }
+        }
+    }
+
+    /// <param name="names">All files of the folder, sorted.</param>
+    /// <param name="own">The logs and snapshots among them.</param>
+    /// <param name="empty">The logs whose process ended while it created them.</param>
+    private void Group(string[] names, List<string> own, HashSet<string> empty)
+    {
+        var numbered = Array.FindAll(names, static name => FileNames.NumberOf(name) is not null);
+        NextNumber = numbered.Max(FileNames.NumberOf) + 1 ?? 1;
+        Markers = Array.FindAll(numbered, static name => FileNames.Is(name, FileNames.Outdated));
+        _leftovers.AddRange(numbered.Where(static name => FileNames.Is(name, FileNames.Partial)));
+        Backups = own.FindAll(name => IsBackup(name, own));
+
+        // Release 0.2 continues whatever files it finds, also after a roll-back. So all files up to its last one are one set.
+        var files = own.Except(Backups).ToArray();
+        var lastOld = files.Where(name => _headers.GetValueOrDefault(name) is { Set: null }).Max(FileNames.NumberOf);
+        OrderedDictionary<ulong, List<string>> sets = [];
+        var id = 0UL;
+        foreach (var name in files)
+        {
+            var isOld = FileNames.NumberOf(name) <= lastOld;
+            if (!isOld && empty.Contains(name))
+            {
+                _leftovers.Add(name);
+                continue;
+            }
+
+            // A file whose header is damaged counts for the set before it.
+            var header = _headers.GetValueOrDefault(name)?.Set;
+            (id, Folder) = (isOld ? 0 : header?.Id ?? id, header?.Folder ?? Folder);
+            sets.TryAdd(id, []);
+            sets[id].Add(name);
+        }
+
+        Sets = [.. sets.Select(static set => new SavedSet(set.Key, InOrderOfRemoval(set.Value)))];
+    }
+
+    /// <summary>A snapshot whose first log is lost is no backup if a later log of its set is there.</summary>
+    private bool IsBackup(string name, List<string> own) =>
+        FileNames.Is(name, FileNames.Snapshot)
+        && (
+            FileNames.NumberOf(name) is not { } number
+            || !own.Exists(log => FileNames.Is(log, FileNames.Log) && Continues(log, name, number))
+        );
+
+    private bool Continues(string log, string snapshot, long number) =>
+        FileNames.NumberOf(log) == number
+        || (
+            FileNames.NumberOf(log) > number
+            && _headers.TryGetValue(log, out var header)
+            && header.Set?.Id == _headers.GetValueOrDefault(snapshot)?.Set?.Id
+        );
+}

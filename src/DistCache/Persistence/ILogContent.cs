@@ -1,0 +1,23 @@
+using DistCache.Protocol;
+
+namespace DistCache.Persistence;
+
+/// <summary>What <see cref="DiskLog"/> writes, besides the records that the store reports.</summary>
+internal interface ILogContent
+{
+    /// <summary>The state of the node at this moment.</summary>
+    RunState ReadState();
+
+    /// <summary>All entries and their recency as records, in pieces. A piece is valid until the next one is requested.</summary>
+    IEnumerable<ReadOnlyMemory<byte>> ReadEntries();
+
+    /// <summary>The recency of all entries as records, in pieces like those of <see cref="ReadEntries"/>.</summary>
+    IEnumerable<ReadOnlyMemory<byte>> ReadRecency();
+}
+
+/// <param name="Set">The id of this run's file set.</param>
+/// <param name="Folder">The id of the folder.</param>
+/// <param name="Heartbeat">Is written in each round.</param>
+/// <param name="Roster">Is written when it has changed.</param>
+/// <param name="Alive">Null while release 0.2 must not take the files for up to date, because an earlier set is not loaded.</param>
+internal sealed record RunState(ulong Set, ulong Folder, Heartbeat Heartbeat, IReadOnlyList<RosterEntry> Roster, AliveNote? Alive);

@@ -1,0 +1,48 @@
+using DistCache.Protocol;
+
+namespace DistCache.Persistence;
+
+/// <summary>
+/// The files that one earlier run has left: its newest complete snapshot, if it has one, and its logs from there on. A run that did not
+/// load the sets before it has a set without their entries, so a folder may have several sets.
+/// </summary>
+/// <param name="FileId">The id in the headers of the files; 0 for files of release 0.2.</param>
+/// <param name="Names">All files of the set, in the order in which they must be moved or deleted.</param>
+internal sealed record SavedSet(ulong FileId, IReadOnlyList<string> Names)
+{
+    /// <summary>The id in the roster. Sets that are matched by the node's name have the hash of that name.</summary>
+    public ulong Id { get; init; } = FileId;
+
+    public ulong Folder { get; init; }
+
+    /// <summary>The files that are loaded, in their order, each with the length that can be read.</summary>
+    public IReadOnlyList<(string Name, long Length)> Files { get; init; } = [];
+
+    /// <summary>The hybrid clock up to which the set is complete.</summary>
+    public ulong End { get; init; }
+
+    /// <summary>The highest clock in the versions of its entries and clears; 0 if it has none.</summary>
+    public ulong Highest { get; init; }
+
+    /// <summary>The horizon of the run when the set ended.</summary>
+    public ulong Horizon { get; init; }
+
+    /// <summary>The roster of the run when the set ended. Entries that were running then say so, and were last seen at the end.</summary>
+    public IReadOnlyList<RosterEntry> Roster { get; init; } = [];
+
+    /// <summary>The last Alive record; null if the run never had a state that release 0.2 may load.</summary>
+    public AliveNote? Alive { get; init; }
+
+    /// <summary>The set is a snapshot without logs, which an operator has put there.</summary>
+    public bool IsBackup { get; init; }
+
+    /// <summary>The disk failed or fell behind, so the set lacks later removals.</summary>
+    public bool IsOutdated { get; init; }
+
+    /// <summary>Why the set cannot be read; null if it can.</summary>
+    public string? Damage { get; init; }
+
+    public bool HasEntries => Highest > 0;
+
+    public long Bytes => Files.Sum(static file => file.Length);
+}

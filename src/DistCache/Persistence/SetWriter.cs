@@ -1,0 +1,175 @@
+namespace DistCache.Persistence;
+
+/// <summary>
+/// Creates the logs and snapshots of this run's file set, and deletes what a snapshot replaces. <see cref="DiskLog"/> decides when. One
+/// snapshot may be written beside the calls for the log.
+/// </summary>
+/// <param name="folder">The folder, which must be open before the first call.</param>
+/// <param name="content">What is written.</param>
+/// <param name="application">The name of the application, for the headers.</param>
+/// <param name="random">For the salt of files.</param>
+internal sealed class SetWriter(SavedFolder folder, ILogContent content, string application, Random random) : IDisposable
+{
+    private FileWriter? _log;
+    private long _logCount;
+    private byte[] _roster = [];
+    private string? _marker;
+
+    /// <summary>Whether a log is open. False before the first log, and after <see cref="Dispose"/>.</summary>
+    public bool HasLog => _log is not null;
+
+    public long LogBytes => _log?.Length ?? 0;
+
+    /// <summary>The number of the last log that was begun.</summary>
+    public long Number => FirstNumber + _logCount - 1;
+
+    private long FirstNumber => folder.Listing!.NextNumber;
+
+    /// <summary>Begins the next log with the node's state. After a failure the next call uses the same number.</summary>
+    public async Task BeginLogAsync(LogOrigin origin)
+    {
+        var state = content.ReadState();
+        _roster = [];
+        var next = await CreateAsync(FileNames.Of(Number + 1, FileNames.Log), [.. Header(origin, state, []), .. RecordsOf(state)])
+            .ConfigureAwait(false);
+        _log?.Dispose();
+        (_log, _logCount) = (next, _logCount + 1);
+        await folder.Disk.SyncAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Writes and syncs records, followed by a state that was read before they were taken.</summary>
+    public async Task CommitAsync(IReadOnlyList<ReadOnlyMemory<byte>> records, RunState? state) =>
+        await _log!.CommitAsync(state is null ? records : [.. records, RecordsOf(state)]).ConfigureAwait(false);
+
+    /// <summary>Writes the snapshot that belongs to the last log. Returns its length, or null if it was abandoned.</summary>
+    /// <param name="pieces">The records.</param>
+    /// <param name="replaced">The earlier sets whose entries the records include.</param>
+    /// <param name="isAbandoned">Is asked before each piece.</param>
+    public async Task<long?> WriteSnapshotAsync(
+        IEnumerable<ReadOnlyMemory<byte>> pieces,
+        IEnumerable<SavedSet> replaced,
+        Func<bool> isAbandoned
+    )
+    {
+        var (partial, name) = (FileNames.Of(Number, FileNames.Partial), FileNames.Of(Number, FileNames.Snapshot));
+        var header = Header(
+            LogOrigin.Rotation,
+            content.ReadState(),
+            [.. replaced.Where(static set => !set.IsBackup).SelectMany(static set => (ulong[])[set.FileId, set.Id]).Distinct()]
+        );
+        long? length = null;
+        try
+        {
+            length = await WriteAsync(partial, header, pieces, isAbandoned).ConfigureAwait(false);
+        }
+        finally
+        {
+            if (length is null)
+            {
+                await TryAsync(() => folder.DeleteAsync([partial])).ConfigureAwait(false);
+            }
+        }
+
+        if (length is not null)
+        {
+            await folder.Disk.MoveAsync(partial, name).ConfigureAwait(false);
+            await folder.Disk.SyncAsync().ConfigureAwait(false);
+        }
+
+        return length;
+    }
+
+    /// <summary>
+    /// Deletes this set's files before a complete snapshot, and the sets that it replaces. False if that fails, which does no harm: on
+    /// Windows a backup may have a file open.
+    /// </summary>
+    public Task<bool> TryDeleteBeforeAsync(long snapshot, IEnumerable<SavedSet> replaced) =>
+        TryAsync(async () =>
+        {
+            var own = (await folder.Disk.OpenAsync().ConfigureAwait(false))
+                .Where(name => FileNames.NumberOf(name) is { } number && number >= FirstNumber && number < snapshot && name != _marker)
+                .OrderBy(static name => FileNames.Is(name, FileNames.Log));
+            await folder.DeleteAsync([.. replaced.SelectMany(static set => set.Names), .. own]).ConfigureAwait(false);
+        });
+
+    /// <summary>Notes on disk that the files lack records. An empty file usually fits on a full disk.</summary>
+    public async Task TryMarkOutdatedAsync()
+    {
+        var name = FileNames.Of(Number + 1, FileNames.Outdated);
+        if (
+            _marker is null
+            && await TryAsync(async () => (await folder.Disk.CreateAsync(name).ConfigureAwait(false)).Dispose()).ConfigureAwait(false)
+        )
+        {
+            _marker = name;
+            await TryAsync(() => folder.Disk.SyncAsync().AsTask()).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Removes the marker, because the files are complete again.</summary>
+    public async Task MarkCompleteAsync()
+    {
+        await folder.DeleteAsync(_marker is null ? [] : [_marker]).ConfigureAwait(false);
+        _marker = null;
+    }
+
+    /// <summary>Closes the log. Another one may be begun afterwards.</summary>
+    public void Dispose()
+    {
+        _log?.Dispose();
+        _log = null;
+    }
+
+    private static async Task<bool> TryAsync(Func<Task> work)
+    {
+        try
+        {
+            await work().ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception exception) when (DiskError.Is(exception))
+        {
+            return false;
+        }
+    }
+
+    private async Task<long?> WriteAsync(string name, byte[] header, IEnumerable<ReadOnlyMemory<byte>> pieces, Func<bool> isAbandoned)
+    {
+        using var file = await CreateAsync(name, header).ConfigureAwait(false);
+        var length = 0L;
+        foreach (var records in pieces)
+        {
+            if (isAbandoned())
+            {
+                return null;
+            }
+
+            await file.AppendAsync([records]).ConfigureAwait(false);
+            length += records.Length;
+        }
+
+        await file.CommitAsync([RecordFormat.End(length)]).ConfigureAwait(false);
+        return file.Length;
+    }
+
+    private byte[] Header(LogOrigin origin, RunState state, IReadOnlyList<ulong> replaces) =>
+        StateRecords.Write(
+            new FileHeader(
+                origin,
+                folder.Cluster,
+                application,
+                new SetHeader(state.Set, state.Folder, FirstNumber, state.Heartbeat.Clock, replaces)
+            )
+        );
+
+    private byte[] RecordsOf(RunState state)
+    {
+        var roster = StateRecords.Write(state.Roster);
+        byte[] changed = roster.AsSpan().SequenceEqual(_roster) ? [] : roster;
+        _roster = roster;
+        return [.. changed, .. StateRecords.Write(state.Heartbeat), .. state.Alive is { } alive ? StateRecords.Write(alive) : []];
+    }
+
+    private ValueTask<FileWriter> CreateAsync(string name, byte[] first) =>
+        FileWriter.CreateAsync(folder.Disk, name, (uint)random.NextInt64(uint.MaxValue), first);
+}

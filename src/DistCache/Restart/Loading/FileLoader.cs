@@ -1,0 +1,370 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Persistence;
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Routing;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// Opens the folder, and takes each set of an earlier run to its end, as <see cref="LoadRule"/> decides. It works in the background, so it
+/// does not matter to it whether the node is still starting or has long been serving.
+/// <code>
+/// found → Held or Due → Reading → Read → Shared → replaced by a snapshot, and deleted
+/// found → Held → deleted      the set has no entries, or the cluster never lacked any of them
+/// found → Held → set aside    the set is damaged, or loading it could bring back removed entries
+/// </code>
+/// </summary>
+internal sealed class FileLoader(
+    SavedFolder folder,
+    DiskLog log,
+    RosterKeeper keeper,
+    RoutingManager routingManager,
+    EntryStore store,
+    PrefixCleaner cleaner,
+    HybridClock clock,
+    RestartSettings settings,
+    TimeProvider time,
+    Random random,
+    ILogger logger
+)
+{
+    /// <summary>The pause after a disk error.</summary>
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(2);
+
+    /// <summary>Files that end more than this after the present time show that the clock is wrong.</summary>
+    private static readonly TimeSpan ClockTolerance = TimeSpan.FromMinutes(1);
+
+    private readonly Lock _lock = new();
+    private readonly CancellationTokenSource _stopping = new();
+
+    /// <summary>The sets whose files are still in the folder, oldest first. The array is replaced, never modified.</summary>
+    private volatile EarlierSet[] _sets = [];
+    private volatile bool _isChecked;
+    private volatile SetReader? _reader;
+    private volatile bool _hasRead;
+    private Task _step = Task.CompletedTask;
+    private long? _failedAt;
+    private bool _isTidy;
+
+    /// <summary>The sets are known. False while the check runs, or the disk fails.</summary>
+    public bool IsChecked => _isChecked;
+
+    /// <summary>Whether this node has begun to load any set.</summary>
+    public bool HasRead => _hasRead;
+
+    /// <summary>The disk keeps the loader from going on.</summary>
+    public bool IsBlocked => folder.Problem is not null || folder.Disk.Stall is not null;
+
+    /// <summary>How far the check or a load is, for the log and the health check; null while neither runs.</summary>
+    public string? Progress =>
+        !_isChecked ? $"has checked {folder.CheckedBytes} bytes of the files in {folder.Disk.Name}"
+        : _reader is { } reader ? $"has read {reader.BytesRead} of {reader.Bytes} bytes of saved entries"
+        : null;
+
+    /// <summary>The sets that are neither loaded nor given up, oldest first.</summary>
+    public IEnumerable<SavedSet> Unread => _sets.Where(IsUnread).Select(static set => set.Saved);
+
+    /// <summary>What is next for each of the <see cref="Unread"/> sets.</summary>
+    public IEnumerable<LoadDecision> Decisions => _sets.Where(IsUnread).Select(set => Decide(set, keeper.View));
+
+    /// <summary>Does all that can be done now. If that is already under way, this only waits for it.</summary>
+    public Task StepAsync()
+    {
+        lock (_lock)
+        {
+            if (
+                _step.IsCompleted
+                && !_stopping.IsCancellationRequested
+                && !(_failedAt is { } failedAt && time.GetElapsedTime(failedAt) < RetryDelay)
+            )
+            {
+                _step = time.RunAsync(RunStepAsync);
+            }
+
+            return time.Rejoin(_step);
+        }
+    }
+
+    /// <summary>Tells the roster how far this node is. Called regularly, because a step may hang in the disk.</summary>
+    public ulong Publish()
+    {
+        lock (_lock)
+        {
+            if (IsBlocked)
+            {
+                keeper.Announce();
+            }
+
+            FoundSet[] found =
+            [
+                .. _sets.Where(static set => set.IsFound).Select(static set => set.ToFound()).TakeLast(RosterReport.MaximumSets),
+            ];
+            return keeper.SetFound(found, isChecking: !_isChecked && !IsBlocked);
+        }
+    }
+
+    /// <summary>Decides for all unread sets at once, by the rule of release 0.2.</summary>
+    public void Overrule(RestartDecision decision)
+    {
+        foreach (var set in _sets.Where(static set => IsUnread(set) && set.IsAdmitted))
+        {
+            set.Verdict ??=
+                decision.Loads == true && set.Saved.HasEntries ? new(LoadAction.Load) : LoadRule.GiveUp(set.Saved, decision.Reason);
+        }
+    }
+
+    /// <summary>Ends a running check or load. Sets that are not loaded stay as they are.</summary>
+    public async Task StopAsync(TimeSpan limit)
+    {
+        await time.CancelAsync(_stopping).ConfigureAwait(false);
+        await time.Rejoin(_step).WaitAsync(limit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_step.IsCompleted)
+        {
+            RequestReplacement(_sets.Where(static set => set.Stage >= LoadStage.Read));
+        }
+    }
+
+    private static bool IsUnread(EarlierSet set) =>
+        set.Stage < LoadStage.Read && set.Verdict is not { Action: LoadAction.Delete or LoadAction.SetAside };
+
+    private async Task RunStepAsync()
+    {
+        try
+        {
+            _failedAt = null;
+            if (!_isChecked && !await TryCheckAsync().ConfigureAwait(false))
+            {
+                _failedAt = time.GetTimestamp();
+                return;
+            }
+
+            if (!_isTidy)
+            {
+                await LoadAllAsync().ConfigureAwait(false);
+                ShareLoaded();
+                await TidyAsync().ConfigureAwait(false);
+            }
+        }
+        catch (Exception exception) when (DiskError.Is(exception))
+        {
+            // Files could not be moved or deleted. The log fails on such a disk too, and reports it.
+            _failedAt = time.GetTimestamp();
+        }
+        catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
+        {
+            // The node stops.
+        }
+        finally
+        {
+            Publish();
+        }
+    }
+
+    private async Task<bool> TryCheckAsync()
+    {
+        if (!await folder.TryOpenAsync(acceptsForeignBackups: settings.LoadsAtOnce).ConfigureAwait(false))
+        {
+            return false;
+        }
+
+        if (folder.Listing!.Folder is { } id)
+        {
+            keeper.UseFolder(id);
+        }
+
+        await log.WriteAsync().ConfigureAwait(false);
+        keeper.Announce();
+        if (await folder.TryCheckAsync(settings.Copies, _stopping.Token).ConfigureAwait(false) is not { } saved)
+        {
+            return false;
+        }
+
+        _sets = [.. saved.Select(set => new EarlierSet(set) { Verdict = LoadRule.DecideAlone(set, settings.LoadsAtOnce) })];
+        Admit();
+        _isChecked = true;
+        return true;
+    }
+
+    /// <summary>Raises the clock above the versions of each usable set, so that all later writes win, and merges the set's roster.</summary>
+    private void Admit()
+    {
+        foreach (var set in _sets.Where(static set => set is { IsAdmitted: false, Verdict: null }).Reverse())
+        {
+            var lead = HybridClock.ToDuration(set.Saved.End) - (time.GetUtcNow() - DateTimeOffset.UnixEpoch);
+            if (lead > ClockTolerance && !set.WasAheadOfClock)
+            {
+                Log.ClockBehindFiles(logger, folder.Disk.Name, lead, HybridClock.MaximumLead.TotalHours);
+            }
+
+            set.IsAdmitted = clock.TryMerge(set.Saved.End);
+            set.WasAheadOfClock |= !set.IsAdmitted;
+            if (set.IsAdmitted)
+            {
+                keeper.Merge(set.Saved);
+            }
+        }
+    }
+
+    private LoadDecision Decide(EarlierSet set, RosterView view) =>
+        set.Verdict
+        ?? (
+            !set.IsAdmitted
+                ? new(
+                    LoadAction.WaitForOperator,
+                    $"the clock of this machine is corrected: it is more than {HybridClock.MaximumLead.TotalHours} hours behind the files"
+                )
+            : settings.LoadsAtOnce ? DecideAtOnce(set.Saved, view)
+            : !view.HasOldMembers ? LoadRule.Decide(set.Saved, view)
+            : view.IsAnyOpen ? LoadRule.GiveUp(set.Saved, "a member runs release 0.2 or earlier, which does not wait for files")
+            : new(LoadAction.WaitForTurn, "the members of release 0.2 have started")
+        );
+
+    /// <summary>A set without entries still tells whom the others must wait for, so it stays until its roster has been passed on.</summary>
+    private static LoadDecision DecideAtOnce(SavedSet set, RosterView view) =>
+        new(
+            !view.HasAllAnswers ? LoadAction.WaitForTurn
+                : set.HasEntries ? LoadAction.Load
+                : LoadAction.Delete,
+            "all members have checked their files"
+        );
+
+    /// <summary>Takes the newest set first, because its removals must be in the store before older values are.</summary>
+    private async Task LoadAllAsync()
+    {
+        Admit();
+        Publish();
+        foreach (var set in _sets.Where(IsUnread).OrderByDescending(static set => set.Saved.End).ToArray())
+        {
+            var decision = Decide(set, keeper.View);
+            set.Stage = decision.Action is LoadAction.Load or LoadAction.WaitForTurn ? LoadStage.Due : LoadStage.Held;
+            if (decision.Action is LoadAction.Delete or LoadAction.SetAside)
+            {
+                set.Verdict = decision;
+            }
+            else if (decision.Action == LoadAction.Load && !WaitsForSlotMap(set))
+            {
+                await LoadAsync(set).ConfigureAwait(false);
+                ShareLoaded();
+            }
+        }
+    }
+
+    /// <summary>Outside of the slot map a serving node would hand all loaded entries off to the others, and then import them again.</summary>
+    private bool WaitsForSlotMap(EarlierSet set) =>
+        keeper.View.IsAnyOpen
+        && routingManager.Current.SelfIndex < 0
+        && time.GetElapsedTime(set.DueSince ??= time.GetTimestamp()) < StartBarrier.MapTimeout;
+
+    private async Task LoadAsync(EarlierSet set)
+    {
+        var (saved, startedAt) = (set.Saved, time.GetTimestamp());
+        var reader = new SetReader(saved, folder.Disk, store, cleaner, (ulong)random.NextInt64()) { YieldsToStore = set.WasAheadOfClock };
+        (_reader, _hasRead, set.Stage) = (reader, true, LoadStage.Reading);
+        Publish();
+        Log.ReadingSavedEntries(
+            logger,
+            folder.Disk.Name,
+            saved.Bytes,
+            HybridClock.ToDuration(clock.Current - Math.Min(clock.Current, saved.End))
+        );
+        try
+        {
+            if (!await folder.TryReadAsync(() => reader.ReadAsync(_stopping.Token)).ConfigureAwait(false))
+            {
+                // A later step reads the set again.
+                (set.Stage, _failedAt) = (LoadStage.Due, time.GetTimestamp());
+                return;
+            }
+
+            Log.SavedEntriesRead(logger, reader.Count, folder.Disk.Name, time.GetElapsedTime(startedAt).TotalMilliseconds);
+        }
+        catch (Exception exception) when (FileReader.IsDamage(exception) || exception is InsufficientMemoryException)
+        {
+            Log.SavedEntriesDamaged(logger, folder.Disk.Name, exception.Message);
+            set.Verdict = new(LoadAction.SetAside, $"only a part of them could be loaded: {exception.Message}");
+        }
+        finally
+        {
+            _reader = null;
+        }
+
+        set.Stage = LoadStage.Read;
+        set.ReadNumber = Publish();
+    }
+
+    /// <summary>A loaded set is shared when all members have learned of it, and so ask this node for its entries.</summary>
+    private void ShareLoaded()
+    {
+        foreach (var set in _sets.Where(set => set.Stage == LoadStage.Read && keeper.HaveAllAnswered(set.ReadNumber)))
+        {
+            set.Stage = LoadStage.Shared;
+        }
+
+        Publish();
+        if (!Array.Exists(_sets, static set => IsUnread(set) && set.Stage == LoadStage.Due))
+        {
+            RequestReplacement(_sets.Where(static set => set.Stage >= LoadStage.Read));
+        }
+    }
+
+    private void RequestReplacement(IEnumerable<EarlierSet> loaded)
+    {
+        var sets = loaded.Where(static set => !set.IsBeingReplaced && set.Verdict is not { Action: LoadAction.SetAside }).ToArray();
+        if (sets.Length > 0)
+        {
+            Array.ForEach(sets, static set => set.IsBeingReplaced = true);
+            log.RequestSnapshot(sets.Select(static set => set.Saved));
+        }
+    }
+
+    /// <summary>Removes the files that are done with. The oldest go first: after a crash, the later ones still show that they are unsafe.</summary>
+    private async Task TidyAsync()
+    {
+        await folder.DeleteLeftoversAsync().ConfigureAwait(false);
+        foreach (var set in _sets.Where(static set => set.Stage != LoadStage.Read))
+        {
+            if (set.Verdict is { Action: LoadAction.SetAside, Reason: var reason })
+            {
+                await folder.SetAsideAsync(set.Saved, reason).ConfigureAwait(false);
+            }
+            else if (set.Verdict is { Action: LoadAction.Delete })
+            {
+                // The release and the set's roster must be on disk first. After a crash the members would wait for a set that is gone.
+                keeper.Release(set.Saved.Id);
+                await log.SyncAsync().ConfigureAwait(false);
+                if (log.Problem is not null || _stopping.IsCancellationRequested)
+                {
+                    _failedAt = time.GetTimestamp();
+                    return;
+                }
+
+                await folder.DeleteAsync(set.Saved.Names).ConfigureAwait(false);
+            }
+            else if (log.HasReplaced(set.Saved))
+            {
+                keeper.Release(set.Saved.Id);
+            }
+            else
+            {
+                continue;
+            }
+
+            _sets = Array.FindAll(_sets, other => other != set);
+        }
+
+        if (!Array.Exists(_sets, static set => set.Saved.IsOutdated))
+        {
+            await folder.DeleteMarkersAsync().ConfigureAwait(false);
+        }
+
+        if (_sets.Length == 0)
+        {
+            _isTidy = true;
+            log.RequestFirstSnapshot();
+        }
+    }
+}

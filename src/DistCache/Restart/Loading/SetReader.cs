@@ -1,0 +1,153 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Persistence;
+using DistCache.Replication;
+using DistCache.Storage;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// Loads the entries of one set into the store, which may be serving. It reads the logs first, to learn what the run held in the end. Then
+/// it stores only that, so no caller sees a value that a later record removes. A load that fails has stored nothing wrong.
+/// </summary>
+internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, PrefixCleaner cleaner, ulong seed)
+{
+    private readonly LatestRecords _latest = new(set.End, seed);
+
+    /// <summary>A log may have more clears than a node can remember, and each of them must keep its entries out.</summary>
+    private readonly ClearedPrefixes _cleared = new(lifetime: 0, maximum: int.MaxValue);
+    private RecencyRestorer? _recency;
+    private bool _skipsRecency;
+    private long _bytesRead;
+
+    /// <summary>
+    /// Keys that the store already has are skipped. Their versions may be lower than the saved ones although they are newer, because the
+    /// clock was behind when they were written.
+    /// </summary>
+    public bool YieldsToStore { get; init; }
+
+    public long Bytes => set.Bytes;
+
+    public long BytesRead => Volatile.Read(ref _bytesRead);
+
+    /// <summary>How many values were read, tombstones not counted.</summary>
+    public long Count { get; private set; }
+
+    /// <exception cref="InvalidDataException">The files have changed since they were checked.</exception>
+    public async Task ReadAsync(CancellationToken cancellationToken)
+    {
+        foreach (var (name, length) in set.Files)
+        {
+            // A snapshot has its clears before its entries, in the block after its header.
+            var isLog = FileNames.Is(name, FileNames.Log);
+            await ReadAsync(
+                    name,
+                    isLog ? length : Math.Min(length, await EndOfClearsAsync(name).ConfigureAwait(false)),
+                    isLog ? Index : AddClear,
+                    static _ => { },
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
+        }
+
+        // A removed tag concerns objects on all nodes, so all must know it before any of them can get such an object from here.
+        await cleaner.RestoreAsync(_cleared.Since(0).Select(static clear => clear.Clear), cancellationToken).ConfigureAwait(false);
+        _recency = store.RestoreRecency();
+        try
+        {
+            foreach (var (name, length) in set.Files)
+            {
+                _skipsRecency = _latest.HasRecency && !FileNames.Is(name, FileNames.Log);
+                await ReadAsync(name, length, Restore, bytes => Interlocked.Add(ref _bytesRead, bytes), cancellationToken)
+                    .ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            _recency.Finish();
+        }
+    }
+
+    private async Task<long> EndOfClearsAsync(string snapshot) =>
+        (
+            await FileReader
+                .ReadAsync(disk, snapshot, static (_, _) => { }, static _ => { }, BlockFormat.FileHeadBytes + 1)
+                .ConfigureAwait(false)
+        ).Length + 1;
+
+    private async Task ReadAsync(
+        string name,
+        long length,
+        Action<RecordKind, ReadOnlyMemory<byte>> visit,
+        Action<int> progress,
+        CancellationToken cancellationToken
+    )
+    {
+        var read = await FileReader.ReadAsync(disk, name, visit, Count, length).ConfigureAwait(false);
+        if (read.Length < length)
+        {
+            throw new InvalidDataException($"{name} has changed since it was checked");
+        }
+
+        void Count(int bytes)
+        {
+            progress(bytes);
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+    }
+
+    private void Index(RecordKind kind, ReadOnlyMemory<byte> body)
+    {
+        _latest.Add(kind, body);
+        AddClear(kind, body);
+    }
+
+    private void AddClear(RecordKind kind, ReadOnlyMemory<byte> body)
+    {
+        if (kind == RecordKind.Clear)
+        {
+            var (prefix, version) = RecordFormat.ReadKey(body);
+            _cleared.Add(new PrefixClear(prefix, version));
+        }
+    }
+
+    private void Restore(RecordKind kind, ReadOnlyMemory<byte> body)
+    {
+        if (kind == RecordKind.Entry)
+        {
+            var (key, info, value) = RecordFormat.ReadEntry(body);
+            Restore(key.Span, info, value);
+        }
+        else if (kind == RecordKind.Recency && !_skipsRecency)
+        {
+            for (var rest = body.Span; !rest.IsEmpty; )
+            {
+                var recency = RecordFormat.ReadRecency(ref rest, out var key);
+                _recency!.Set(key, recency, set.End);
+            }
+        }
+    }
+
+    private void Restore(ReadOnlySpan<byte> key, in EntryInfo info, ReadOnlyMemory<byte> value)
+    {
+        var (fate, lastUse) = _latest.Find(key, info.Version);
+        if (
+            fate == EntryFate.Gone
+            || (_cleared.TryFind(key, out var clearedAt) && info.Version < clearedAt)
+            || (YieldsToStore && store.Read(key, [], renew: false, out _, out _) != LookupOutcome.Miss)
+        )
+        {
+            return;
+        }
+
+        if (fate == EntryFate.GoneWithTombstone)
+        {
+            // One version lower, so that the tombstone removes older values and spares another owner's copy of this one.
+            store.Restore(key, info with { Version = info.Version.Previous(), Flags = EntryFlags.Tombstone }, default);
+            return;
+        }
+
+        Count += info.IsTombstone ? 0 : 1;
+        store.Restore(key, lastUse > info.LastAccess ? info with { LastAccess = lastUse } : info, new ReadOnlySequence<byte>(value));
+    }
+}

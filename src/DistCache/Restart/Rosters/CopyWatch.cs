@@ -1,0 +1,85 @@
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// Watches whether the cluster has all copies of its entries, to tell what a crash can lose. Not thread-safe: <see cref="RosterKeeper"/>
+/// guards it.
+/// </summary>
+/// <param name="copies">The configured number of copies.</param>
+/// <param name="time">The clock.</param>
+internal sealed class CopyWatch(int copies, TimeProvider time)
+{
+    /// <summary>How long all members must have been settled. It covers the delay of their reports, and a round of their logs.</summary>
+    private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(2);
+
+    private (RoutingEpoch Epoch, int Unloaded, long Since)? _settled;
+    private RoutingEpoch? _intactEpoch;
+
+    /// <summary>How many copies each entry of this node certainly has.</summary>
+    public int Copies { get; private set; } = copies;
+
+    /// <summary>All members have had all entries of their slots for a while.</summary>
+    public bool IsClusterSettled { get; private set; }
+
+    /// <summary>The slots that this node has owned ever since no set was unloaded. Such sets have no entry of them that it lacks.</summary>
+    public SlotSet Intact { get; private set; } = [];
+
+    /// <summary>The value for <see cref="RosterReport.SettledMap"/>.</summary>
+    public static ulong SettledMapOf(RoutingSnapshot routing) =>
+        routing is { Import.IsComplete: true, HasDeadOwners: false, IsDataPossiblyStale: false, Waiting.IsEmpty: true }
+        && routing.LiveMembers.All(static member => member.State == MemberState.Alive)
+            ? routing.SlotMap.Hash
+            : 0;
+
+    /// <summary>Notes the state of the cluster. Call it only while this node is open.</summary>
+    /// <param name="routing">This node's routing.</param>
+    /// <param name="view">The roster.</param>
+    /// <param name="reports">The reports of the other members; null for one that has sent none.</param>
+    public void Follow(RoutingSnapshot routing, RosterView view, IEnumerable<RosterReport?> reports)
+    {
+        var (map, unloaded) = (SettledMapOf(routing), view.Unloaded.Count());
+        var isSettled =
+            map != 0
+            && reports.All(report => report?.SettledMap == map)
+            && view.Found.All(static found => found.Stage is LoadStage.Held or LoadStage.Shared);
+        _settled =
+            !isSettled ? null
+            : _settled is { } settled && settled.Epoch == routing.Epoch && unloaded <= settled.Unloaded
+                ? settled with
+                {
+                    Unloaded = unloaded,
+                }
+            : (routing.Epoch, unloaded, time.GetTimestamp());
+        IsClusterSettled = _settled is { } since && time.GetElapsedTime(since.Since) >= SettleTime;
+        Copies = IsClusterSettled ? routing.SlotMap.OwnerCount : Math.Min(Copies, routing.SlotMap.OwnerCount);
+        FollowSlots(
+            routing,
+            view,
+            isWhole: unloaded == 0 && view.HasAllAnswers && routing is { Import.IsComplete: true, HasDeadOwners: false }
+        );
+    }
+
+    /// <summary>This node has loaded entries, which may have no other copy.</summary>
+    public void NoteLoad() => (Copies, _settled, IsClusterSettled) = (1, null, false);
+
+    private void FollowSlots(RoutingSnapshot routing, RosterView view, bool isWhole)
+    {
+        if (!view.IsComplete)
+        {
+            (Intact, _intactEpoch) = (Intact.IsEmpty ? Intact : [], null);
+        }
+        else if (_intactEpoch != routing.Epoch && (isWhole || !Intact.IsEmpty))
+        {
+            var own = routing.OwnSlots();
+            if (!isWhole)
+            {
+                own.IntersectWith(Intact);
+            }
+
+            (Intact, _intactEpoch) = (own, isWhole ? routing.Epoch : null);
+        }
+    }
+}

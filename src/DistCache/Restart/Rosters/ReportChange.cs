@@ -1,0 +1,25 @@
+using DistCache.Protocol;
+
+namespace DistCache.Restart;
+
+/// <summary>Tells whether a report has news for the other members. Clocks and ages change all the time, and are no news.</summary>
+internal static class ReportChange
+{
+    public static bool IsNone(RosterReport before, RosterReport after) =>
+        Essence(before) == Essence(after)
+        && before.Entries.Select(Essence).SequenceEqual(after.Entries.Select(Essence))
+        && before.Found.Select(Essence).SequenceEqual(after.Found.Select(Essence));
+
+    private static RosterReport Essence(RosterReport report) =>
+        report with
+        {
+            Number = 0,
+            Horizon = 0,
+            Entries = Array.Empty<RosterEntry>(),
+            Found = Array.Empty<FoundSet>(),
+        };
+
+    private static RosterEntry Essence(RosterEntry entry) => entry with { LastSeen = 0, AwayMilliseconds = 0 };
+
+    private static (ulong, LoadStage) Essence(FoundSet found) => (found.Set, found.Stage);
+}

@@ -1,0 +1,117 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// Sends this node's <see cref="RosterReport"/> to each live member until that member has answered, and again when the report has changed.
+/// A cluster at rest sends nothing. Without a persistence folder in the cluster, nothing runs at all.
+/// </summary>
+internal sealed class RosterExchange(
+    RosterKeeper keeper,
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    BackgroundTasks tasks,
+    bool hasFolder
+)
+{
+    public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
+
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long a stopping node waits until the others have synced what it handed over.</summary>
+    private static readonly TimeSpan SyncTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly Lock _lock = new();
+    private readonly HashSet<NodeIdentity> _asked = [];
+    private bool _isStarted;
+
+    /// <summary>Exchanges reports with the members that lack this node's latest one. Completes when each has answered or failed.</summary>
+    public Task ExchangeAsync()
+    {
+        var routing = routingManager.Current;
+        if (!Volatile.Read(ref _isStarted) && !hasFolder && !routing.Others.Any(HasFolder))
+        {
+            return Task.CompletedTask;
+        }
+
+        Start();
+        keeper.Refresh();
+        return Task.WhenAll(keeper.FindUninformed().Select(SendOnceAsync));
+    }
+
+    /// <summary>Tells all members what has become of this node's entries, before it leaves.</summary>
+    /// <param name="isHandedOver">The others have all entries. They then sync them before they answer.</param>
+    public Task SayGoodbyeAsync(bool isHandedOver)
+    {
+        if (!Volatile.Read(ref _isStarted))
+        {
+            return Task.CompletedTask;
+        }
+
+        if (isHandedOver)
+        {
+            keeper.ReleaseOwn();
+        }
+
+        return Task.WhenAll(routingManager.Current.Others.Where(keeper.KeepsRoster).Select(member => SendAsync(member, isHandedOver)));
+    }
+
+    public RosterReply Handle(RosterRequest request)
+    {
+        Start();
+        keeper.Receive(request.Report, answeredNumber: 0);
+        return new RosterReply(keeper.Report());
+    }
+
+    private bool HasFolder(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Persistence | PeerFeatures.Roster) == true;
+
+    private void Start()
+    {
+        if (!Interlocked.Exchange(ref _isStarted, true))
+        {
+            routingManager.RoutingChanged += keeper.Refresh;
+
+            // A round does not wait for the replies: a silent member must not delay the others.
+            tasks.Repeat(nameof(RosterExchange), Interval, () => _ = ExchangeAsync());
+        }
+    }
+
+    private async Task SendOnceAsync(Member member)
+    {
+        lock (_lock)
+        {
+            if (!_asked.Add(member.Record.Identity))
+            {
+                return;
+            }
+        }
+
+        try
+        {
+            await SendAsync(member, wantsSync: false).ConfigureAwait(false);
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                _asked.Remove(member.Record.Identity);
+            }
+        }
+    }
+
+    private async Task SendAsync(Member member, bool wantsSync)
+    {
+        var report = keeper.Report();
+        var reply = await peerClient
+            .SendAsync(member.Address, new RosterRequest(report, wantsSync), wantsSync ? SyncTimeout : ReplyTimeout, CancellationToken.None)
+            .ConfigureAwait(false);
+        if (reply is RosterReply answer)
+        {
+            keeper.Receive(answer.Report, answeredNumber: report.Number);
+        }
+
+        reply.Release();
+    }
+}

@@ -1,0 +1,433 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Persistence;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// Keeps this node's <see cref="Roster"/> up to date from the membership, the reports of the other members and this node's own files. It
+/// publishes the result as a <see cref="RosterView"/>, and tells the replication what it must wait for: see <see cref="AwaitedFiles"/>.
+/// Members without a folder take part too, because they hold copies and tombstones.
+/// </summary>
+internal sealed class RosterKeeper(
+    RoutingManager routingManager,
+    PeerClient peerClient,
+    EntryStore store,
+    HybridClock clock,
+    RestartSettings settings,
+    TimeProvider time,
+    Random random,
+    ILogger logger
+)
+{
+    /// <summary>
+    /// A new cluster forgets no removal for this long. Its nodes may only have started before those that have the files, which can then
+    /// still be loaded.
+    /// </summary>
+    private static readonly TimeSpan FoundingTime = ReplicationOptions.SmallestTombstoneLifetime;
+
+    /// <summary>A longer time between two calls of <see cref="Refresh"/> is a pause, during which tombstones do not age.</summary>
+    private static readonly TimeSpan LongestStep = TimeSpan.FromSeconds(5);
+
+    private readonly Lock _lock = new();
+    private readonly Roster _roster = new();
+    private readonly MemberReports _reports = new(time);
+    private readonly CopyWatch _copies = new(settings.Copies, time);
+
+    /// <summary>The loaded sets whose import this node has been told to begin, and whether that import is in the routing by now.</summary>
+    private readonly Dictionary<(NodeIdentity Loader, ulong Set), bool> _imports = [];
+    private volatile RosterView _view = RosterView.Empty;
+    private RosterReport? _report;
+    private ulong _set;
+    private ulong _folder;
+    private IReadOnlyList<FoundSet> _found = [];
+    private bool _isChecking = settings.HasFolder;
+    private bool _isAnnounced = !settings.HasFolder;
+    private bool _isOpen;
+    private bool _isKept;
+    private bool _isReleased;
+    private long? _joinedAt;
+    private long? _refreshedAt;
+    private TimeSpan _runTime;
+
+    /// <summary>The number of the first report that listed all sets which this node has found.</summary>
+    private ulong _foundNumber = 1;
+
+    public RosterView View => _view;
+
+    /// <summary>For the health check: why changes of keys that are not found are refused; null while they are not.</summary>
+    public string? Refusal =>
+        _view is var view && RefusesChanges(view)
+            ? $"Counters, locks and other atomic operations are refused for keys that may be in the saved files of {RosterView.NamesOf(view.Unloaded)}."
+            : null;
+
+    /// <summary>The id of this run's file set. It is drawn at its first use, so a cluster without folders uses no randomness.</summary>
+    private ulong Set => _set == 0 ? _set = NewId() : _set;
+
+    private ulong Folder => _folder == 0 ? Set : _folder;
+
+    /// <summary>This node has met the members that are there. From now on it may decide that the roster is complete.</summary>
+    public void NoteJoined() => Change(() => _joinedAt = time.GetTimestamp());
+
+    /// <summary>This node answers reads.</summary>
+    public void NoteOpen() => Change(() => _isOpen = true);
+
+    /// <summary>This node stops and keeps its entries on disk, so they must be loaded even if the others make up for them.</summary>
+    public void KeepOwn() => Change(() => _isKept = true);
+
+    /// <summary>This node has handed over all its entries, including those of the sets that it has loaded.</summary>
+    public void ReleaseOwn()
+    {
+        Change(() => _isReleased = true);
+        foreach (var loaded in Report().Found.Where(static found => found.Stage >= LoadStage.Read))
+        {
+            Release(loaded.Set);
+        }
+
+        Refresh();
+    }
+
+    /// <summary>Continues the id that earlier runs gave the folder.</summary>
+    public void UseFolder(ulong folder) => Change(() => _folder = folder);
+
+    /// <summary>
+    /// Lets the members know this run's set. Call it when the set is on disk or the disk has failed: after a crash the members would wait
+    /// for a set that does not exist.
+    /// </summary>
+    public void Announce() => Change(() => _isAnnounced = true);
+
+    /// <summary>Merges what an earlier run of this node knew.</summary>
+    public void Merge(SavedSet set) =>
+        Change(() =>
+            _roster.Merge([.. set.Roster.Select(static entry => entry with { IsRunning = false })], set.Horizon, isComplete: false)
+        );
+
+    /// <summary>An earlier set of this node has nothing of its own any more.</summary>
+    public void Release(ulong set) =>
+        Change(() =>
+            _roster.Update(entry =>
+                entry.Set == set && entry.State < FileSetState.Released ? entry with { State = FileSetState.Released } : entry
+            )
+        );
+
+    /// <summary>Publishes the sets in this node's folder. Returns the number of the first report that has them.</summary>
+    public ulong SetFound(IReadOnlyList<FoundSet> found, bool isChecking)
+    {
+        lock (_lock)
+        {
+            var isAnyNew = found.Any(set => !_found.Any(known => known.Set == set.Set));
+            _foundNumber = isAnyNew ? (_report?.Number ?? 0) + 1 : _foundNumber;
+            (_found, _isChecking) = (found, isChecking);
+        }
+
+        Refresh();
+        return Report().Number;
+    }
+
+    /// <summary>Whether each live member has answered the report with this number, or a later one.</summary>
+    public bool HaveAllAnswered(ulong number)
+    {
+        lock (_lock)
+        {
+            return routingManager.Current.Others.All(member => IsOldLocked(member) || _reports.HasAnswered(member, number));
+        }
+    }
+
+    /// <summary>The live members that have not answered the latest report.</summary>
+    public Member[] FindUninformed()
+    {
+        var number = Report().Number;
+        lock (_lock)
+        {
+            return [.. routingManager.Current.Others.Where(member => !IsOldLocked(member) && !_reports.HasAnswered(member, number))];
+        }
+    }
+
+    public bool KeepsRoster(Member member)
+    {
+        lock (_lock)
+        {
+            return !IsOldLocked(member);
+        }
+    }
+
+    /// <summary>This node's report. Its number changes only if more than a clock or an age has changed.</summary>
+    public RosterReport Report()
+    {
+        lock (_lock)
+        {
+            var routing = routingManager.Current;
+            var next = new RosterReport(
+                routing.View.Self.Record.Identity,
+                _report?.Number ?? 0,
+                _isAnnounced ? Set : 0,
+                _roster.Horizon,
+                [.. _roster.Entries],
+                _found
+            )
+            {
+                IsComplete = _roster.IsComplete,
+                IsChecking = _isChecking,
+                IsOpen = _isOpen,
+                SettledMap = _isOpen ? CopyWatch.SettledMapOf(routing) : 0,
+            };
+            return _report = _report is not null && ReportChange.IsNone(_report, next) ? next : next with { Number = next.Number + 1 };
+        }
+    }
+
+    /// <summary>Merges the report of a member: see <see cref="MemberReports.Add"/>.</summary>
+    public void Receive(RosterReport report, ulong answeredNumber)
+    {
+        lock (_lock)
+        {
+            if (_reports.Add(report, answeredNumber))
+            {
+                _roster.Merge(report.Entries, report.Horizon, report.IsComplete);
+            }
+        }
+
+        Refresh();
+    }
+
+    /// <summary>The state for this node's files. The clock is read first, so that the files are complete up to it.</summary>
+    public RunState ReadState(AliveNote? alive)
+    {
+        var now = clock.Current;
+        Refresh();
+        lock (_lock)
+        {
+            var heartbeat = new Heartbeat(now, _roster.Horizon, _view.HasOldMembers && alive is not null);
+            var entries = _isAnnounced ? _roster.Entries : [.. _roster.Entries, OwnEntryLocked(routingManager.Current)];
+            return new RunState(Set, Folder, heartbeat, [.. entries.Select(entry => ForDisk(entry, now))], alive);
+        }
+    }
+
+    /// <summary>Brings the roster up to date. The routing calls it for each change, so a death counts at once.</summary>
+    public void Refresh()
+    {
+        // The import comes first. Otherwise a change could take a key for absent between the end of the doubt and the import.
+        foreach (var load in TakeNewLoads())
+        {
+            routingManager.RequireImportFrom(load.Loader.Name);
+            lock (_lock)
+            {
+                _imports[load] = true;
+            }
+        }
+
+        lock (_lock)
+        {
+            var routing = routingManager.Current;
+            FollowMembersLocked(routing);
+            var view = ViewLocked(routing);
+            if (_isOpen)
+            {
+                _copies.Follow(routing, view, routing.Others.Select(_reports.Of));
+            }
+
+            DecideLocked(view);
+            _view = ViewLocked(routing);
+            PublishLocked(_view);
+        }
+    }
+
+    /// <summary>Leaves out what changes each second, so that the roster is seldom written. A suspected member is saved as away.</summary>
+    private static RosterEntry ForDisk(RosterEntry entry, ulong now) =>
+        entry.IsRunning && entry.LastSeen >= now
+            ? entry with
+            {
+                LastSeen = 0,
+            }
+            : entry with
+            {
+                IsRunning = false,
+                AwayMilliseconds = entry.AwayMilliseconds / 10_000 * 10_000,
+            };
+
+    private void Change(Action change)
+    {
+        lock (_lock)
+        {
+            change();
+        }
+    }
+
+    private ulong NewId() => (ulong)random.NextInt64(1, long.MaxValue);
+
+    private bool IsOldLocked(Member member) =>
+        _reports.Of(member) is null && peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Roster) == false;
+
+    private IEnumerable<(NodeIdentity Loader, FoundSet Set)> FoundLocked(RoutingSnapshot routing) =>
+        routing.LiveMembers.SelectMany(
+            member => routing.IsSelf(member) ? _found : _reports.Of(member)?.Found ?? [],
+            static (member, found) => (member.Record.Identity, found)
+        );
+
+    private (NodeIdentity Loader, ulong Set)[] TakeNewLoads()
+    {
+        lock (_lock)
+        {
+            var routing = routingManager.Current;
+            var loads = FoundLocked(routing)
+                .Where(static found => found.Set.Stage >= LoadStage.Read)
+                .Select(static found => (found.Loader, found.Set.Set))
+                .ToArray();
+            foreach (var over in _imports.Keys.Except(loads).ToArray())
+            {
+                _imports.Remove(over);
+            }
+
+            var added = Array.FindAll(loads, load => _imports.TryAdd(load, false));
+            if (added.Any(load => load.Loader == routing.View.Self.Record.Identity))
+            {
+                _copies.NoteLoad();
+            }
+
+            return added;
+        }
+    }
+
+    private RosterEntry OwnEntryLocked(RoutingSnapshot routing) =>
+        new(Set, Folder, routing.View.Self.Record.Identity, clock.Current)
+        {
+            State = _isReleased ? FileSetState.Released : FileSetState.Needed,
+            IsRunning = true,
+            Copies = _copies.Copies,
+            Votes = _roster.IsComplete && !_isChecking && _joinedAt is not null,
+            MustLoad = _isKept,
+        };
+
+    private void FollowMembersLocked(RoutingSnapshot routing)
+    {
+        var now = time.GetTimestamp();
+        var passed = _refreshedAt is { } last && time.GetElapsedTime(last, now) is var step && step < LongestStep ? step : TimeSpan.Zero;
+        (_refreshedAt, _runTime) = (now, _runTime + passed);
+        _reports.Follow(routing.View);
+        foreach (var report in routing.Others.Select(_reports.Of).OfType<RosterReport>())
+        {
+            if (report.Entries.FirstOrDefault(entry => entry.Set == report.Set) is { } entry)
+            {
+                _roster.SetRunning(entry);
+                LeaveCopiedFolderLocked(entry, routing);
+            }
+        }
+
+        if (_isAnnounced)
+        {
+            _roster.SetRunning(OwnEntryLocked(routing));
+        }
+
+        RaiseHorizonLocked(routing);
+        _roster.Follow(routing.View, clock.Current, passed, settings.LongestAbsence);
+    }
+
+    /// <summary>Two nodes with one folder id would count as one, so one of them takes a new id.</summary>
+    private void LeaveCopiedFolderLocked(RosterEntry other, RoutingSnapshot routing)
+    {
+        // A run that has just crashed may still be a member. This node then has that run's set in its folder.
+        if (other.Folder == Folder && !_isChecking && other.Set < Set && _copies.IsClusterSettled && routing.Knows(other.Node))
+        {
+            Log.FolderCopied(logger, other.Node.Name);
+            _folder = NewId();
+        }
+    }
+
+    private void RaiseHorizonLocked(RoutingSnapshot routing)
+    {
+        if (clock.IsTooFarAhead(_roster.Horizon))
+        {
+            _roster.ResetHorizon();
+        }
+
+        _roster.RaiseHorizon(store.HighestConfirmed);
+        if (_runTime >= settings.LongestAbsence)
+        {
+            // Tombstones and cleared prefixes of this run have begun to expire.
+            _roster.RaiseHorizon(HybridClock.Subtract(clock.Current, settings.LongestAbsence));
+        }
+
+        if (_isOpen && routing.Others.Any(IsOldLocked))
+        {
+            _roster.RaiseHorizon(HybridClock.Subtract(clock.Current, SetCheck.OldHorizonLag));
+        }
+    }
+
+    private RosterView ViewLocked(RoutingSnapshot routing)
+    {
+        // A loaded set counts as loaded only when its import is in the routing.
+        FoundSet[] found =
+        [
+            .. FoundLocked(routing)
+                .Select(found =>
+                    found.Set.Stage < LoadStage.Read || _imports.GetValueOrDefault((found.Loader, found.Set.Set))
+                        ? found.Set
+                        : found.Set with
+                        {
+                            Stage = LoadStage.Reading,
+                        }
+                ),
+        ];
+        return new RosterView([.. _roster.Entries], _roster.Horizon, _roster.IsComplete, found)
+        {
+            HasAllAnswers = _joinedAt is not null && !_isChecking && routing.Others.All(HasAnswered),
+            HasOldMembers = routing.Others.Any(IsOldLocked),
+            IsAnyOpen = _isOpen || routing.Others.Any(member => _reports.Of(member) is { IsOpen: true }),
+        };
+
+        bool HasAnswered(Member member) =>
+            IsOldLocked(member) || (_reports.HasAnswered(member, _foundNumber) && _reports.Of(member) is { IsChecking: false, Set: not 0 });
+    }
+
+    /// <summary>Completes the roster, and decides which sets must be loaded and which are covered.</summary>
+    private void DecideLocked(RosterView view)
+    {
+        var mayLackEntries = view.MayLackEntries;
+        var unloaded = view.Unloaded.Select(static entry => entry.Set).ToHashSet();
+        var outvoted = !view.IsComplete && view.HasAllAnswers ? view.FindOutvoted() : [];
+        _roster.Update(entry =>
+            !entry.IsRunning && outvoted.Contains(entry.Folder) ? entry with { State = FileSetState.Outvoted }
+            : !unloaded.Contains(entry.Set) ? entry
+            : entry with { MustLoad = entry.MustLoad || mayLackEntries, State = IsCovered(entry) ? FileSetState.Covered : entry.State }
+        );
+
+        var acceptsMajority = _joinedAt is { } joinedAt && time.GetElapsedTime(joinedAt) >= settings.JoinTimeout;
+        if (
+            !view.IsComplete
+            && view.HasAllAnswers
+            && (
+                settings.LoadsAtOnce
+                || (view.HasOldMembers ? _isOpen : (view with { Entries = _roster.Entries }).HasQuorum(acceptsMajority))
+            )
+        )
+        {
+            _roster.Complete();
+        }
+
+        // If entries may be lost, the cluster goes on without them once changes no longer wait.
+        bool IsCovered(RosterEntry entry) =>
+            view.IsComplete && _copies.IsClusterSettled && (!mayLackEntries || (!view.IsFound(entry) && view.Unloaded.All(IsOverdue)));
+    }
+
+    private static bool IsOverdue(RosterEntry entry) => entry.AwayMilliseconds >= AwaitedFiles.Limit.TotalMilliseconds;
+
+    private void PublishLocked(RosterView view)
+    {
+        var areAnyAwaited =
+            !view.HasAllAnswers
+            || view.Entries.Any(static entry => entry is { IsRunning: false, State: < FileSetState.Released })
+            || view.Found.Any(static found => found.Highest > 0)
+            || (view.Horizon == 0 && _runTime < FoundingTime && settings.MayHavePeers);
+        routingManager.Files.Update(areAnyAwaited, RefusesChanges(view) ? _copies.Intact : null);
+    }
+
+    /// <summary>A node that loads at once waits only for the sets that are there.</summary>
+    private bool RefusesChanges(RosterView view) =>
+        view.MayLackEntries
+        && !view.HasOldMembers
+        && view.Unloaded.Any(entry => settings.LoadsAtOnce ? view.IsFound(entry) : !IsOverdue(entry));
+}

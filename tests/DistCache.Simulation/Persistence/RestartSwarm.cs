@@ -1,0 +1,42 @@
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Persistence;
+
+/// <summary>
+/// Nodes with disks crash, lose their power, stop and start in random order and under changing names, up to minutes apart. In between,
+/// callers on whatever nodes run set, remove, clear and increment. The promises of persistence are checked:
+/// <list type="number">
+/// <item>No node sets its files aside, because none stays away for long.</item>
+/// <item>When all nodes are back, every key has its last value, however many owners were down at once.</item>
+/// <item>No read ever returns a removed or overwritten value, and no counter goes back.</item>
+/// </list>
+/// A minority that runs alone is the documented exception to the third promise. So callers write only while the running nodes are a
+/// majority, or while the others will not start without one of them. Seeds as in <see cref="CacheSwarm"/>, 16 unless set.
+/// </summary>
+public sealed class RestartSwarm
+{
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
+
+    public static string Run(int seed)
+    {
+        var shape = new Random(seed);
+        var nodes = shape.Next(1, 6);
+        var options = new ReplicationOptions
+        {
+            ReplicaCount = shape.Next(4) switch
+            {
+                0 => 0,
+                1 => 2,
+                _ => 1,
+            },
+            WriteAck = WriteAck.All,
+        };
+        using var cluster = new CacheCluster(nodes, seed, options: options, disks: nodes);
+        cluster.Members.Seeds.Clear();
+        cluster.Nodes.ToList().ForEach(node => cluster.Members.Seeds.Add(node.Address));
+        cluster.Form();
+        new RestartRun(cluster, shape).Run(steps: 10);
+        return cluster.Simulation.Fingerprint;
+    }
+}
