@@ -58,7 +58,7 @@ public sealed class ClusterView
 /// <summary>A member in a <see cref="ClusterView"/>.</summary>
 /// <param name="NodeName">The member's stable name.</param>
 /// <param name="Incarnation">
-/// The start time of the member in milliseconds since 1970. A new value means that the member started again, without entries.
+/// The start time of the member in milliseconds since 1970. A new value means that the member started again, or has dropped its entries.
 /// </param>
 /// <param name="Address">The address at which peers reach the member.</param>
 /// <param name="Zone">The member's failure domain; empty if none is configured.</param>

@@ -23,6 +23,7 @@
         or starts-with($name, 'DistCache.Protocol.')
         or starts-with($name, 'DistCache.Replication.')
         or starts-with($name, 'DistCache.Restart.')
+        or starts-with($name, 'System.Text.RegularExpressions.Generated.')
         or starts-with($name, 'DistCache.Routing.')
         or starts-with($name, 'DistCache.Serialization.')
         or starts-with($name, 'DistCache.Sources.')

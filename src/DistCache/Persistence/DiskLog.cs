@@ -232,7 +232,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         catch (Exception exception) when (DiskError.Is(exception))
         {
             _earlierLogBytes += _writer.LogBytes;
-            _writer.Dispose();
+            _writer.AbandonLog();
             Report(ref _logProblem, DiskError.Describe(exception));
             if (_buffer.HasWrites && (_buffer.HasRecords || _buffer.HasGap))
             {

@@ -88,10 +88,11 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
         return true;
     }
 
-    /// <summary>Adds the logs from the snapshot <paramref name="first"/> on. Returns false if they end at a gap.</summary>
+    /// <summary>Adds the logs from the snapshot <paramref name="first"/> on. Returns false if records are missing between them.</summary>
     private async Task<bool> TryAddLogsAsync(string[] logs, long? first)
     {
         string? cutOff = null;
+        var isWhole = true;
         for (var i = 0; i < logs.Length; i++)
         {
             var (name, number) = (logs[i], FileNames.NumberOf(logs[i])!.Value);
@@ -112,10 +113,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
                 throw new InvalidDataException("the only snapshot is damaged or missing");
             }
 
-            if (_header?.Origin == LogOrigin.Gap && (i > 0 || first is null))
-            {
-                return false;
-            }
+            isWhole &= _header?.Origin != LogOrigin.Gap || (i == 0 && first is not null);
 
             // A log's first record is synced before anything else is written to it, so a log without that record is the last of its run.
             if (cutOff is not null && _header?.Origin == LogOrigin.Rotation)
@@ -127,7 +125,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
             _files.Add((name, length));
         }
 
-        return true;
+        return isWhole;
     }
 
     private void Visit(RecordKind kind, ReadOnlyMemory<byte> body)

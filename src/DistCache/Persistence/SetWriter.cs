@@ -15,7 +15,10 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
     private byte[] _roster = [];
     private string? _marker;
 
-    /// <summary>Whether a log is open. False before the first log, and after <see cref="Dispose"/>.</summary>
+    /// <summary>The log has no snapshot, and nothing was committed to it.</summary>
+    private bool _isLogUnused;
+
+    /// <summary>Whether a log is open. False before the first log, and after <see cref="AbandonLog"/>.</summary>
     public bool HasLog => _log is not null;
 
     public long LogBytes => _log?.Length ?? 0;
@@ -33,13 +36,16 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         var next = await CreateAsync(FileNames.Of(Number + 1, FileNames.Log), [.. Header(origin, state, []), .. RecordsOf(state)])
             .ConfigureAwait(false);
         _log?.Dispose();
-        (_log, _logCount) = (next, _logCount + 1);
+        (_log, _logCount, _isLogUnused) = (next, _logCount + 1, origin == LogOrigin.Start);
         await folder.Disk.SyncAsync().ConfigureAwait(false);
     }
 
     /// <summary>Writes and syncs records, followed by a state that was read before they were taken.</summary>
-    public async Task CommitAsync(IReadOnlyList<ReadOnlyMemory<byte>> records, RunState? state) =>
+    public async Task CommitAsync(IReadOnlyList<ReadOnlyMemory<byte>> records, RunState? state)
+    {
         await _log!.CommitAsync(state is null ? records : [.. records, RecordsOf(state)]).ConfigureAwait(false);
+        _isLogUnused = false;
+    }
 
     /// <summary>Writes the snapshot that belongs to the last log. Returns its length, or null if it was abandoned.</summary>
     /// <param name="pieces">The records.</param>
@@ -113,12 +119,14 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         _marker = null;
     }
 
-    /// <summary>Closes the log. Another one may be begun afterwards.</summary>
-    public void Dispose()
+    /// <summary>Closes the log after an error. An unused log is begun again, so that attempts on a full disk leave no row of files.</summary>
+    public void AbandonLog()
     {
         _log?.Dispose();
-        _log = null;
+        (_log, _logCount, _isLogUnused) = (null, _isLogUnused ? _logCount - 1 : _logCount, false);
     }
+
+    public void Dispose() => _log?.Dispose();
 
     private static async Task<bool> TryAsync(Func<Task> work)
     {

@@ -49,6 +49,7 @@ internal sealed class WarmStart(
     private volatile bool _isDecided;
     private volatile bool _isFinished;
     private volatile bool _isStartOver;
+    private long _joinedAt;
     private string? _reportedWait;
     private AliveNote? _alive;
 
@@ -108,10 +109,10 @@ internal sealed class WarmStart(
     /// <summary>Completes when this node may answer reads. Call it when the node has joined.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
-        for (var startedAt = time.GetTimestamp(); time.GetElapsedTime(startedAt) < StartBarrier.ReadTimeout; )
+        for (_joinedAt = time.GetTimestamp(); time.GetElapsedTime(_joinedAt) < StartBarrier.ReadTimeout; )
         {
             // Read the time first: the roster must have had its chance to accept a majority before this node stops waiting.
-            var isTimeUp = time.GetElapsedTime(startedAt) >= settings.JoinTimeout;
+            var isTimeUp = time.GetElapsedTime(_joinedAt) >= settings.JoinTimeout;
             var pause = Task.Delay(StartBarrier.Interval, time, CancellationToken.None);
             _ = exchange.ExchangeAsync();
             await Task.WhenAny(time.Rejoin(pause), loader.StepAsync()).ConfigureAwait(false);
@@ -212,23 +213,27 @@ internal sealed class WarmStart(
         );
     }
 
+    /// <param name="waited">For how long this node has been open.</param>
     private bool IsLoadAhead(TimeSpan waited)
     {
         var view = keeper.View;
-        var isNeeded =
-            view.MayLackEntries
-            || view.Entries.Any(static entry => entry is { IsRunning: false, MustLoad: true, State: < FileSetState.Released });
-        var isReading = view.Found.Any(static found => found.Stage is LoadStage.Reading or LoadStage.Read);
+        if (loader.IsBlocked || time.GetElapsedTime(_joinedAt) >= StartBarrier.ReadTimeout)
+        {
+            return false;
+        }
+
+        if (!loader.IsChecked)
+        {
+            // A cluster that has forgotten no removal may be new, and know nothing of these files.
+            var away = view.Entries.Where(static entry => entry is { IsRunning: false, State: < FileSetState.Released }).ToArray();
+            return view.MayLackEntries || away.Any(static entry => entry.MustLoad) || (view.Horizon == 0 && away.Length == 0);
+        }
+
         var isDue =
             view.Found.Any(static found => found is { Stage: LoadStage.Due, Highest: > 0 })
             || loader.Decisions.Any(static decision => decision.Action == LoadAction.Load);
-        return !loader.IsBlocked
-            && waited < (isReading || !loader.IsChecked ? StartBarrier.ReadTimeout : StartBarrier.MapTimeout)
-            && (
-                isReading
-                || isDue
-                || (!loader.IsChecked && (isNeeded || view.Horizon == 0 && !view.Entries.Any(static entry => !entry.IsRunning)))
-            );
+        return view.Found.Any(static found => found.Stage is LoadStage.Reading or LoadStage.Read)
+            || (isDue && waited < StartBarrier.MapTimeout);
     }
 
     /// <summary>Reports a disk that hangs to the roster, and logs each new reason for which files wait.</summary>

@@ -54,6 +54,20 @@ internal abstract class DiskScenarios
             "all have started"
         );
 
+    /// <summary>No running node has files of an earlier run any more.</summary>
+    protected static void WaitForLoads(CacheCluster cluster)
+    {
+        cluster.Simulation.RunUntil(
+            () => cluster.Simulation.RunningNodes.All(HasNoEarlierSet),
+            2 * StartLimit,
+            "all files are loaded or given up"
+        );
+        cluster.Settle();
+    }
+
+    public static bool HasNoEarlierSet(SimulatedNode node) =>
+        CacheCluster.CacheOf(node) is { HasStarted: true } cache && cache.Engine.Roster.Report() is { IsChecking: false, Found.Count: 0 };
+
     /// <summary>Callers read everything at the first moment at which a node lets them.</summary>
     protected static void CheckFirstReads(CacheCluster cluster, TimeSpan limit)
     {

@@ -210,7 +210,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     private void CheckEnd()
     {
         _simulation.RunUntil(
-            () => Serving.Length == cluster.Nodes.Count && cluster.IsSettled() && Running.All(HasNoEarlierSet),
+            () => Serving.Length == cluster.Nodes.Count && cluster.IsSettled() && Running.All(DiskScenarios.HasNoEarlierSet),
             2 * StartLimit,
             "all files are loaded"
         );
@@ -223,9 +223,6 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
         }
 
         cluster.CheckErrors();
-
-        static bool HasNoEarlierSet(SimulatedNode node) =>
-            CacheCluster.CacheOf(node).Engine.Roster.Report() is { IsChecking: false, Found.Count: 0 };
     }
 
     private T Await<T>(Task<T> call, TimeSpan? limit = null)

@@ -211,9 +211,7 @@ internal sealed class RestartScenarios : DiskScenarios
         disk.Touched = () => disk.IsHanging |= --left == 0;
         Restart(cluster, isMachineOff: false);
         Assert.That(disk.IsHanging, Is.True);
-        var problem = CacheCluster.CacheOf(cluster.Nodes[0]).Log!.Problem;
-        Assert.That(problem, Does.Contain("has not responded"));
-        Assert.That(cluster.Simulation.Trace.Errors.RemoveAll(error => error.Contains(problem!, StringComparison.Ordinal)), Is.EqualTo(1));
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Log!.Stall, Does.Contain("has not responded"));
         cluster.CheckReads();
         cluster.CheckEverything();
         cluster.CheckErrors();

@@ -36,6 +36,9 @@ public sealed class RestartSwarm
         cluster.Members.Seeds.Clear();
         cluster.Nodes.ToList().ForEach(node => cluster.Members.Seeds.Add(node.Address));
         cluster.Form();
+
+        // In its first ten minutes a cluster forgets no removal, so only an older one has a horizon.
+        cluster.Simulation.Run(TimeSpan.FromMinutes(seed % 3 == 0 ? 11 : 0));
         new RestartRun(cluster, shape).Run(steps: 10);
         return cluster.Simulation.Fingerprint;
     }

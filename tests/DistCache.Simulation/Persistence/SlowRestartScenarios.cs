@@ -26,15 +26,18 @@ internal sealed class SlowRestartScenarios : DiskScenarios
     }
 
     [Test]
-    public void Member_ThatChecksItsFilesForTooLong_StartsEmpty()
+    public void Member_ThatChecksItsFilesForTooLong_OpensAndLoadsThemLater()
     {
-        using var cluster = Loaded(3, seed: 1);
-        CrashAll(cluster);
-        cluster.Nodes[2].Disk.Delay = TimeSpan.FromSeconds(15);
-        StartAtOnce(cluster.Nodes);
-        cluster.Simulation.RunUntil(() => cluster.Simulation.Trace.Events.ContainsKey(("n2", 803)), TimeSpan.FromMinutes(6), "it gives up");
-        cluster.Nodes[2].Disk.Delay = TimeSpan.Zero;
-        CheckFirstReads(cluster, StartLimit);
+        using var cluster = Loaded(1, seed: 1);
+        var node = cluster.Nodes[0];
+        node.Crash();
+        node.Disk.Delay = TimeSpan.FromSeconds(15);
+        node.Start();
+        cluster.Simulation.RunUntil(() => CacheCluster.CacheOf(node).HasStarted, TimeSpan.FromMinutes(11), "it opens");
+        Assert.That(CacheCluster.CacheOf(node).Store.Statistics.Entries, Is.Zero);
+        node.Disk.Delay = TimeSpan.Zero;
+        WaitForLoads(cluster);
+        cluster.CheckReads();
     }
 
     /// <summary>It is a member from its join on, so callers would wait for it.</summary>
@@ -49,8 +52,9 @@ internal sealed class SlowRestartScenarios : DiskScenarios
         SlowDown(node, seconds: 20);
         node.Start();
         CheckFirstReads(cluster, TimeSpan.FromSeconds(3));
-        cluster.Simulation.RunUntil(() => !node.Disk.Names.Intersect(before).Any(), StartLimit, "its files are set aside");
-        Assert.That(cluster.Simulation.Trace.Events[("n2", 802)], Is.EqualTo(1));
+        cluster.Simulation.RunUntil(() => !node.Disk.Names.Intersect(before).Any(), StartLimit, "its files are gone");
+        Assert.That(node.Disk.SetAside, Is.Empty, "The cluster has had all its entries.");
+        Assert.That(cluster.Simulation.Trace.Events.Keys, Has.None.EqualTo(("n2", 800)));
     }
 
     [Test]

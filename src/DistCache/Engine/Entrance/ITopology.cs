@@ -53,6 +53,9 @@ internal readonly record struct TopologyView(RoutingSnapshot Routing)
     /// <summary>No other member can be asked about any slot.</summary>
     public bool IsAlone => Routing.IsAlone;
 
+    /// <summary>Is another object after each event that may bring this node entries: a new slot map, or a load of saved files.</summary>
+    public object Epoch => Routing.Epoch;
+
     public ulong SlotMapHash => Routing.SlotMap.Hash;
 
     /// <summary>How many owners each slot has.</summary>

@@ -120,11 +120,13 @@ internal static class LoadRule
             return WaitFor(later);
         }
 
-        // While no node answers reads, sets may be read at the same time.
-        var done = view.IsAnyOpen ? LoadStage.Shared : LoadStage.Reading;
-        return view.Found.Any(other => other.Highest > set.End && other.Stage < done)
+        return view.Found.Any(other => other.Highest > set.End && other.Stage < StageToWaitFor(other))
             ? new(LoadAction.WaitForTurn, "the members with later files have loaded them")
             : Load;
+
+        // After a crash of all nodes each set ends a moment before the next. They are read at the same time if no node answers reads yet.
+        LoadStage StageToWaitFor(FoundSet other) =>
+            view.IsAnyOpen || other.Highest > HybridClock.Add(set.End, SameEnd) ? LoadStage.Shared : LoadStage.Reading;
     }
 
     /// <summary>The set's run was in touch with all members up to its end, so it stored nothing that only it had.</summary>

@@ -23,8 +23,8 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
     /// </summary>
     public static readonly TimeSpan OldAge = TimeSpan.FromHours(1);
 
-    /// <summary>All members that are alive. If it changes, there may be abandoned writes.</summary>
-    public ImmutableArray<Member> Members => topology.Current.Members;
+    /// <summary>If this changes, there may be abandoned writes: a member has gone, or saved records were loaded.</summary>
+    public (ImmutableArray<Member> Members, object? Epoch) Situation => (topology.Current.Members, topology.Current.Epoch);
 
     /// <summary>This node has no other member to leave unfinished writes to.</summary>
     public bool IsLast => topology.Current.IsAlone;

@@ -58,12 +58,12 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
 
     private async Task RunAsync()
     {
-        ImmutableArray<Member> seen = default;
+        (ImmutableArray<Member> Members, object? Epoch) seen = default;
         for (var round = 0; !_stopping.IsCancellationRequested; round++)
         {
-            if (abandoned.Members is var members && (members != seen || round % RoundsPerScan == 0))
+            if (abandoned.Situation is var situation && (situation != seen || round % RoundsPerScan == 0))
             {
-                seen = members;
+                seen = situation;
                 FinishAbandoned(isLeaving: false);
             }
 

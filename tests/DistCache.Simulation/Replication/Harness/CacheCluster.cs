@@ -44,7 +44,8 @@ internal sealed class CacheCluster : IDisposable
                 sizeLimit,
                 hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"),
                 hasObjects,
-                node.Number < disks ? node.Disk.Mount(node.Life) : null
+                node.Number < disks ? node.Disk.Mount(node.Life) : null,
+                OnMissingMembers
             );
             composed?.Invoke(node, cache);
             return cache;
@@ -62,6 +63,9 @@ internal sealed class CacheCluster : IDisposable
     public IReadOnlyList<SimulatedNode> Nodes => Members.Nodes;
 
     public ReplicationOptions Options { get; }
+
+    /// <summary>The setting of the nodes that start from now on.</summary>
+    public OnMissingMembers OnMissingMembers { get; set; }
 
     public History History { get; } = new();
 

@@ -45,6 +45,7 @@ internal sealed class CacheProcess : IProcess
     /// <param name="hasNearCopies">It keeps near copies.</param>
     /// <param name="hasObjects">Its application has a HybridCache.</param>
     /// <param name="disk">Where it saves its entries; null if it does not.</param>
+    /// <param name="onMissingMembers">Whether its files wait for other members.</param>
     public CacheProcess(
         Seams seams,
         Func<Seams, MembershipProcess> membership,
@@ -52,7 +53,8 @@ internal sealed class CacheProcess : IProcess
         long sizeLimit,
         bool hasNearCopies,
         bool hasObjects,
-        IDisk? disk
+        IDisk? disk,
+        OnMissingMembers onMissingMembers
     )
     {
         _time = seams.Time;
@@ -67,6 +69,7 @@ internal sealed class CacheProcess : IProcess
         {
             Cluster = { Name = "simulation" },
             Replication = replication,
+            Persistence = { OnMissingMembers = onMissingMembers },
             Memory = { SizeLimit = (sizeLimit + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = Eviction.Lru },
             Near = { Enabled = hasNearCopies, SizeLimit = forNearCopies },
             HasHybridCache = hasObjects,
