@@ -26,6 +26,8 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
     private static readonly TimeSpan SavePoll = TimeSpan.FromMilliseconds(5);
 
+    private static readonly TimeSpan HandOffPoll = TimeSpan.FromMilliseconds(100);
+
     /// <summary>The time between two snapshots, provided that the log has grown enough to justify one.</summary>
     private static readonly TimeSpan SnapshotInterval = TimeSpan.FromMinutes(5);
 
@@ -58,7 +60,11 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     private long _lastWritten;
     private long _failures;
     private long _closedAt;
+    private (long Count, long? At) _handOffs;
     private volatile bool _isClosed;
+
+    /// <summary>The members that stay have synced all entries of this node.</summary>
+    private volatile bool _isHandedOver;
     private volatile bool _isSaveWaiting;
     private string? _logProblem;
     private string? _snapshotProblem;
@@ -155,12 +161,12 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
                 return;
             }
 
-            (_closedAt, _isClosed) = (time.GetTimestamp(), true);
+            (_closedAt, _isHandedOver, _isClosed) = (time.GetTimestamp(), isHandedOver, true);
         }
 
         try
         {
-            await CloseCoreAsync(isHandedOver).WaitAsync(limit, time).ConfigureAwait(false);
+            await CloseCoreAsync().WaitAsync(limit, time).ConfigureAwait(false);
         }
         catch (TimeoutException)
         {
@@ -168,14 +174,14 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         }
     }
 
-    private async Task CloseCoreAsync(bool isHandedOver)
+    private async Task CloseCoreAsync()
     {
         try
         {
             await time.Rejoin(_round).ConfigureAwait(false);
             if (folder.Listing is not null)
             {
-                await GuardAsync(() => WriteLastAsync(isHandedOver)).ConfigureAwait(false);
+                await GuardAsync(WriteLastAsync).ConfigureAwait(false);
             }
 
             await time.Rejoin(_snapshot).ConfigureAwait(false);
@@ -191,6 +197,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     private Task RunRoundAsync() =>
         GuardAsync(async () =>
         {
+            NoteHandOffs();
             await FlushAsync().ConfigureAwait(false);
             if (_snapshot.IsCompleted && !_isClosed && IsSnapshotDue())
             {
@@ -198,14 +205,14 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
             }
         });
 
-    private async Task WriteLastAsync(bool isHandedOver)
+    private async Task WriteLastAsync()
     {
         await FlushAsync().ConfigureAwait(false);
         await time.Rejoin(_snapshot).ConfigureAwait(false);
         var isWanted = _lastWanted > _lastWritten && time.GetElapsedTime(_closedAt) < OptionalWorkAtClose;
-        if (isHandedOver || _buffer.HasGap || _needsSnapshot || isWanted)
+        if (_isHandedOver || _buffer.HasGap || _needsSnapshot || isWanted)
         {
-            await RotateAsync(isHandedOver ? [] : content.ReadEntries()).ConfigureAwait(false);
+            await RotateAsync(_isHandedOver ? [] : content.ReadEntries()).ConfigureAwait(false);
             await time.Rejoin(_snapshot).ConfigureAwait(false);
         }
         else
@@ -313,10 +320,13 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     /// <param name="wanted">The number of the last request that this snapshot satisfies.</param>
     private async Task WriteSnapshotAsync(IEnumerable<ReadOnlyMemory<byte>> entries, SavedSet[] loaded, long wanted)
     {
-        var number = _writer.Number;
+        var (number, isLast) = (_writer.Number, _isHandedOver);
         try
         {
-            if (await _writer.WriteSnapshotAsync(entries, loaded, IsAbandoned).ConfigureAwait(false) is not { } length)
+            if (
+                await _writer.WriteSnapshotAsync(entries, loaded, IsAbandoned, WaitForNewOwnersAsync).ConfigureAwait(false)
+                is not { } length
+            )
             {
                 return;
             }
@@ -341,7 +351,33 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         }
 
         // Without a gap the next start can read the earlier files instead.
-        bool IsAbandoned() => _isClosed && !_needsSnapshot && time.GetElapsedTime(_closedAt) > OptionalWorkAtClose;
+        bool IsAbandoned() => _isClosed && !_needsSnapshot && !isLast && time.GetElapsedTime(_closedAt) > OptionalWorkAtClose;
+
+        // The snapshot lacks the entries that were just handed off. Until their new owners have synced them, only the earlier files have them.
+        async Task<bool> WaitForNewOwnersAsync()
+        {
+            for (
+                var handedOffAt = NoteHandOffs();
+                !_isHandedOver && handedOffAt is { } at && time.GetElapsedTime(at) < LatestRecords.HandOffGrace && !IsAbandoned();
+
+            )
+            {
+                await Task.Delay(HandOffPoll, time).ConfigureAwait(false);
+            }
+
+            return !IsAbandoned();
+        }
+    }
+
+    /// <summary>When an entry was last seen to have been handed off; null if none ever was.</summary>
+    private long? NoteHandOffs()
+    {
+        lock (_lock)
+        {
+            var count = _buffer.ForgottenCount;
+            _handOffs = count == _handOffs.Count ? _handOffs : (count, time.GetTimestamp());
+            return _handOffs.At;
+        }
     }
 
     /// <summary>Logs when the first problem begins and when the last one ends.</summary>

@@ -24,6 +24,7 @@ internal sealed class LogBuffer : IEntryJournal
     private byte[] _chunk = new byte[ChunkBytes];
     private int _used;
     private long _bytes;
+    private long _forgotten;
     private volatile bool _hasGap;
     private bool _isClosed;
     private volatile bool _hasWrites;
@@ -61,7 +62,11 @@ internal sealed class LogBuffer : IEntryJournal
         }
     }
 
-    public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version) => AddKey(RecordKind.Forget, key, version);
+    public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        Interlocked.Increment(ref _forgotten);
+        AddKey(RecordKind.Forget, key, version);
+    }
 
     public void Evicted(ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone)
     {
@@ -100,6 +105,9 @@ internal sealed class LogBuffer : IEntryJournal
 
     /// <summary>Whether any entry was ever stored or cleared. Until then the files of earlier runs lack nothing.</summary>
     public bool HasWrites => _hasWrites;
+
+    /// <summary>How many entries were removed without a tombstone, most of them because other nodes have taken them.</summary>
+    public long ForgottenCount => Volatile.Read(ref _forgotten);
 
     /// <summary>Whether records wait to be taken.</summary>
     public bool HasRecords => Volatile.Read(ref _bytes) > 0;

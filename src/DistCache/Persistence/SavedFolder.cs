@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Persistence;
@@ -129,14 +130,16 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
         _leftovers = [.. listing.Leftovers];
         foreach (var found in listing.Sets.Reverse())
         {
-            if (replaced.Contains(found.FileId))
+            var check = newCheck();
+            var set = replaced.Contains(found.FileId) ? null : await OrDamagedAsync(found, check.CheckAsync(found)).ConfigureAwait(false);
+
+            // A released set is incomplete if a crash has interrupted its deletion.
+            if (set is null || (set.Damage is not null && sets.Exists(later => HasReleased(later, found))))
             {
                 _leftovers.AddRange(found.Names);
                 continue;
             }
 
-            var check = newCheck();
-            var set = await OrDamagedAsync(found, check.CheckAsync(found)).ConfigureAwait(false);
             replaced.UnionWith(set.Damage is null ? check.Replaces : []);
             var isMarked = listing.Markers.Any(marker => FileNames.NumberOf(marker) >= found.Names.Min(FileNames.NumberOf));
             sets.Insert(0, set with { IsOutdated = set.IsOutdated || isMarked || sets.Exists(LacksRemovals) });
@@ -149,12 +152,20 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
             sets.Insert(0, backup with { IsOutdated = areBackupsOutdated });
         }
 
+        foreach (var damage in sets.Select(static set => set.Damage).OfType<string>())
+        {
+            Log.SavedEntriesDamaged(logger, Disk.Name, damage);
+        }
+
         return sets;
+
+        static bool HasReleased(SavedSet later, SavedSet set) =>
+            later.Roster.Any(entry => entry.Set == set.FileId && entry.State == FileSetState.Released);
 
         static bool LacksRemovals(SavedSet later) => later.IsOutdated || later.Damage is not null;
     }
 
-    private async Task<SavedSet> OrDamagedAsync(SavedSet found, Task<SavedSet> check)
+    private static async Task<SavedSet> OrDamagedAsync(SavedSet found, Task<SavedSet> check)
     {
         try
         {
@@ -162,7 +173,6 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
         }
         catch (Exception exception) when (FileReader.IsDamage(exception))
         {
-            Log.SavedEntriesDamaged(logger, Disk.Name, exception.Message);
             return found with { Damage = exception.Message };
         }
     }

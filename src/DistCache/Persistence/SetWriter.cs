@@ -51,10 +51,12 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
     /// <param name="pieces">The records.</param>
     /// <param name="replaced">The earlier sets whose entries the records include.</param>
     /// <param name="isAbandoned">Is asked before each piece.</param>
+    /// <param name="confirm">Is called when all is written. Returns false to abandon the snapshot.</param>
     public async Task<long?> WriteSnapshotAsync(
         IEnumerable<ReadOnlyMemory<byte>> pieces,
         IEnumerable<SavedSet> replaced,
-        Func<bool> isAbandoned
+        Func<bool> isAbandoned,
+        Func<Task<bool>> confirm
     )
     {
         var (partial, name) = (FileNames.Of(Number, FileNames.Partial), FileNames.Of(Number, FileNames.Snapshot));
@@ -66,7 +68,8 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         long? length = null;
         try
         {
-            length = await WriteAsync(partial, header, pieces, isAbandoned).ConfigureAwait(false);
+            var written = await WriteAsync(partial, header, pieces, isAbandoned).ConfigureAwait(false);
+            length = written is not null && await confirm().ConfigureAwait(false) ? written : null;
         }
         finally
         {

@@ -89,6 +89,9 @@ internal sealed class EntryStore : IDisposable
     /// <summary>Other nodes may have older copies, so a removal must leave a tombstone.</summary>
     public bool KeepsTombstones => _tombstoneLifetime > 0;
 
+    /// <summary>The memory in use. Unlike <see cref="Statistics"/> it takes no lock.</summary>
+    public long UsedBytes => _state?.Pool.ChargedBytes ?? 0;
+
     /// <summary>Whether any source record (an unfinished write to a database) is stored.</summary>
     public bool HasRecords => _state?.RecordCount > 0;
 

@@ -1,3 +1,4 @@
+using DistCache.Protocol;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Persistence;
@@ -20,6 +21,15 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     private readonly OrderedDictionary<string, (long Least, long Most)> _counters = [];
     private TimeSpan _lastWrite;
     private int _lastValue;
+
+    /// <summary>
+    /// A node has crashed while another one was loading or spreading old values. It may have had the only tombstone for one of them, so
+    /// until all nodes are back an old value may be read. The page on persistence lists this exception.
+    /// </summary>
+    private bool _mayLackTombstones;
+
+    /// <summary>The nodes that have served writes while they were waiting for files. Files that load without them are another exception.</summary>
+    private SimulatedNode[] _waitingWriters = [];
 
     private SimulatedNode[] Running => [.. _simulation.RunningNodes];
 
@@ -85,6 +95,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
             else
             {
                 _simulation.RunUntil(() => _simulation.Elapsed > _lastWrite + UntilSynced, 2 * UntilSynced);
+                _mayLackTombstones |= MayHaveOnlyTombstone(node) && Running.Any(other => other != node && IsSpreading(other));
                 node.Crash(isMachineOff: how == 2);
             }
 
@@ -93,6 +104,24 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
 
         _simulation.RunUntil(() => !nodes.Any(static node => node.IsRunning), StartLimit, "they have stopped");
     }
+
+    /// <summary>The node has loaded what it had to load, and its crash may take the last copy of an entry.</summary>
+    private bool MayHaveOnlyTombstone(SimulatedNode node)
+    {
+        var roster = CacheCluster.CacheOf(node).Engine.Roster;
+        var report = roster.Report();
+        var away = roster.View.Unloaded.Select(static entry => entry.Folder).Distinct().Count();
+        return report.Entries.Any(entry => entry.Set == report.Set && entry.Copies <= Math.Max(away, Down.Length) + 1)
+            && report.Found.All(static found => found.Stage != LoadStage.Reading);
+    }
+
+    private static bool IsSpreading(SimulatedNode node) =>
+        CacheCluster.CacheOf(node).Engine is var engine
+        && (
+            engine.Roster.Report().Found.Any(static found => found.Stage >= LoadStage.Reading)
+            || !engine.Handoff.IsDone
+            || !engine.Routing.Current.Import.IsComplete
+        );
 
     private void StartSome(int count)
     {
@@ -106,6 +135,8 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
 
         foreach (var node in nodes[..count])
         {
+            _mayLackTombstones |=
+                _waitingWriters.Length > 0 && !_waitingWriters.Contains(node) && _waitingWriters.Any(static writer => !writer.IsRunning);
             node.Start();
             _simulation.Run(TimeSpan.FromSeconds(shape.Next(2) * shape.NextDouble()));
         }
@@ -116,7 +147,12 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     {
         for (var (start, end) = (_simulation.Elapsed, _simulation.Elapsed + time); _simulation.Elapsed < end; )
         {
-            if (Serving is { Length: > 0 } serving && _values.Count > 0)
+            if (Down.Length == 0 && Running.All(DiskScenarios.HasNoEarlierSet) && cluster.IsSettled())
+            {
+                (_mayLackTombstones, _waitingWriters) = (false, []);
+            }
+
+            if (Serving is { Length: > 0 } serving && _values.Count > 0 && !_mayLackTombstones)
             {
                 CheckRead(serving[shape.Next(serving.Length)], _values.GetAt(shape.Next(_values.Count)).Key, mustBeThere: false);
             }
@@ -148,6 +184,9 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
             }
 
             _lastWrite = _simulation.Elapsed;
+            _waitingWriters = CacheCluster.CacheOf(node).Engine.Roster.View.IsComplete
+                ? _waitingWriters
+                : [.. _waitingWriters.Union(Serving)];
         }
     }
 
@@ -155,7 +194,8 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     private bool MayWrite() =>
         2 * Serving.Length >= cluster.Nodes.Count + (cluster.Nodes.Count == 2 ? 0 : 1)
         && Serving.Length == Running.Length
-        && cluster.IsSettled();
+        && cluster.IsSettled()
+        && !_mayLackTombstones;
 
     private void Write(SimulatedNode node, string key, int? value) =>
         Note(key, value, Await(CacheCluster.CacheOf(node).WriteAsync(key, value)));

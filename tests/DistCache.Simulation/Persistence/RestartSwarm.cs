@@ -10,11 +10,15 @@ namespace DistCache.Simulation.Persistence;
 /// <item>When all nodes are back, every key has its last value, however many owners were down at once.</item>
 /// <item>No read ever returns a removed or overwritten value, and no counter goes back.</item>
 /// </list>
-/// A minority that runs alone is the documented exception to the third promise. So callers write only while the running nodes are a
-/// majority, or while the others will not start without one of them. Seeds as in <see cref="CacheSwarm"/>, 16 unless set.
+/// The page on persistence lists exceptions to the third promise. So callers write only while the running nodes are a majority, or one of
+/// two, and <see cref="RestartRun"/> judges no reads while one of two other exceptions applies. The end is always judged. Seeds as in <see cref="CacheSwarm"/>, 16 unless set.
 /// </summary>
 public sealed class RestartSwarm
 {
+    /// <summary>Crashes during a load (72), a deletion (166), a first round of the log (315) and the hand-off after a load (802).</summary>
+    [Test]
+    public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 315, 802)] int seed) => Run(seed);
+
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
 

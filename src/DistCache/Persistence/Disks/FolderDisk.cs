@@ -54,8 +54,14 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger) : IDisk
         Modify(() =>
         {
             var target = PathOf(newName);
-            var folder = Path.GetDirectoryName(target)!;
-            PrivateFiles.CreateFolder(folder);
+            var folder = Name;
+
+            // Only the last level of a path gets the permissions, so each level is created by itself.
+            foreach (var level in newName.Split(Path.DirectorySeparatorChar)[..^1])
+            {
+                PrivateFiles.CreateFolder(folder = Path.Combine(folder, level));
+            }
+
             for (var copy = 2; File.Exists(target); copy++)
             {
                 target = $"{PathOf(newName)}.{copy}";

@@ -6,7 +6,7 @@ internal enum FileSetState : byte
     /// <summary>The set may have the only copy of an entry.</summary>
     Needed,
 
-    /// <summary>The set's node is away, and the running members have restored all copies of its entries.</summary>
+    /// <summary>The set's node is away, and the running members have made up for it, or have stopped waiting.</summary>
     Covered,
 
     /// <summary>The set has nothing of its own any more: its entries were handed over, or are in a later set.</summary>

@@ -334,7 +334,7 @@ internal sealed class FileLoader(
             else if (set.Verdict is { Action: LoadAction.Delete })
             {
                 // The release and the set's roster must be on disk first. After a crash the members would wait for a set that is gone.
-                keeper.Release(set.Saved.Id);
+                keeper.Release(set.Saved);
                 await log.SyncAsync().ConfigureAwait(false);
                 if (log.Problem is not null || _stopping.IsCancellationRequested)
                 {
@@ -346,7 +346,7 @@ internal sealed class FileLoader(
             }
             else if (log.HasReplaced(set.Saved))
             {
-                keeper.Release(set.Saved.Id);
+                keeper.Release(set.Saved);
             }
             else
             {

@@ -120,9 +120,10 @@ internal static class LoadRule
             return WaitFor(later);
         }
 
-        return view.Found.Any(other => other.Highest > set.End && other.Stage < StageToWaitFor(other))
-            ? new(LoadAction.WaitForTurn, "the members with later files have loaded them")
-            : Load;
+        var first = view.Found.Where(other => other.Highest > set.End && other.Stage < StageToWaitFor(other)).ToArray();
+        return first.Length == 0 ? Load
+            : first.Any(static other => other.Stage == LoadStage.Held) ? WaitFor(view.Missing)
+            : new(LoadAction.WaitForTurn, "the members with later files have loaded them");
 
         // After a crash of all nodes each set ends a moment before the next. They are read at the same time if no node answers reads yet.
         LoadStage StageToWaitFor(FoundSet other) =>
@@ -145,5 +146,5 @@ internal static class LoadRule
     private static LoadDecision WaitFor(IEnumerable<RosterEntry> missing) =>
         RosterView.NamesOf(missing) is { Length: > 0 } names
             ? new(LoadAction.WaitForOperator, $"enough of these members are back with their files: {names}")
-            : new(LoadAction.WaitForTurn, "the members agree on who is missing");
+            : new(LoadAction.WaitForTurn, "the other members have decided about their files");
 }

@@ -12,6 +12,12 @@ namespace DistCache.Restart;
 /// </summary>
 internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, PrefixCleaner cleaner, ulong seed)
 {
+    /// <summary>
+    /// The share of the budget up to which entries are restored before their order of eviction is known. A full node's entries may not
+    /// quite fit again, and the order of the files would evict the hottest of them.
+    /// </summary>
+    private const double FirstShare = 0.9;
+
     private readonly LatestRecords _latest = new(set.End, seed);
 
     /// <summary>A log may have more clears than a node can remember, and each of them must keep its entries out.</summary>
@@ -19,6 +25,11 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     private RecencyRestorer? _recency;
     private bool _skipsRecency;
     private long _bytesRead;
+
+    /// <summary>The position of the present Entry record in the set, and that of the first one which was left for a second pass.</summary>
+    private long _position;
+    private long? _postponedFrom;
+    private bool _isSecondPass;
 
     /// <summary>
     /// Keys that the store already has are skipped. Their versions may be lower than the saved ones although they are newer, because the
@@ -53,18 +64,27 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
         // A removed tag concerns objects on all nodes, so all must know it before any of them can get such an object from here.
         await cleaner.RestoreAsync(_cleared.Since(0).Select(static clear => clear.Clear), cancellationToken).ConfigureAwait(false);
         _recency = store.RestoreRecency();
+        await RestoreAllAsync(bytes => Interlocked.Add(ref _bytesRead, bytes), cancellationToken).ConfigureAwait(false);
+        if (_postponedFrom is not null)
+        {
+            (_isSecondPass, _position) = (true, 0);
+            await RestoreAllAsync(static _ => { }, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private async Task RestoreAllAsync(Action<int> progress, CancellationToken cancellationToken)
+    {
         try
         {
             foreach (var (name, length) in set.Files)
             {
                 _skipsRecency = _latest.HasRecency && !FileNames.Is(name, FileNames.Log);
-                await ReadAsync(name, length, Restore, bytes => Interlocked.Add(ref _bytesRead, bytes), cancellationToken)
-                    .ConfigureAwait(false);
+                await ReadAsync(name, length, Restore, progress, cancellationToken).ConfigureAwait(false);
             }
         }
         finally
         {
-            _recency.Finish();
+            _recency!.Finish();
         }
     }
 
@@ -113,7 +133,7 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
 
     private void Restore(RecordKind kind, ReadOnlyMemory<byte> body)
     {
-        if (kind == RecordKind.Entry)
+        if (kind == RecordKind.Entry && IsDue(_position++))
         {
             var (key, info, value) = RecordFormat.ReadEntry(body);
             Restore(key.Span, info, value);
@@ -126,6 +146,13 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
                 _recency!.Set(key, recency, set.End);
             }
         }
+    }
+
+    /// <summary>Whether the Entry record at this position is restored in this pass.</summary>
+    private bool IsDue(long position)
+    {
+        _postponedFrom ??= store.UsedBytes > FirstShare * store.SizeLimit ? position : null;
+        return _isSecondPass == (position >= _postponedFrom);
     }
 
     private void Restore(ReadOnlySpan<byte> key, in EntryInfo info, ReadOnlyMemory<byte> value)

@@ -43,8 +43,10 @@ internal sealed class Roster
     {
         if (IsComplete && !isComplete && Overrules(Horizon, Entries, theirs))
         {
-            // A release is a fact, whoever reports it.
-            AddAll(theirs.Where(entry => entry.State >= FileSetState.Released && _entries.ContainsKey(entry.Set)));
+            // A release is a fact, whoever reports it. And a cluster that has forgotten nothing can wait for sets that are new to it.
+            AddAll(
+                theirs.Where(entry => _entries.ContainsKey(entry.Set) ? entry.State >= FileSetState.Released : Horizon == 0 && !entry.Votes)
+            );
             return;
         }
 
@@ -68,6 +70,9 @@ internal sealed class Roster
     /// <summary>Takes what a running member says about its own set, which no other report overrules.</summary>
     public void SetRunning(RosterEntry entry) =>
         _entries[entry.Set] = entry with { LastSeen = Math.Max(entry.LastSeen, _entries.GetValueOrDefault(entry.Set)?.LastSeen ?? 0) };
+
+    /// <summary>Notes that a set has nothing of its own any more, also if this roster did not list it: other rosters may.</summary>
+    public void Release(RosterEntry entry) => AddAll([entry with { State = FileSetState.Released, IsRunning = false }]);
 
     /// <summary>Replaces each entry for which the function returns another one.</summary>
     public void Update(Func<RosterEntry, RosterEntry> update)

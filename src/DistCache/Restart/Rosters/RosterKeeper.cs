@@ -83,10 +83,17 @@ internal sealed class RosterKeeper(
     /// <summary>This node has handed over all its entries, including those of the sets that it has loaded.</summary>
     public void ReleaseOwn()
     {
-        Change(() => _isReleased = true);
-        foreach (var loaded in Report().Found.Where(static found => found.Stage >= LoadStage.Read))
+        lock (_lock)
         {
-            Release(loaded.Set);
+            _isReleased = true;
+            foreach (
+                var loaded in _roster
+                    .Entries.Where(entry => _found.Any(found => found.Set == entry.Set && found.Stage >= LoadStage.Read))
+                    .ToArray()
+            )
+            {
+                _roster.Release(loaded);
+            }
         }
 
         Refresh();
@@ -108,12 +115,16 @@ internal sealed class RosterKeeper(
         );
 
     /// <summary>An earlier set of this node has nothing of its own any more.</summary>
-    public void Release(ulong set) =>
-        Change(() =>
-            _roster.Update(entry =>
-                entry.Set == set && entry.State < FileSetState.Released ? entry with { State = FileSetState.Released } : entry
-            )
-        );
+    public void Release(SavedSet set)
+    {
+        lock (_lock)
+        {
+            if (set.Roster.FirstOrDefault(entry => entry.Set == set.Id) is { } own)
+            {
+                _roster.Release(own);
+            }
+        }
+    }
 
     /// <summary>Publishes the sets in this node's folder. Returns the number of the first report that has them.</summary>
     public ulong SetFound(IReadOnlyList<FoundSet> found, bool isChecking)
@@ -406,6 +417,12 @@ internal sealed class RosterKeeper(
         )
         {
             _roster.Complete();
+
+            // The operator has given up on the missing members, so later starts need not be told again.
+            var givenUp = settings.LoadsAtOnce ? view.Missing.Select(static entry => entry.Set).ToHashSet() : [];
+            _roster.Update(entry =>
+                entry.State == FileSetState.Needed && givenUp.Contains(entry.Set) ? entry with { State = FileSetState.Covered } : entry
+            );
         }
 
         // If entries may be lost, the cluster goes on without them once changes no longer wait.
@@ -425,9 +442,5 @@ internal sealed class RosterKeeper(
         routingManager.Files.Update(areAnyAwaited, RefusesChanges(view) ? _copies.Intact : null);
     }
 
-    /// <summary>A node that loads at once waits only for the sets that are there.</summary>
-    private bool RefusesChanges(RosterView view) =>
-        view.MayLackEntries
-        && !view.HasOldMembers
-        && view.Unloaded.Any(entry => settings.LoadsAtOnce ? view.IsFound(entry) : !IsOverdue(entry));
+    private static bool RefusesChanges(RosterView view) => view.MayLackEntries && !view.HasOldMembers && !view.Unloaded.All(IsOverdue);
 }
