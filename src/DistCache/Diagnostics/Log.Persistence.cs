@@ -98,4 +98,11 @@ internal static partial class Log
 
     [LoggerMessage(815, LogLevel.Warning, "{Setting} has no effect: {Reason}.")]
     public static partial void PersistenceSettingUnused(ILogger logger, string setting, string reason);
+
+    [LoggerMessage(
+        816,
+        LogLevel.Warning,
+        "A file in {Folder} could not be read, moved or deleted: {Reason}. Check its owner and permissions."
+    )]
+    public static partial void FileLeftAlone(ILogger logger, string folder, string reason);
 }

@@ -103,7 +103,7 @@ internal sealed class CacheEngine : IDisposable
             replication,
             logger
         );
-        Handoff = new SlotHandoff(Routing, Store, SlotSync, stable, Tasks, logger);
+        Handoff = new SlotHandoff(Routing, Store, SlotSync, stable, Tasks, time, logger);
         SplitBrain = new SplitBrainResolver(Routing, Departed, Store, SlotSync, Membership.ResetAndRejoin, Tasks, logger);
         ClockCorrection = new ClockCorrection(Routing, SplitBrain, Store, clock, () => Membership.IsRejected, Tasks, logger);
         ShutdownCheck = new SafeShutdownCheck(Routing, Store, PeerClient, hints, Handoff, replication);

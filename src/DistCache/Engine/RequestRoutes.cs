@@ -124,12 +124,8 @@ internal sealed class RequestRoutes(CacheEngine engine)
 
     private async ValueTask<PeerReply> ExchangeRosterAsync(RosterRequest request)
     {
-        if (request.WantsSync && engine.DiskLog is { } log)
-        {
-            await log.SyncAsync().ConfigureAwait(false);
-        }
-
-        return engine.RosterExchange.Handle(request);
+        var isSynced = request.WantsSync && engine.DiskLog is { } log && await log.SyncAsync().ConfigureAwait(false);
+        return engine.RosterExchange.Handle(request) with { IsSynced = isSynced };
     }
 
     private ValueTask<PeerReply> LeadAsync(NodeIdentity _, ChangeRequest change) => engine.Leader.HandleAsync(change, IsOpen);

@@ -2,7 +2,9 @@ using DistCache.Protocol;
 
 namespace DistCache.Membership;
 
-/// <summary>The membership of a local cache that saves its entries. It starts and stops as a cluster of one that no node can join.</summary>
+/// <summary>
+/// The membership of a local cache that saves its entries. It starts and stops as a cluster of one that no node can join.
+/// </summary>
 internal sealed class LoneMembership(MembershipView view) : IMembership
 {
     public event Action<MembershipView>? ViewChanged

@@ -26,15 +26,15 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
     private static readonly TimeSpan SavePoll = TimeSpan.FromMilliseconds(5);
 
-    private static readonly TimeSpan HandOffPoll = TimeSpan.FromMilliseconds(100);
-
     /// <summary>The time between two snapshots, provided that the log has grown enough to justify one.</summary>
     private static readonly TimeSpan SnapshotInterval = TimeSpan.FromMinutes(5);
 
     /// <summary>The longest pause after a failed snapshot. The pauses grow, because each attempt may fill the disk.</summary>
     private static readonly TimeSpan LongestSnapshotPause = TimeSpan.FromMinutes(1);
 
-    /// <summary>A stopping node spends this long on a snapshot that it can do without, and as long again on the order of eviction.</summary>
+    /// <summary>
+    /// A stopping node spends this long on a snapshot that it can do without, and as long again on the order of eviction.
+    /// </summary>
     private static readonly TimeSpan OptionalWorkAtClose = TimeSpan.FromSeconds(1.5);
 
     /// <summary>A log below this size, plus half the last snapshot, is quick to read and needs no new snapshot.</summary>
@@ -60,11 +60,9 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     private long _lastWritten;
     private long _failures;
     private long _closedAt;
-    private (long Count, long? At) _handOffs;
+    private ulong _completeUntil;
     private volatile bool _isClosed;
-
-    /// <summary>The members that stay have synced all entries of this node.</summary>
-    private volatile bool _isHandedOver;
+    private volatile bool _isGivenUp;
     private volatile bool _isSaveWaiting;
     private string? _logProblem;
     private string? _snapshotProblem;
@@ -81,7 +79,9 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     /// <summary>A message while the disk hangs; otherwise null.</summary>
     public string? Stall => folder.Disk.Stall;
 
-    /// <summary>Runs one round, which writes and syncs the buffered records. Waits for the running round instead, if there is one.</summary>
+    /// <summary>
+    /// Runs one round, which writes and syncs the buffered records. Waits for the running round instead, if there is one.
+    /// </summary>
     public Task WriteAsync()
     {
         lock (_lock)
@@ -92,15 +92,33 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         }
     }
 
-    /// <summary>Completes when all that was stored before the call is synced, or the attempt has failed.</summary>
-    public async Task SyncAsync()
+    /// <summary>Runs rounds while many records wait, so that a burst of writes does not overflow the buffer between two rounds.</summary>
+    public async Task CatchUpAsync()
+    {
+        while (_buffer.Bytes > LogBuffer.MaximumBytes / 8 && !_isClosed && Problem is null && folder.Listing is not null)
+        {
+            await WriteAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Syncs all that was stored before the call. False if the disk has failed or fallen behind, or the log is closed.</summary>
+    public async Task<bool> SyncAsync()
     {
         // The first call may only wait for a round that has already taken its records.
         await WriteAsync().ConfigureAwait(false);
         await WriteAsync().ConfigureAwait(false);
+        return folder.Listing is not null && _logProblem is null && !_buffer.HasGap && !_needsSnapshot && !_isClosed;
     }
 
-    /// <summary>Asks for a snapshot. It replaces the given sets, whose entries must be in memory, and their files are then deleted.</summary>
+    /// <summary>
+    /// Called when the node leaves. The entries that it hands over stay in the files, in case their new owners cannot save them. The files
+    /// then end with the first such entry, because the node no longer learns of its removal.
+    /// </summary>
+    public void KeepHandedOffEntries() => _buffer.KeepForgotten();
+
+    /// <summary>
+    /// Asks for a snapshot. It replaces the given sets, whose entries must be in memory, and their files are then deleted.
+    /// </summary>
     public void RequestSnapshot(IEnumerable<SavedSet> loaded)
     {
         lock (_lock)
@@ -151,7 +169,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
     /// <summary>Writes the last records, and unlocks the folder.</summary>
     /// <param name="isHandedOver">Other nodes have taken over all entries, so only the roster is kept.</param>
-    /// <param name="limit">The longest wait, because a disk may hang. The folder then stays locked until the disk responds.</param>
+    /// <param name="limit">The longest wait without progress. The folder then stays locked until the disk responds.</param>
     public async Task CloseAsync(bool isHandedOver, TimeSpan limit)
     {
         lock (_lock)
@@ -161,27 +179,35 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
                 return;
             }
 
-            (_closedAt, _isHandedOver, _isClosed) = (time.GetTimestamp(), isHandedOver, true);
+            (_closedAt, _isClosed) = (time.GetTimestamp(), true);
         }
 
-        try
+        var closed = CloseCoreAsync(isHandedOver);
+        for (long? progress = null; !closed.IsCompleted && progress != _writer.SnapshotProgress; )
         {
-            await CloseCoreAsync().WaitAsync(limit, time).ConfigureAwait(false);
+            progress = _writer.SnapshotProgress;
+            await time.Rejoin(closed).WaitAsync(limit, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-        catch (TimeoutException)
+
+        if (closed.IsCompleted)
         {
-            Log.DiskFailed(logger, folder.Disk.Name, "the disk did not respond while this node stopped");
+            await closed.ConfigureAwait(false);
+            return;
         }
+
+        // The store may be emptied from now on, so no snapshot of it may replace the files.
+        _isGivenUp = true;
+        Log.DiskFailed(logger, folder.Disk.Name, "the disk did not respond while this node stopped");
     }
 
-    private async Task CloseCoreAsync()
+    private async Task CloseCoreAsync(bool isHandedOver)
     {
         try
         {
             await time.Rejoin(_round).ConfigureAwait(false);
             if (folder.Listing is not null)
             {
-                await GuardAsync(WriteLastAsync).ConfigureAwait(false);
+                await GuardAsync(() => WriteLastAsync(isHandedOver)).ConfigureAwait(false);
             }
 
             await time.Rejoin(_snapshot).ConfigureAwait(false);
@@ -197,22 +223,26 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     private Task RunRoundAsync() =>
         GuardAsync(async () =>
         {
-            NoteHandOffs();
             await FlushAsync().ConfigureAwait(false);
             if (_snapshot.IsCompleted && !_isClosed && IsSnapshotDue())
             {
-                await RotateAsync(content.ReadEntries()).ConfigureAwait(false);
+                await RotateAsync(content.ReadEntries(), isNeeded: false).ConfigureAwait(false);
             }
         });
 
-    private async Task WriteLastAsync()
+    private async Task WriteLastAsync(bool isHandedOver)
     {
-        await FlushAsync().ConfigureAwait(false);
+        await (_isGivenUp && _buffer.HasGap ? Task.CompletedTask : FlushAsync()).ConfigureAwait(false);
         await time.Rejoin(_snapshot).ConfigureAwait(false);
-        var isWanted = _lastWanted > _lastWritten && time.GetElapsedTime(_closedAt) < OptionalWorkAtClose;
-        if (_isHandedOver || _buffer.HasGap || _needsSnapshot || isWanted)
+        if (_isGivenUp)
         {
-            await RotateAsync(_isHandedOver ? [] : content.ReadEntries()).ConfigureAwait(false);
+            return;
+        }
+
+        var isWanted = _lastWanted > _lastWritten && !_buffer.HasKeptForgotten && time.GetElapsedTime(_closedAt) < OptionalWorkAtClose;
+        if (isHandedOver || _buffer.HasGap || _needsSnapshot || isWanted)
+        {
+            await RotateAsync(isHandedOver ? [] : content.ReadEntries(), isHandedOver).ConfigureAwait(false);
             await time.Rejoin(_snapshot).ConfigureAwait(false);
         }
         else
@@ -241,7 +271,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
             _earlierLogBytes += _writer.LogBytes;
             _writer.AbandonLog();
             Report(ref _logProblem, DiskError.Describe(exception));
-            if (_buffer.HasWrites && (_buffer.HasRecords || _buffer.HasGap))
+            if (_buffer.HasWrites && (_buffer.Bytes > 0 || _buffer.HasGap))
             {
                 await _writer.TryMarkOutdatedAsync().ConfigureAwait(false);
             }
@@ -252,6 +282,8 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     {
         // Read the state before taking the records, so that the log has everything that happened up to the state's clock.
         var state = content.ReadState();
+        _completeUntil = _buffer.HasKeptForgotten ? _completeUntil : state.Heartbeat.Clock;
+        state = state with { Heartbeat = state.Heartbeat with { Clock = _completeUntil } };
         if (!_writer.HasLog && !_buffer.HasGap)
         {
             // The first block of a log has a state too. The marker stays until the records before that state have followed.
@@ -260,6 +292,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
         if (_buffer.Take() is not { } records)
         {
+            await _writer.TryMarkOutdatedAsync().ConfigureAwait(false);
             return;
         }
 
@@ -280,13 +313,15 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
     private bool IsSnapshotDue()
     {
-        if (_snapshotProblem is not null && !_isSaveWaiting && time.GetElapsedTime(_snapshotAt) < _snapshotPause)
+        var isPaused = _snapshotProblem is not null && !_isSaveWaiting && time.GetElapsedTime(_snapshotAt) < _snapshotPause;
+        if (isPaused || (_buffer.HasKeptForgotten && !_buffer.HasGap && !_needsSnapshot))
         {
             return false;
         }
 
         var logBytes = _earlierLogBytes + _writer.LogBytes;
         return _buffer.HasGap
+            || _needsSnapshot
             || _snapshotProblem is not null
             || Volatile.Read(ref _lastWanted) > Volatile.Read(ref _lastWritten)
             || logBytes > LargeLogBytes + (2 * _snapshotBytes)
@@ -294,7 +329,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     }
 
     /// <summary>Begins a new log, and with it a snapshot. The buffer must just have been flushed.</summary>
-    private async Task RotateAsync(IEnumerable<ReadOnlyMemory<byte>> entries)
+    private async Task RotateAsync(IEnumerable<ReadOnlyMemory<byte>> entries, bool isNeeded)
     {
         SavedSet[] loaded;
         long wanted;
@@ -312,21 +347,19 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
             _buffer.EndGap();
         }
 
-        _snapshot = WriteSnapshotAsync(entries, loaded, wanted);
+        _snapshot = WriteSnapshotAsync(entries, loaded, wanted, isNeeded || _needsSnapshot);
     }
 
     /// <param name="entries">The records.</param>
     /// <param name="loaded">The earlier sets that the snapshot replaces.</param>
     /// <param name="wanted">The number of the last request that this snapshot satisfies.</param>
-    private async Task WriteSnapshotAsync(IEnumerable<ReadOnlyMemory<byte>> entries, SavedSet[] loaded, long wanted)
+    /// <param name="isNeeded">The earlier files cannot stand in for it, so it is finished even if the node leaves.</param>
+    private async Task WriteSnapshotAsync(IEnumerable<ReadOnlyMemory<byte>> entries, SavedSet[] loaded, long wanted, bool isNeeded)
     {
-        var (number, isLast) = (_writer.Number, _isHandedOver);
+        var number = _writer.Number;
         try
         {
-            if (
-                await _writer.WriteSnapshotAsync(entries, loaded, IsAbandoned, WaitForNewOwnersAsync).ConfigureAwait(false)
-                is not { } length
-            )
+            if (await _writer.WriteSnapshotAsync(entries, loaded, IsAbandoned).ConfigureAwait(false) is not { } length)
             {
                 return;
             }
@@ -341,43 +374,26 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
             return;
         }
 
-        var areDeleted = await _writer.TryDeleteBeforeAsync(number, loaded).ConfigureAwait(false);
+        await _writer.DeleteBeforeAsync(number).ConfigureAwait(false);
+        List<SavedSet> deleted = [];
+        foreach (var set in loaded)
+        {
+            deleted.AddRange(await folder.TryRemoveAsync(() => folder.DeleteAsync(set.Names)).ConfigureAwait(false) ? [set] : []);
+        }
+
         Report(ref _snapshotProblem, problem: null);
         lock (_lock)
         {
             _replaced.UnionWith(loaded);
-            _loaded.RemoveAll(set => areDeleted && loaded.Contains(set));
+            _loaded.RemoveAll(deleted.Contains);
             _lastWritten = wanted;
         }
 
-        // Without a gap the next start can read the earlier files instead.
-        bool IsAbandoned() => _isClosed && !_needsSnapshot && !isLast && time.GetElapsedTime(_closedAt) > OptionalWorkAtClose;
-
-        // The snapshot lacks the entries that were just handed off. Until their new owners have synced them, only the earlier files have them.
-        async Task<bool> WaitForNewOwnersAsync()
-        {
-            for (
-                var handedOffAt = NoteHandOffs();
-                !_isHandedOver && handedOffAt is { } at && time.GetElapsedTime(at) < LatestRecords.HandOffGrace && !IsAbandoned();
-
-            )
-            {
-                await Task.Delay(HandOffPoll, time).ConfigureAwait(false);
-            }
-
-            return !IsAbandoned();
-        }
-    }
-
-    /// <summary>When an entry was last seen to have been handed off; null if none ever was.</summary>
-    private long? NoteHandOffs()
-    {
-        lock (_lock)
-        {
-            var count = _buffer.ForgottenCount;
-            _handOffs = count == _handOffs.Count ? _handOffs : (count, time.GetTimestamp());
-            return _handOffs.At;
-        }
+        // After a new gap only a new snapshot helps, so this one makes way for it.
+        bool IsAbandoned() =>
+            _isGivenUp
+            || _buffer.HasGap
+            || (!isNeeded && (_buffer.HasKeptForgotten || (_isClosed && time.GetElapsedTime(_closedAt) > OptionalWorkAtClose)));
     }
 
     /// <summary>Logs when the first problem begins and when the last one ends.</summary>

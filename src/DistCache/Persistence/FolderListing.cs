@@ -5,6 +5,7 @@ internal sealed class FolderListing
 {
     private readonly Dictionary<string, FileHeader> _headers = [];
     private readonly List<string> _leftovers = [];
+    private readonly List<string> _unreadable = [];
 
     /// <summary>The number of the first file that this run may write.</summary>
     public long NextNumber { get; private set; }
@@ -24,6 +25,10 @@ internal sealed class FolderListing
     /// <summary>Files that a crash has left unfinished, and that have nothing of their own.</summary>
     public IReadOnlyList<string> Leftovers => _leftovers;
 
+    /// <summary>Why snapshots that an operator has named could not be opened.</summary>
+    public IReadOnlyList<string> Unreadable => _unreadable;
+
+    /// <summary>Lists a folder, and reads the header of each file.</summary>
     /// <param name="disk">The folder, which this locks.</param>
     /// <param name="cluster">The name of this node's cluster.</param>
     /// <param name="acceptsForeignBackups">A backup may be from a cluster with another name.</param>
@@ -38,7 +43,7 @@ internal sealed class FolderListing
         {
             if (
                 FileNames.NumberOf(name) is not null
-                || (FileNames.Is(name, FileNames.Snapshot) && await HasMagicAsync(disk, name).ConfigureAwait(false))
+                || (FileNames.Is(name, FileNames.Snapshot) && await listing.HasMagicAsync(disk, name).ConfigureAwait(false))
             )
             {
                 own.Add(name);
@@ -76,12 +81,21 @@ internal sealed class FolderListing
                 .ThenBy(static name => name, StringComparer.Ordinal),
         ];
 
-    private static async Task<bool> HasMagicAsync(IDisk disk, string name)
+    private async Task<bool> HasMagicAsync(IDisk disk, string name)
     {
-        using var file = await disk.ReadAsync(name).ConfigureAwait(false);
-        var head = new byte[BlockFormat.FileHeadBytes];
-        await file.ReadAsync(0, head).ConfigureAwait(false);
-        return BlockFormat.HasMagic(head);
+        try
+        {
+            using var file = await disk.ReadAsync(name).ConfigureAwait(false);
+            var head = new byte[BlockFormat.FileHeadBytes];
+            await file.ReadAsync(0, head).ConfigureAwait(false);
+            return BlockFormat.HasMagic(head);
+        }
+        catch (Exception exception) when (DiskError.Is(exception))
+        {
+            // A copy that belongs to another user must not keep the node from its own files.
+            _unreadable.Add(DiskError.Describe(exception));
+            return false;
+        }
     }
 
     /// <summary>Reads the first block. The check of the set reports damage.</summary>

@@ -29,7 +29,7 @@ internal sealed class LatestRecords(ulong end, ulong seed)
     /// A hand-off this close to the end does not count: the new owner may have lost its power before it synced the entry. The extra copy
     /// is harmless, because no removal of that time can have been forgotten.
     /// </summary>
-    public static readonly TimeSpan HandOffGrace = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan HandOffGrace = TimeSpan.FromSeconds(3);
 
     private readonly Dictionary<ulong, Latest> _latest = [];
     private readonly ulong _lateFrom = HybridClock.Subtract(end, HandOffGrace);

@@ -24,10 +24,11 @@ internal sealed class LogBuffer : IEntryJournal
     private byte[] _chunk = new byte[ChunkBytes];
     private int _used;
     private long _bytes;
-    private long _forgotten;
     private volatile bool _hasGap;
     private bool _isClosed;
     private volatile bool _hasWrites;
+    private volatile bool _keepsForgotten;
+    private volatile bool _hasKeptForgotten;
 
     public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
@@ -64,7 +65,12 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version)
     {
-        Interlocked.Increment(ref _forgotten);
+        if (_keepsForgotten)
+        {
+            _hasKeptForgotten = true;
+            return;
+        }
+
         AddKey(RecordKind.Forget, key, version);
     }
 
@@ -106,11 +112,14 @@ internal sealed class LogBuffer : IEntryJournal
     /// <summary>Whether any entry was ever stored or cleared. Until then the files of earlier runs lack nothing.</summary>
     public bool HasWrites => _hasWrites;
 
-    /// <summary>How many entries were removed without a tombstone, most of them because other nodes have taken them.</summary>
-    public long ForgottenCount => Volatile.Read(ref _forgotten);
+    /// <summary>The length of the records that wait to be taken.</summary>
+    public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>Whether records wait to be taken.</summary>
-    public bool HasRecords => Volatile.Read(ref _bytes) > 0;
+    /// <summary>Whether the files have entries that the store has forgotten since <see cref="KeepForgotten"/>.</summary>
+    public bool HasKeptForgotten => _hasKeptForgotten;
+
+    /// <summary>From now on an entry that the store forgets stays in the files.</summary>
+    public void KeepForgotten() => _keepsForgotten = true;
 
     /// <summary>Whether records were dropped. No new records are buffered until <see cref="EndGap"/>.</summary>
     public bool HasGap => _hasGap;

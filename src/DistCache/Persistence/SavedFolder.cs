@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
@@ -14,6 +15,7 @@ namespace DistCache.Persistence;
 /// <param name="logger">Logs what an operator must know.</param>
 internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider time, ILogger logger)
 {
+    private readonly ConcurrentDictionary<string, bool> _reported = [];
     private volatile FolderListing? _listing;
     private volatile string? _problem;
     private List<string> _leftovers = [];
@@ -41,7 +43,9 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
             )
             .ConfigureAwait(false);
 
-    /// <summary>Checks the sets of earlier runs, and returns them oldest first. Null after a disk error: see <see cref="Problem"/>.</summary>
+    /// <summary>
+    /// Checks the sets of earlier runs, and returns them oldest first. Null after a disk error: see <see cref="Problem"/>.
+    /// </summary>
     /// <param name="copies">See <see cref="SetCheck"/>.</param>
     /// <param name="cancellationToken">Ends the check.</param>
     public async Task<IReadOnlyList<SavedSet>?> TryCheckAsync(int copies, CancellationToken cancellationToken)
@@ -58,7 +62,9 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
         }
     }
 
-    /// <summary>Runs work that reads the folder. False after a disk error, which is logged once and stays in <see cref="Problem"/>.</summary>
+    /// <summary>
+    /// Runs work that reads the folder. False after a disk error, which is logged once and stays in <see cref="Problem"/>.
+    /// </summary>
     public async Task<bool> TryReadAsync(Func<Task> work)
     {
         try
@@ -72,6 +78,27 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
             if (Interlocked.Exchange(ref _problem, DiskError.Describe(exception)) is null)
             {
                 Log.DiskFailed(logger, Disk.Name, _problem!);
+            }
+
+            return false;
+        }
+    }
+
+    /// <summary>
+    /// Runs work that deletes or moves files. False if it fails, which is logged once for each reason and harms nothing else.
+    /// </summary>
+    public async Task<bool> TryRemoveAsync(Func<Task> work)
+    {
+        try
+        {
+            await work().ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception exception) when (DiskError.Is(exception))
+        {
+            if (_reported.TryAdd(exception.Message, true))
+            {
+                Log.FileLeftAlone(logger, Disk.Name, DiskError.Describe(exception));
             }
 
             return false;
@@ -97,7 +124,9 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
         Log.SavedEntriesSetAside(logger, Disk.Name, reason, bytes, Path.Combine(Disk.Name, subFolder));
     }
 
-    /// <summary>Deletes files in their order. Each deletion is synced, so that a loss of power cannot leave a snapshot without its logs.</summary>
+    /// <summary>
+    /// Deletes files in their order. Each deletion is synced, so that a loss of power cannot leave a snapshot without its logs.
+    /// </summary>
     public async Task DeleteAsync(IEnumerable<string> names)
     {
         foreach (var name in names)
@@ -150,6 +179,11 @@ internal sealed class SavedFolder(IDisk folder, string cluster, TimeProvider tim
         {
             var backup = await OrDamagedAsync(new SavedSet(0, [name]), newCheck().CheckBackupAsync(name)).ConfigureAwait(false);
             sets.Insert(0, backup with { IsOutdated = areBackupsOutdated });
+        }
+
+        foreach (var reason in listing.Unreadable)
+        {
+            Log.FileLeftAlone(logger, Disk.Name, reason);
         }
 
         foreach (var damage in sets.Select(static set => set.Damage).OfType<string>())

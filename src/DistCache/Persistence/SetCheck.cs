@@ -174,7 +174,9 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
             };
     }
 
-    /// <summary>Release 0.2 has no ids, so its files, and those of a cluster with such a member, are matched by the names in them.</summary>
+    /// <summary>
+    /// Release 0.2 has no ids, so its files, and those of a cluster with such a member, are matched by the names in them.
+    /// </summary>
     private SavedSet WithRosterByName(SavedSet set, AliveNote alive)
     {
         var end = Math.Max((ulong)alive.Time << HybridClock.CounterBits, _highest);

@@ -12,6 +12,7 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
 {
     private FileWriter? _log;
     private long _logCount;
+    private long _snapshotProgress;
     private byte[] _roster = [];
     private string? _marker;
 
@@ -22,6 +23,9 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
     public bool HasLog => _log is not null;
 
     public long LogBytes => _log?.Length ?? 0;
+
+    /// <summary>Grows while a snapshot makes progress.</summary>
+    public long SnapshotProgress => Volatile.Read(ref _snapshotProgress);
 
     /// <summary>The number of the last log that was begun.</summary>
     public long Number => FirstNumber + _logCount - 1;
@@ -50,13 +54,11 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
     /// <summary>Writes the snapshot that belongs to the last log. Returns its length, or null if it was abandoned.</summary>
     /// <param name="pieces">The records.</param>
     /// <param name="replaced">The earlier sets whose entries the records include.</param>
-    /// <param name="isAbandoned">Is asked before each piece.</param>
-    /// <param name="confirm">Is called when all is written. Returns false to abandon the snapshot.</param>
+    /// <param name="isAbandoned">Is asked before each piece, and at the end.</param>
     public async Task<long?> WriteSnapshotAsync(
         IEnumerable<ReadOnlyMemory<byte>> pieces,
         IEnumerable<SavedSet> replaced,
-        Func<bool> isAbandoned,
-        Func<Task<bool>> confirm
+        Func<bool> isAbandoned
     )
     {
         var (partial, name) = (FileNames.Of(Number, FileNames.Partial), FileNames.Of(Number, FileNames.Snapshot));
@@ -68,8 +70,7 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         long? length = null;
         try
         {
-            var written = await WriteAsync(partial, header, pieces, isAbandoned).ConfigureAwait(false);
-            length = written is not null && await confirm().ConfigureAwait(false) ? written : null;
+            length = await WriteAsync(partial, header, pieces, isAbandoned).ConfigureAwait(false);
         }
         finally
         {
@@ -88,17 +89,14 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         return length;
     }
 
-    /// <summary>
-    /// Deletes this set's files before a complete snapshot, and the sets that it replaces. False if that fails, which does no harm: on
-    /// Windows a backup may have a file open.
-    /// </summary>
-    public Task<bool> TryDeleteBeforeAsync(long snapshot, IEnumerable<SavedSet> replaced) =>
+    /// <summary>Deletes this set's files before a complete snapshot. What cannot be deleted is tried again after the next one.</summary>
+    public Task DeleteBeforeAsync(long snapshot) =>
         TryAsync(async () =>
         {
             var own = (await folder.Disk.OpenAsync().ConfigureAwait(false))
                 .Where(name => FileNames.NumberOf(name) is { } number && number >= FirstNumber && number < snapshot && name != _marker)
                 .OrderBy(static name => FileNames.Is(name, FileNames.Log));
-            await folder.DeleteAsync([.. replaced.SelectMany(static set => set.Names), .. own]).ConfigureAwait(false);
+            await folder.TryRemoveAsync(() => folder.DeleteAsync(own)).ConfigureAwait(false);
         });
 
     /// <summary>Notes on disk that the files lack records. An empty file usually fits on a full disk.</summary>
@@ -122,7 +120,9 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         _marker = null;
     }
 
-    /// <summary>Closes the log after an error. An unused log is begun again, so that attempts on a full disk leave no row of files.</summary>
+    /// <summary>
+    /// Closes the log after an error. An unused log is begun again, so that attempts on a full disk leave no row of files.
+    /// </summary>
     public void AbandonLog()
     {
         _log?.Dispose();
@@ -157,6 +157,12 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
 
             await file.AppendAsync([records]).ConfigureAwait(false);
             length += records.Length;
+            Interlocked.Increment(ref _snapshotProgress);
+        }
+
+        if (isAbandoned())
+        {
+            return null;
         }
 
         await file.CommitAsync([RecordFormat.End(length)]).ConfigureAwait(false);

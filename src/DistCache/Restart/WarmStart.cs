@@ -30,7 +30,7 @@ internal sealed class WarmStart(
     ILogger logger
 )
 {
-    /// <summary>How long a stopping node waits for its disk.</summary>
+    /// <summary>How long a stopping node waits for a disk that makes no progress.</summary>
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>How long a stopping node waits for a running check or load, which ends after its next block.</summary>
@@ -100,6 +100,7 @@ internal sealed class WarmStart(
 
         store.Journal = log.Buffer;
         _ = _tasks.RepeatAsync(nameof(DiskLog), DiskLog.Interval, log.WriteAsync);
+        _ = _tasks.RepeatAsync(nameof(DiskLog), DiskLog.Interval / 4, log.CatchUpAsync);
         _ = _tasks.RepeatAsync(nameof(FileLoader), RosterExchange.Interval, loader.StepAsync);
         _tasks.Repeat(nameof(WarmStart), DiskLog.Interval, Look);
         _ = _tasks.RepeatAsync(nameof(WarmStart), ProgressInterval, LogProgressAsync, isDone: () => _isStartOver);
@@ -153,15 +154,19 @@ internal sealed class WarmStart(
         Look();
     }
 
-    /// <summary>Ends the loading, before this node hands over or keeps its entries.</summary>
-    public Task StopLoadingAsync() => loader.StopAsync(LoaderStopTimeout);
+    /// <summary>Ends the loading. What this node hands over from now on stays in its files until the others have it on disk.</summary>
+    public Task LeaveAsync()
+    {
+        log.KeepHandedOffEntries();
+        return loader.StopAsync(LoaderStopTimeout);
+    }
 
     /// <summary>Writes the last records to the disk.</summary>
-    /// <param name="isHandedOver">Members that stay have all entries, so they are deleted from this disk.</param>
+    /// <param name="isHandedOver">Members that stay have all entries on disk, so they are deleted from this disk.</param>
     public async Task CloseAsync(bool isHandedOver)
     {
         _tasks.Stop();
-        await StopLoadingAsync().ConfigureAwait(false);
+        await loader.StopAsync(LoaderStopTimeout).ConfigureAwait(false);
         await log.CloseAsync(isHandedOver, CloseTimeout).ConfigureAwait(false);
     }
 

@@ -11,8 +11,12 @@ internal sealed class AwaitedFiles
     /// <summary>How long changes wait for such files. Afterwards a key that is not found counts as absent.</summary>
     public static readonly TimeSpan Limit = SilentOwners.Limit;
 
+    private volatile bool _isPersistenceOn;
     private volatile bool _areAny;
     private volatile SlotSet? _intact;
+
+    /// <summary>This node or another member saves its entries.</summary>
+    public bool IsPersistenceOn => _isPersistenceOn;
 
     /// <summary>Files with old values may still be loaded, so every removal, expiry and eviction must leave a tombstone.</summary>
     public bool AreAny => _areAny;
@@ -22,5 +26,5 @@ internal sealed class AwaitedFiles
 
     /// <param name="areAny">See <see cref="AreAny"/>.</param>
     /// <param name="intact">The slots of which this node has all entries; null if the cluster has all entries of all slots.</param>
-    public void Update(bool areAny, SlotSet? intact) => (_areAny, _intact) = (areAny, intact);
+    public void Update(bool areAny, SlotSet? intact) => (_isPersistenceOn, _areAny, _intact) = (true, areAny, intact);
 }

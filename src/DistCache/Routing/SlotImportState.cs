@@ -41,7 +41,9 @@ internal sealed class SlotImportState
     /// <summary>The slots that are not imported yet.</summary>
     public SlotSet PendingSlots() => _pending?.Copy() ?? [];
 
-    /// <summary>Whether the member has loaded saved entries that this node has not imported yet. The next import must ask it again.</summary>
+    /// <summary>
+    /// Whether the member has loaded saved entries that this node has not imported yet. The next import must ask it again.
+    /// </summary>
     public bool HasLoadedEntriesAt(NodeName name)
     {
         lock (_lock)

@@ -250,6 +250,55 @@ internal sealed class MissingMemberScenarios : DiskScenarios
         );
     }
 
+    [Test]
+    [Category("Slow")]
+    public void Node_ThatWasCoveredBeforeTheOthersLostEntries_KeepsItsFiles()
+    {
+        using var cluster = Filled(5);
+        var first = cluster.Nodes[0];
+        first.Crash();
+        var saved = first.Disk.Names.ToArray();
+        cluster.Simulation.Run(TimeSpan.FromSeconds(20));
+        cluster.Nodes[1].Crash();
+        cluster.Nodes[2].Crash();
+        cluster.Simulation.Run(TimeSpan.FromMinutes(6));
+        first.Start();
+        cluster.Simulation.Run(TimeSpan.FromMinutes(1));
+        Assert.That(first.Disk.Names, Is.SupersetOf(saved));
+    }
+
+    [Test]
+    public void Node_WhoseHeirCannotSave_KeepsItsFiles()
+    {
+        using var cluster = Filled(2);
+        var (leaver, heir) = (cluster.Nodes[0], cluster.Nodes[1]);
+        heir.Disk.IsFull = true;
+        leaver.Leave();
+        cluster.Simulation.RunUntil(() => !leaver.IsRunning, StartLimit, "it has left");
+        heir.Crash();
+        heir.Disk.Replace();
+        cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("No space left", StringComparison.Ordinal));
+        cluster.OnMissingMembers = OnMissingMembers.Load;
+        leaver.Start();
+        CheckAllIsBack(cluster);
+    }
+
+    /// <summary>Without the files the node would forget removals after its first ten minutes, and the files would be too old.</summary>
+    [Test]
+    [Category("Slow")]
+    public void Folder_ThatCanBeOpenedOnlyMuchLater_IsLoadedThen()
+    {
+        using var cluster = Filled(2);
+        CrashAll(cluster);
+        cluster.Nodes.ToList().ForEach(static node => node.Disk.Fault = "Access denied");
+        StartAtOnce(cluster.Nodes);
+        cluster.Simulation.Run(TimeSpan.FromMinutes(13));
+        cluster.Nodes.ToList().ForEach(static node => node.Disk.Fault = null);
+        cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("Access denied", StringComparison.Ordinal));
+        cluster.Simulation.Run(TimeSpan.FromSeconds(5));
+        CheckAllIsBack(cluster);
+    }
+
     /// <summary>A cluster with entries and a counter at 1 on disk.</summary>
     private static CacheCluster Filled(int nodes, ReplicationOptions? options = null, int? disks = null)
     {

@@ -23,7 +23,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     private int _lastValue;
 
     /// <summary>
-    /// A node has crashed while another one was loading or spreading old values. It may have had the only tombstone for one of them, so
+    /// A node has ended while another one was loading or spreading old values. It may have had the only tombstone for one of them, so
     /// until all nodes are back an old value may be read. The page on persistence lists this exception.
     /// </summary>
     private bool _mayLackTombstones;
@@ -90,12 +90,17 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
         {
             if (how < 2)
             {
+                if (CacheCluster.CacheOf(node).Engine.Save!.KeepsEntries)
+                {
+                    NoteEnd(node);
+                }
+
                 node.Leave();
             }
             else
             {
                 _simulation.RunUntil(() => _simulation.Elapsed > _lastWrite + UntilSynced, 2 * UntilSynced);
-                _mayLackTombstones |= MayHaveOnlyTombstone(node) && Running.Any(other => other != node && IsSpreading(other));
+                NoteEnd(node);
                 node.Crash(isMachineOff: how == 2);
             }
 
@@ -104,6 +109,10 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
 
         _simulation.RunUntil(() => !nodes.Any(static node => node.IsRunning), StartLimit, "they have stopped");
     }
+
+    /// <summary>The node is about to end without a hand-over.</summary>
+    private void NoteEnd(SimulatedNode node) =>
+        _mayLackTombstones |= MayHaveOnlyTombstone(node) && Running.Any(other => other != node && IsSpreading(other));
 
     /// <summary>The node has loaded what it had to load, and its crash may take the last copy of an entry.</summary>
     private bool MayHaveOnlyTombstone(SimulatedNode node)

@@ -33,7 +33,9 @@ internal sealed class PurityTests
             Within: ["DistCache/", "DistCache.Redis/"],
             Except: ["DistCache/Storage/Pages/PageMemory.cs", "DistCache/Storage/Pages/VirtualMemory.cs"],
             [SyntaxKind.UnsafeKeyword],
-            static use => use.Type.Name is "Marshal" or "NativeMemory" || use.Name is "Unsafe.Add" or "Unsafe.AsPointer",
+            static use =>
+                (use.Type.Name is "Marshal" or "NativeMemory" && !use.Name.Contains("PInvokeError", StringComparison.Ordinal))
+                || use.Name is "Unsafe.Add" or "Unsafe.AsPointer",
             "only PageMemory and VirtualMemory know addresses. Ask them for a reference or a span."
         ),
         new(

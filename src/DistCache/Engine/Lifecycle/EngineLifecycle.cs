@@ -85,7 +85,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
             engine.Roster.KeepOwn();
         }
 
-        await (engine.WarmStart?.StopLoadingAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+        await (engine.WarmStart?.LeaveAsync() ?? Task.CompletedTask).ConfigureAwait(false);
         await membership.LeaveAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         // Under the slot map from before the announcement this node would seem to have nothing to hand over. This wait is only
@@ -112,7 +112,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
     public async Task StopAsync(TimeSpan limit)
     {
         engine.Messages.Stop();
-        var isHandedOver = false;
+        var mayDeleteFiles = false;
         if (engine.Membership.Current is { } membership && !Interlocked.Exchange(ref _isStopping, true))
         {
             // The stop may have cancelled a call that was acquiring a lock. The release of that lock waits for the cancelled change, and
@@ -125,12 +125,12 @@ internal sealed class EngineLifecycle(CacheEngine engine)
             await DrainAsync(limit).ConfigureAwait(false);
 
             // Check this only now: callers may have written since the hand-over, while the others stopped as well.
-            isHandedOver =
+            var isHandedOver =
                 _isOpen
                 && _handOver is { IsComplete: true }
                 && engine.Routing.Current.Others.Any(static member => member.State == MemberState.Alive);
             _handOver?.Report();
-            await engine.RosterExchange.SayGoodbyeAsync(isHandedOver).ConfigureAwait(false);
+            mayDeleteFiles = await engine.RosterExchange.SayGoodbyeAsync(isHandedOver).ConfigureAwait(false);
             if (_hasAnnouncedLeave)
             {
                 await membership.LeftAsync(CancellationToken.None).ConfigureAwait(false);
@@ -140,7 +140,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
             await engine.Membership.DetachAsync().ConfigureAwait(false);
         }
 
-        await (engine.WarmStart?.CloseAsync(isHandedOver) ?? Task.CompletedTask).ConfigureAwait(false);
+        await (engine.WarmStart?.CloseAsync(mayDeleteFiles) ?? Task.CompletedTask).ConfigureAwait(false);
     }
 
     /// <summary>

@@ -13,7 +13,9 @@ internal static partial class FolderPath
     private const string Node = "{node}";
     private const string Port = "{port}";
 
-    /// <summary>The path for this node. The name cannot leave the folder: each byte that is not safe in a file name becomes <c>%XX</c>.</summary>
+    /// <summary>
+    /// The path for this node. The name cannot leave the folder: each byte that is not safe in a file name becomes <c>%XX</c>.
+    /// </summary>
     public static string Resolve(string folder, NodeName name, int port) =>
         Placeholder()
             .Replace(folder, match => Is(match, Node) ? Escape(name.ToString())
@@ -31,7 +33,8 @@ internal static partial class FolderPath
         var hasRandomPort = cluster.Listen is { } listen && PeerAddressRange.TryParse(listen, out var range) && range.FirstPort == 0;
         var needsPort = Has(folder, Port) || (Has(folder, Node) && cluster is { NodeName: null, Advertise: null });
         return hasRandomPort && needsPort
-            ? $"Persistence.Folder is \"{folder}\", but Cluster.Listen has the port 0, so each start would use another folder. Listen on a fixed port or a range of ports, or use {Node} with Cluster.NodeName."
+            ? $"Persistence.Folder is \"{folder}\", but Cluster.Listen has the port 0, so each start would use another folder. "
+                + $"Listen on a fixed port or a range of ports, or use {Node} with Cluster.NodeName."
             : null;
     }
 

@@ -37,7 +37,9 @@ internal sealed record RosterEntry(ulong Set, ulong Folder, NodeIdentity Node, u
     /// <summary>The run had a complete roster, so the set counts in a majority. False if the run was still waiting for members.</summary>
     public bool Votes { get; init; }
 
-    /// <summary>The cluster may have lost entries of the set, or its node has kept them on purpose. So the set is never deleted unread.</summary>
+    /// <summary>
+    /// The cluster may have lost entries of the set, or its node has kept them on purpose. So the set is never deleted unread.
+    /// </summary>
     public bool MustLoad { get; init; }
 }
 
@@ -111,4 +113,5 @@ internal sealed record RosterRequest(RosterReport Report, bool WantsSync) : Peer
 
 /// <summary>The reply to a <see cref="RosterRequest"/>.</summary>
 /// <param name="Report">The receiver's report, after it has merged the sender's.</param>
-internal sealed record RosterReply(RosterReport Report) : PeerReply;
+/// <param name="IsSynced">A sync was wanted, and all entries that the receiver had at the request are on its disk.</param>
+internal sealed record RosterReply(RosterReport Report, bool IsSynced = false) : PeerReply;

@@ -23,6 +23,7 @@ internal sealed class SlotHandoff(
     SlotSync sync,
     StableTimestamp stable,
     BackgroundTasks tasks,
+    TimeProvider time,
     ILogger logger
 )
 {
@@ -32,6 +33,9 @@ internal sealed class SlotHandoff(
     /// <summary>The interval for a leaving node. It is shorter, since the host waits for the hand-off.</summary>
     private static readonly TimeSpan LeavingInterval = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>After this time the owners have what they were sent on disk: they sync their logs once a second.</summary>
+    private static readonly TimeSpan SyncTime = TimeSpan.FromSeconds(1.5);
+
     private int _isReleasing;
     private long _released;
 
@@ -40,6 +44,9 @@ internal sealed class SlotHandoff(
     /// incarnation of an owner begins a new epoch.
     /// </summary>
     private (RoutingEpoch? Epoch, ulong UpTo) _offered;
+
+    /// <summary>When the first round of a routing epoch ended.</summary>
+    private (RoutingEpoch? Epoch, long At) _firstRound;
 
     /// <summary>Whether this node owns all slots of which it has entries.</summary>
     public bool IsDone => Foreign(routingManager.Current).IsEmpty;
@@ -83,7 +90,7 @@ internal sealed class SlotHandoff(
     {
         var (limit, areAllHeld) = (stable.Limit, true);
         var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
-        var releasedBefore = Released;
+        var (releasedBefore, mayForget) = (Released, !routing.IsTemporaryReplica && HaveOwnersSynced(routing));
         var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => routingManager.IsCurrent(routing)))
         {
@@ -96,7 +103,7 @@ internal sealed class SlotHandoff(
                 // In a new slot map this node may own the entry.
                 var isHeld = !lacking.Contains(entry) && routingManager.IsCurrent(routing);
                 areAllHeld &= isHeld;
-                if (isHeld && !routing.IsTemporaryReplica && store.Forget(entry.Key.Span, entry.Version))
+                if (isHeld && mayForget && store.Forget(entry.Key.Span, entry.Version))
                 {
                     Interlocked.Increment(ref _released);
                 }
@@ -104,12 +111,22 @@ internal sealed class SlotHandoff(
         }
 
         _offered = areAllHeld ? (routing.Epoch, limit) : default;
+        _firstRound = _firstRound.Epoch == routing.Epoch ? _firstRound : (routing.Epoch, time.GetTimestamp());
 
         if (Released > releasedBefore)
         {
             Log.EntriesReleased(logger, (int)(Released - releasedBefore));
         }
     }
+
+    /// <summary>
+    /// With persistence the first round only offers. Otherwise a crash of the new owners would lose old entries that this node had on disk.
+    /// A leaving node does not wait here: it asks the owners to sync before it deletes its files.
+    /// </summary>
+    private bool HaveOwnersSynced(RoutingSnapshot routing) =>
+        !routingManager.Files.IsPersistenceOn
+        || routing.View.Self.State == MemberState.Leaving
+        || (_firstRound.Epoch == routing.Epoch && time.GetElapsedTime(_firstRound.At) >= SyncTime);
 
     /// <summary>
     /// Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets no entries from another temporary

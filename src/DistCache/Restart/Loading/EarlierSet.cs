@@ -14,7 +14,9 @@ internal sealed class EarlierSet(SavedSet saved)
 
     public LoadStage Stage { get; set; }
 
-    /// <summary>The set's roster is merged, and this node's clock is above its versions. Until then the other members do not know of it.</summary>
+    /// <summary>
+    /// The set's roster is merged, and this node's clock is above its versions. Until then the other members do not know of it.
+    /// </summary>
     public bool IsAdmitted { get; set; }
 
     /// <summary>The set could not be admitted at first, because this node's clock was too far behind.</summary>

@@ -103,7 +103,11 @@ internal sealed class FileLoader(
             [
                 .. _sets.Where(static set => set.IsFound).Select(static set => set.ToFound()).TakeLast(RosterReport.MaximumSets),
             ];
-            return keeper.SetFound(found, isChecking: !_isChecked && !IsBlocked);
+            return keeper.SetFound(
+                found,
+                isChecking: !_isChecked && !IsBlocked,
+                hasUnknownSets: !_isChecked || _sets.Any(static set => !set.IsAdmitted && IsUnread(set))
+            );
         }
     }
 
@@ -149,11 +153,6 @@ internal sealed class FileLoader(
                 await TidyAsync().ConfigureAwait(false);
             }
         }
-        catch (Exception exception) when (DiskError.Is(exception))
-        {
-            // Files could not be moved or deleted. The log fails on such a disk too, and reports it.
-            _failedAt = time.GetTimestamp();
-        }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
         {
             // The node stops.
@@ -189,7 +188,9 @@ internal sealed class FileLoader(
         return true;
     }
 
-    /// <summary>Raises the clock above the versions of each usable set, so that all later writes win, and merges the set's roster.</summary>
+    /// <summary>
+    /// Raises the clock above the versions of each usable set, so that all later writes win, and merges the set's roster.
+    /// </summary>
     private void Admit()
     {
         foreach (var set in _sets.Where(static set => set is { IsAdmitted: false, Verdict: null }).Reverse())
@@ -215,7 +216,8 @@ internal sealed class FileLoader(
             !set.IsAdmitted
                 ? new(
                     LoadAction.WaitForOperator,
-                    $"the clock of this machine is corrected: it is more than {HybridClock.MaximumLead.TotalHours} hours behind the files"
+                    $"the clock of this machine is corrected: "
+                        + $"it is more than {HybridClock.MaximumLead.TotalHours} hours behind the files"
                 )
             : settings.LoadsAtOnce ? DecideAtOnce(set.Saved, view)
             : !view.HasOldMembers ? LoadRule.Decide(set.Saved, view)
@@ -253,7 +255,9 @@ internal sealed class FileLoader(
         }
     }
 
-    /// <summary>Outside of the slot map a serving node would hand all loaded entries off to the others, and then import them again.</summary>
+    /// <summary>
+    /// Outside of the slot map a serving node would hand all loaded entries off to the others, and then import them again.
+    /// </summary>
     private bool WaitsForSlotMap(EarlierSet set) =>
         keeper.View.IsAnyOpen
         && routingManager.Current.SelfIndex < 0
@@ -321,50 +325,56 @@ internal sealed class FileLoader(
         }
     }
 
-    /// <summary>Removes the files that are done with. The oldest go first: after a crash, the later ones still show that they are unsafe.</summary>
+    /// <summary>
+    /// Removes the files that are done with. The oldest go first: after a crash, the later ones still show that the older ones are unsafe.
+    /// </summary>
     private async Task TidyAsync()
     {
-        await folder.DeleteLeftoversAsync().ConfigureAwait(false);
-        foreach (var set in _sets.Where(static set => set.Stage != LoadStage.Read))
+        var hasFailed = !await folder.TryRemoveAsync(folder.DeleteLeftoversAsync).ConfigureAwait(false);
+        foreach (var set in _sets.Where(IsDone))
         {
-            if (set.Verdict is { Action: LoadAction.SetAside, Reason: var reason })
+            var waitsForOlder = hasFailed && (set.Saved.IsOutdated || set.Saved.Damage is not null);
+            if (!waitsForOlder && await TryRemoveAsync(set).ConfigureAwait(false))
             {
-                await folder.SetAsideAsync(set.Saved, reason).ConfigureAwait(false);
-            }
-            else if (set.Verdict is { Action: LoadAction.Delete })
-            {
-                // The release and the set's roster must be on disk first. After a crash the members would wait for a set that is gone.
-                keeper.Release(set.Saved);
-                await log.SyncAsync().ConfigureAwait(false);
-                if (log.Problem is not null || _stopping.IsCancellationRequested)
-                {
-                    _failedAt = time.GetTimestamp();
-                    return;
-                }
-
-                await folder.DeleteAsync(set.Saved.Names).ConfigureAwait(false);
-            }
-            else if (log.HasReplaced(set.Saved))
-            {
-                keeper.Release(set.Saved);
+                _sets = Array.FindAll(_sets, other => other != set);
             }
             else
             {
-                continue;
+                hasFailed = true;
             }
-
-            _sets = Array.FindAll(_sets, other => other != set);
         }
 
         if (!Array.Exists(_sets, static set => set.Saved.IsOutdated))
         {
-            await folder.DeleteMarkersAsync().ConfigureAwait(false);
+            hasFailed |= !await folder.TryRemoveAsync(folder.DeleteMarkersAsync).ConfigureAwait(false);
         }
 
+        _failedAt = hasFailed ? time.GetTimestamp() : _failedAt;
+        _isTidy = _sets.Length == 0 && !hasFailed;
         if (_sets.Length == 0)
         {
-            _isTidy = true;
             log.RequestFirstSnapshot();
         }
+    }
+
+    private bool IsDone(EarlierSet set) =>
+        set.Stage != LoadStage.Read && (set.Verdict is { Action: LoadAction.Delete or LoadAction.SetAside } || log.HasReplaced(set.Saved));
+
+    private async Task<bool> TryRemoveAsync(EarlierSet set)
+    {
+        if (set.Verdict is { Action: LoadAction.SetAside, Reason: var reason })
+        {
+            return await folder.TryRemoveAsync(() => folder.SetAsideAsync(set.Saved, reason)).ConfigureAwait(false);
+        }
+
+        keeper.Release(set.Saved);
+
+        // The log has tried to delete the files that its snapshot replaces, and tries again with each snapshot. For other files the release
+        // must be on disk first: after a crash the members would wait for a set that is gone.
+        return log.HasReplaced(set.Saved)
+            || (
+                await log.SyncAsync().ConfigureAwait(false)
+                && await folder.TryRemoveAsync(() => folder.DeleteAsync(set.Saved.Names)).ConfigureAwait(false)
+            );
     }
 }

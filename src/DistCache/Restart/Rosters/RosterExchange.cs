@@ -41,21 +41,29 @@ internal sealed class RosterExchange(
         return Task.WhenAll(keeper.FindUninformed().Select(SendOnceAsync));
     }
 
-    /// <summary>Tells all members what has become of this node's entries, before it leaves.</summary>
-    /// <param name="isHandedOver">The others have all entries. They then sync them before they answer.</param>
-    public Task SayGoodbyeAsync(bool isHandedOver)
+    /// <summary>
+    /// Tells all members what has become of this node's entries, before it leaves. Returns true if this node may delete its files, because
+    /// the members that stay have the entries on disk.
+    /// </summary>
+    /// <param name="isHandedOver">The members that stay have all entries in memory.</param>
+    public async Task<bool> SayGoodbyeAsync(bool isHandedOver)
     {
         if (!Volatile.Read(ref _isStarted))
         {
-            return Task.CompletedTask;
+            return isHandedOver;
         }
 
+        var members = routingManager.Current.Others.Where(keeper.KeepsRoster).ToArray();
+        var heirs = isHandedOver && hasFolder ? Array.FindAll(members, static member => member.State != MemberState.Leaving) : [];
+        var synced = await Task.WhenAll(heirs.Select(heir => SendAsync(heir, wantsSync: true))).ConfigureAwait(false);
+        var mayDelete = isHandedOver && !synced.Contains(false);
         if (isHandedOver)
         {
-            keeper.ReleaseOwn();
+            keeper.NoteHandOver(keepsFiles: !mayDelete);
         }
 
-        return Task.WhenAll(routingManager.Current.Others.Where(keeper.KeepsRoster).Select(member => SendAsync(member, isHandedOver)));
+        await Task.WhenAll(members.Select(member => SendAsync(member, wantsSync: false))).ConfigureAwait(false);
+        return mayDelete;
     }
 
     public RosterReply Handle(RosterRequest request)
@@ -101,7 +109,8 @@ internal sealed class RosterExchange(
         }
     }
 
-    private async Task SendAsync(Member member, bool wantsSync)
+    /// <summary>Returns true if the member has synced its log.</summary>
+    private async Task<bool> SendAsync(Member member, bool wantsSync)
     {
         var report = keeper.Report();
         var reply = await peerClient
@@ -113,5 +122,6 @@ internal sealed class RosterExchange(
         }
 
         reply.Release();
+        return reply is RosterReply { IsSynced: true };
     }
 }

@@ -50,7 +50,8 @@ internal sealed class RosterKeeper(
     private bool _isAnnounced = !settings.HasFolder;
     private bool _isOpen;
     private bool _isKept;
-    private bool _isReleased;
+    private FileSetState _ownState;
+    private bool _hasUnknownSets;
     private long? _joinedAt;
     private long? _refreshedAt;
     private TimeSpan _runTime;
@@ -63,7 +64,8 @@ internal sealed class RosterKeeper(
     /// <summary>For the health check: why changes of keys that are not found are refused; null while they are not.</summary>
     public string? Refusal =>
         _view is var view && RefusesChanges(view)
-            ? $"Counters, locks and other atomic operations are refused for keys that may be in the saved files of {RosterView.NamesOf(view.Unloaded)}."
+            ? $"Counters, locks and other atomic operations are refused for keys that may be in the saved files of "
+                + $"{RosterView.NamesOf(view.Unloaded)}."
             : null;
 
     /// <summary>The id of this run's file set. It is drawn at its first use, so a cluster without folders uses no randomness.</summary>
@@ -81,19 +83,14 @@ internal sealed class RosterKeeper(
     public void KeepOwn() => Change(() => _isKept = true);
 
     /// <summary>This node has handed over all its entries, including those of the sets that it has loaded.</summary>
-    public void ReleaseOwn()
+    /// <param name="keepsFiles">The others have not confirmed that the entries are on their disks.</param>
+    public void NoteHandOver(bool keepsFiles)
     {
         lock (_lock)
         {
-            _isReleased = true;
-            foreach (
-                var loaded in _roster
-                    .Entries.Where(entry => _found.Any(found => found.Set == entry.Set && found.Stage >= LoadStage.Read))
-                    .ToArray()
-            )
-            {
-                _roster.Release(loaded);
-            }
+            (_ownState, _isKept) = (keepsFiles ? FileSetState.Covered : FileSetState.Released, keepsFiles);
+            var loaded = _found.Where(static found => found.Stage >= LoadStage.Read).Select(static found => found.Set).ToHashSet();
+            _roster.Update(entry => loaded.Contains(entry.Set) ? entry with { State = _ownState, MustLoad = true } : entry);
         }
 
         Refresh();
@@ -127,13 +124,16 @@ internal sealed class RosterKeeper(
     }
 
     /// <summary>Publishes the sets in this node's folder. Returns the number of the first report that has them.</summary>
-    public ulong SetFound(IReadOnlyList<FoundSet> found, bool isChecking)
+    /// <param name="found">The sets.</param>
+    /// <param name="isChecking">The other members should wait for the check.</param>
+    /// <param name="hasUnknownSets">The folder may have more sets, which cannot be read or used yet.</param>
+    public ulong SetFound(IReadOnlyList<FoundSet> found, bool isChecking, bool hasUnknownSets)
     {
         lock (_lock)
         {
             var isAnyNew = found.Any(set => !_found.Any(known => known.Set == set.Set));
             _foundNumber = isAnyNew ? (_report?.Number ?? 0) + 1 : _foundNumber;
-            (_found, _isChecking) = (found, isChecking);
+            (_found, _isChecking, _hasUnknownSets) = (found, isChecking, hasUnknownSets);
         }
 
         Refresh();
@@ -306,7 +306,7 @@ internal sealed class RosterKeeper(
     private RosterEntry OwnEntryLocked(RoutingSnapshot routing) =>
         new(Set, Folder, routing.View.Self.Record.Identity, clock.Current)
         {
-            State = _isReleased ? FileSetState.Released : FileSetState.Needed,
+            State = _ownState,
             IsRunning = true,
             Copies = _copies.Copies,
             Votes = _roster.IsComplete && !_isChecking && _joinedAt is not null,
@@ -406,6 +406,11 @@ internal sealed class RosterKeeper(
             : entry with { MustLoad = entry.MustLoad || mayLackEntries, State = IsCovered(entry) ? FileSetState.Covered : entry.State }
         );
 
+        if (mayLackEntries && view.Unloaded.Any(IsCovered))
+        {
+            KeepCoveredSetsLocked();
+        }
+
         var acceptsMajority = _joinedAt is { } joinedAt && time.GetElapsedTime(joinedAt) >= settings.JoinTimeout;
         if (
             !view.IsComplete
@@ -423,6 +428,10 @@ internal sealed class RosterKeeper(
             _roster.Update(entry =>
                 entry.State == FileSetState.Needed && givenUp.Contains(entry.Set) ? entry with { State = FileSetState.Covered } : entry
             );
+            if (givenUp.Count > 0)
+            {
+                KeepCoveredSetsLocked();
+            }
         }
 
         // If entries may be lost, the cluster goes on without them once changes no longer wait.
@@ -430,12 +439,20 @@ internal sealed class RosterKeeper(
             view.IsComplete && _copies.IsClusterSettled && (!mayLackEntries || (!view.IsFound(entry) && view.Unloaded.All(IsOverdue)));
     }
 
+    /// <summary>
+    /// The cluster goes on without sets that it needed. A set that was covered earlier may now have the last copy of an entry.
+    /// </summary>
+    private void KeepCoveredSetsLocked() =>
+        _roster.Update(static entry => entry.State == FileSetState.Covered ? entry with { MustLoad = true } : entry);
+
     private static bool IsOverdue(RosterEntry entry) => entry.AwayMilliseconds >= AwaitedFiles.Limit.TotalMilliseconds;
 
     private void PublishLocked(RosterView view)
     {
         var areAnyAwaited =
             !view.HasAllAnswers
+            || (_hasUnknownSets && _runTime < settings.LongestAbsence)
+            || routingManager.Current.LiveMembers.Any(static member => member.State == MemberState.Leaving)
             || view.Entries.Any(static entry => entry is { IsRunning: false, State: < FileSetState.Released })
             || view.Found.Any(static found => found.Highest > 0)
             || (view.Horizon == 0 && _runTime < FoundingTime && settings.MayHavePeers);

@@ -5,7 +5,9 @@ using DistCache.Storage;
 
 namespace DistCache.Restart;
 
-/// <summary>Gives the log the entries and the state of this node, and the list of members that release 0.2 needs after a roll-back.</summary>
+/// <summary>
+/// Gives the log the entries and the state of this node, and the list of members that release 0.2 needs after a roll-back.
+/// </summary>
 internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingManager, EntryStore store, TimeProvider time) : ILogContent
 {
     private readonly Lock _lock = new();
@@ -17,7 +19,9 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
 
     public IEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(store);
 
-    /// <summary>Null until this node is open and has no unread set: release 0.2 would take all files of the folder for up to date.</summary>
+    /// <summary>
+    /// Null until this node is open and has no unread set: release 0.2 would take all files of the folder for up to date.
+    /// </summary>
     private AliveNote? ReadAlive()
     {
         var report = keeper.Report();

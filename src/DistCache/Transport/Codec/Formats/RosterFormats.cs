@@ -15,8 +15,8 @@ internal static class RosterFormats
         ),
         MessageFormat.Reply<RosterReply>(
             MessageKind.RosterReply,
-            write: (ref writer, reply) => Write(ref writer, reply.Report),
-            read: (ref reader) => new(Report: reader.ReadArray(ReadReport))
+            write: (ref writer, reply) => Write(ref writer, reply.Report).Write(reply.IsSynced),
+            read: (ref reader) => new(Report: reader.ReadArray(ReadReport), IsSynced: reader.ReadBoolean())
         ),
     ];
 
