@@ -6,7 +6,7 @@ namespace DistCache.Tests.Persistence;
 /// <summary>Whatever happens to the files: a new process finds a state that there was, or nothing.</summary>
 internal sealed class DamageTests
 {
-    private const string Log = "0000000001.log";
+    private const string Log = "0000000002.log";
 
     [Test]
     public async Task Log_CutAtAnyByteOfItsLastKilobyte_EndsEarlier()
@@ -38,7 +38,7 @@ internal sealed class DamageTests
             damaged.Files[Log] = [.. bytes];
             damaged.Files[Log][i] ^= (byte)(1 << (i % 8));
             var found = await SampleLog.ReadAsync(damaged);
-            Assert.That(found, Is.Null.Or.EqualTo(whole[..^2]), $"damaged at {i}");
+            Assert.That(found, Is.Null.Or.EqualTo(whole[..^3]), $"damaged at {i}");
         }
     }
 
@@ -89,7 +89,7 @@ internal sealed class DamageTests
         disk.Files["000123.log"] = [1];
         disk.Files["7.snapshot"] = [2];
         Assert.That(await SampleLog.ReadAsync(disk), Is.EqualTo(whole));
-        await SampleLog.BeginAsync(disk);
+        await SampleLog.BeginAsync(disk, content: new() { SetId = 12 });
         Assert.That(disk.Files.Keys, Does.Contain("000123.log").And.Contain("7.snapshot"));
     }
 

@@ -1,5 +1,6 @@
 using DistCache.Entries;
 using DistCache.Persistence;
+using DistCache.Restart;
 using DistCache.Tests.Membership;
 
 namespace DistCache.Tests.Persistence;
@@ -14,7 +15,7 @@ internal sealed class DiskLogTests
     {
         var disk = new MemoryDisk();
         var value = new string('x', 100_000);
-        var log = await SampleLog.BeginAsync(disk, snapshot: static () => []);
+        var log = await SampleLog.BeginAsync(disk);
         await log.WriteAsync();
         var hanging = new TaskCompletionSource();
         disk.Syncing = hanging.Task;
@@ -38,58 +39,18 @@ internal sealed class DiskLogTests
         Assert.That(await SampleLog.ReadAsync(disk), Has.None.StartsWith("large").And.Some.StartsWith("Gap"));
     }
 
-    /// <summary>Only the start waits for the disk, and it may end by files that are damaged.</summary>
     [Test]
-    public async Task Disk_ThatHangsAfterTheStart_IsNoProblem()
+    public async Task Disk_ThatHangsAndResponds_IsAStallAndNoProblem()
     {
-        var (disk, time) = (new MemoryDisk(), new ManualTime());
-        await (await SampleLog.BeginAsync(disk, time)).WriteAsync();
-        var log = SampleLog.Create(disk, time);
-        await log.OpenAsync();
-        Assert.That(
-            async () => await log.ReadAsync(static (_, _) => throw new InvalidDataException(), static _ => { }),
-            Throws.TypeOf<InvalidDataException>()
-        );
-        var hanging = new TaskCompletionSource();
+        var (disk, time, hanging) = (new MemoryDisk(), new ManualTime(), new TaskCompletionSource());
+        var log = await SampleLog.BeginAsync(disk, time);
         disk.Syncing = hanging.Task;
-        log.Begin(SampleLog.Alive);
         var round = log.WriteAsync();
         time.Advance(TimeSpan.FromMinutes(1));
+        await Wait.UntilAsync(() => log.Stall is not null);
         hanging.SetResult();
         await round;
-        Assert.That(log.Problem, Is.Null);
-    }
-
-    /// <summary>Otherwise a crash at this moment would leave files that seem to be up to date, and removed entries would return.</summary>
-    [Test]
-    public async Task FilesThatDoNotCount_AreDeletedBeforeANewOneSaysThatTheNodeIsAlive()
-    {
-        var disk = new MemoryDisk();
-        var time = new ManualTime();
-        var earlier = await SampleLog.BeginAsync(disk, time);
-        SampleLog.Set(earlier.Buffer, "old", "v", clock: 1);
-        await earlier.WriteAsync();
-
-        time.Advance(TimeSpan.FromHours(1));
-        var log = SampleLog.Create(disk, time);
-        await log.OpenAsync();
-        var hanging = new TaskCompletionSource();
-        disk.Syncing = hanging.Task;
-        SampleLog.Set(log.Buffer, "large", new string('x', 5_000_000), clock: 2);
-        SampleLog.Set(log.Buffer, "large", new string('y', 5_000_000), clock: 3);
-
-        // This round writes several blocks, and the node finishes its start meanwhile.
-        var round = log.WriteAsync();
-        log.Discard();
-        log.Begin(SampleLog.Alive);
-        (disk.Syncing, _) = (Task.CompletedTask, hanging.TrySetResult());
-        await round;
-        var found = (await SampleLog.ReadAsync(disk.Copy()))!;
-        Assert.That(found, Has.Some.StartsWith("old"));
-        Assert.That(found.Where(static line => line.StartsWith("alive", StringComparison.Ordinal)).Distinct().Count(), Is.EqualTo(1));
-
-        await log.WriteAsync();
-        Assert.That(await SampleLog.ReadAsync(disk), Has.None.StartsWith("old").And.Some.StartsWith("large"));
+        Assert.That(log.Problem ?? log.Stall, Is.Null);
     }
 
     /// <summary>The removals in it would be missing.</summary>
@@ -97,63 +58,63 @@ internal sealed class DiskLogTests
     public async Task Log_ThatIsEmptiedAfterTheCheck_FailsTheReading()
     {
         var disk = new MemoryDisk();
-        await (await SampleLog.BeginAsync(disk)).WriteAsync();
-        var log = SampleLog.Create(disk);
-        await log.OpenAsync();
-        disk.Files[SavedFiles.LogName(1)] = [];
-        Assert.That(async () => await log.ReadAsync(static (_, _) => { }, static _ => { }), Throws.TypeOf<InvalidDataException>());
+        await SampleLog.BeginAsync(disk);
+        var set = (await SampleLog.CheckAsync(SampleLog.Folder(disk))).Single();
+        disk.Files[FileNames.Of(2, FileNames.Log)] = [];
+
+        // The reading fails before it needs a store.
+        var reader = new SetReader(set, disk, store: null!, cleaner: null!, seed: 1);
+        await Assert.ThatAsync(() => reader.ReadAsync(CancellationToken.None), Throws.TypeOf<InvalidDataException>());
     }
 
     [Test]
-    public async Task Disk_ThatIsFull_EndsTheWriting_AndDeletesTheFiles()
+    public async Task Disk_ThatIsFull_MarksTheFilesAsOutdated_UntilTheKeptRecordsAreWritten()
     {
-        var disk = new MemoryDisk();
-        var logger = new LineLogger();
+        var (disk, logger) = (new MemoryDisk(), new LineLogger());
         var log = await SampleLog.BeginAsync(disk, logger: logger);
-        disk.Writing = static () => throw new IOException("No space left on device");
+        disk.IsFull = true;
         SampleLog.Set(log.Buffer, "k", "v", clock: 1);
+        await log.WriteAsync();
         await log.WriteAsync();
         Assert.That(log.Problem, Does.Contain("No space left"));
         Assert.That(logger.Lines, Has.Exactly(1).Contains("No space left"));
-        Assert.That(disk.Files, Is.Not.Empty);
-        await log.WriteAsync();
+        Assert.That(await SampleLog.ReadAsync(disk.Copy()), Is.Null, "They would bring back what is removed from now on.");
 
-        disk.Writing = static () => { };
+        disk.IsFull = false;
         await log.WriteAsync();
-        Assert.That(disk.Files, Is.Empty, "They would bring back what is removed from now on.");
-        await log.CloseAsync(isHandedOver: false, Patience.Time);
+        Assert.That(log.Problem, Is.Null);
+        Assert.That(await SampleLog.ReadAsync(disk), Has.Some.StartsWith("k = v"));
     }
 
     [Test]
-    public async Task Close_WhileTheFilesAreChecked_LeavesThemAsTheyAre()
+    public async Task Close_WhileTheFolderIsOpened_LeavesTheFilesAsTheyAre()
     {
-        var (disk, time, reading) = (new MemoryDisk(), new ManualTime(), new TaskCompletionSource());
-        await (await SampleLog.BeginAsync(disk)).WriteAsync();
+        var (disk, reading) = (new MemoryDisk(), new TaskCompletionSource());
+        await (await SampleLog.BeginAsync(disk)).CloseAsync(isHandedOver: false, Patience.Time);
         var before = disk.Copy();
         disk.Reading = () => reading.Task;
-        var log = SampleLog.Create(disk, time);
-        var opened = log.OpenAsync();
+        var folder = SampleLog.Folder(disk);
+        var log = SampleLog.Create(folder);
+        var opened = folder.TryOpenAsync(acceptsForeignBackups: false);
         var closed = log.CloseAsync(isHandedOver: false, Patience.Time);
         reading.SetResult();
-        await opened;
-        time.Advance(TimeSpan.FromSeconds(1));
-        await closed.WaitAsync(Patience.Time);
+        await Task.WhenAll(opened, closed).WaitAsync(Patience.Time);
+        await log.WriteAsync();
         Assert.That(disk.Files, Is.EqualTo(before.Files));
     }
 
     [Test]
-    public async Task Discard_WhileFilesOfAnotherClusterAreChecked_LeavesThemAlone()
+    public async Task Log_InAFolderOfAnotherCluster_WritesNothing([Values] bool isHandedOver)
     {
-        var (disk, reading) = (new MemoryDisk(), new TaskCompletionSource());
-        await (await SampleLog.BeginAsync(disk)).WriteAsync();
+        var disk = new MemoryDisk();
+        await (await SampleLog.BeginAsync(disk)).CloseAsync(isHandedOver: false, Patience.Time);
         var before = disk.Copy();
-        disk.Reading = () => reading.Task;
-        var log = SampleLog.Create(disk, cluster: "other");
-        var opened = log.OpenAsync();
-        log.Discard();
-        reading.SetResult();
-        await opened;
+        var folder = SampleLog.Folder(disk, cluster: "other");
+        var log = SampleLog.Create(folder);
+        await folder.TryOpenAsync(acceptsForeignBackups: true);
+        SampleLog.Set(log.Buffer, "k", "v", clock: 1);
         await log.WriteAsync();
+        await log.CloseAsync(isHandedOver, Patience.Time);
         Assert.That(disk.Files, Is.EqualTo(before.Files));
     }
 
@@ -164,7 +125,8 @@ internal sealed class DiskLogTests
         var log = await SampleLog.BeginAsync(disk);
         SampleLog.Set(log.Buffer, "k", "v", clock: 1);
         await log.CloseAsync(isHandedOver: true, Patience.Time);
-        Assert.That(await SampleLog.ReadAsync(disk), Has.Length.EqualTo(4).And.Some.EndsWith("a: a b-ä").And.None.StartsWith("k"));
+        Assert.That(await SampleLog.ReadAsync(disk), Has.Some.StartsWith("Roster").And.Some.EndsWith("a: a b-ä").And.None.StartsWith("k"));
+        Assert.That(disk.Files, Has.Count.EqualTo(2), "The earlier log was closed, and so could be deleted.");
     }
 
     [Test]
@@ -173,17 +135,17 @@ internal sealed class DiskLogTests
         var folder = Directory.CreateTempSubdirectory("distcache-");
         try
         {
-            var first = await SampleLog.BeginAsync(new FolderDisk(folder.FullName));
+            var first = await SampleLog.BeginAsync(SampleLog.DiskAt(folder.FullName));
             SampleLog.Set(first.Buffer, "k", "v", clock: 1);
             await first.WriteAsync();
 
-            var second = SampleLog.Create(new FolderDisk(folder.FullName));
-            await second.OpenAsync();
+            var second = await SampleLog.BeginAsync(SampleLog.DiskAt(folder.FullName));
             Assert.That(second.Problem, Does.StartWith("another process uses it"));
             await second.CloseAsync(isHandedOver: false, Patience.Time);
 
             await first.CloseAsync(isHandedOver: false, Patience.Time);
-            Assert.That(await SampleLog.ReadAsync(new FolderDisk(folder.FullName)), Has.Some.StartsWith("k = v"));
+            using var disk = SampleLog.DiskAt(folder.FullName);
+            Assert.That(await SampleLog.ReadAsync(disk), Has.Some.StartsWith("k = v"));
         }
         finally
         {
@@ -191,32 +153,34 @@ internal sealed class DiskLogTests
         }
     }
 
-    /// <summary>As on a read-only disk. Its files lack what is removed from now on.</summary>
+    /// <summary>As on a read-only disk.</summary>
     [Test]
     [Platform("Linux,MacOsX")]
     [Category("Slow")]
-    public async Task Folder_ThatCannotBeWritten_IsEmptiedAsSoonAsItCan()
+    public async Task Folder_ThatCannotBeWritten_KeepsItsFiles_AndIsWrittenAsSoonAsItCan()
     {
         var folder = Directory.CreateTempSubdirectory("distcache-");
         try
         {
-            var earlier = await SampleLog.BeginAsync(new FolderDisk(folder.FullName));
-            await earlier.WriteAsync();
+            var earlier = await SampleLog.BeginAsync(SampleLog.DiskAt(folder.FullName));
+            SampleLog.Set(earlier.Buffer, "old", "v", clock: 1);
             await earlier.CloseAsync(isHandedOver: false, Patience.Time);
             var lockFile = Path.Combine(folder.FullName, "lock");
             File.Delete(lockFile);
             File.CreateSymbolicLink(lockFile, Path.Combine(folder.FullName, "missing", "lock"));
 
-            var log = SampleLog.Create(new FolderDisk(folder.FullName));
-            await log.OpenAsync();
-            Assert.That(log.Problem, Is.Not.Null.And.Not.Contain("another process"));
+            var saved = SampleLog.Folder(SampleLog.DiskAt(folder.FullName));
+            Assert.That(await SampleLog.CheckAsync(saved), Has.Count.EqualTo(1));
+            var log = SampleLog.Create(saved, content: new() { SetId = 12 });
             await log.WriteAsync();
-            Assert.That(folder.GetFiles("*.log"), Is.Not.Empty);
+            Assert.That(log.Problem, Is.Not.Null.And.Not.Contain("another process"));
+            SampleLog.Set(log.Buffer, "new", "v", clock: 2);
+            await log.WriteAsync();
 
             File.Delete(lockFile);
-            await log.WriteAsync();
-            Assert.That(folder.GetFiles("*.log"), Is.Empty);
             await log.CloseAsync(isHandedOver: false, Patience.Time);
+            using var disk = SampleLog.DiskAt(folder.FullName);
+            Assert.That(await SampleLog.ReadAsync(disk), Has.Some.StartsWith("old = v").And.Some.StartsWith("new = v"));
         }
         finally
         {
@@ -230,8 +194,7 @@ internal sealed class DiskLogTests
         var file = Path.GetTempFileName();
         try
         {
-            var log = SampleLog.Create(new FolderDisk(Path.Combine(file, "folder")));
-            await log.OpenAsync();
+            var log = await SampleLog.BeginAsync(SampleLog.DiskAt(Path.Combine(file, "folder")));
             Assert.That(log.Problem, Is.Not.Null);
             SampleLog.Set(log.Buffer, "k", "v", clock: 1);
             await log.WriteAsync();

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Persistence;
 using DistCache.Tests.Architecture;
 
 namespace DistCache.Tests.Persistence;
@@ -25,11 +26,31 @@ internal sealed class GoldenFileTests
         "alive 1767225601000 a: a b-ä",
     ];
 
-    private static string Folder => Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Persistence", "Format1");
+    private static readonly string[] ExpectedWithSets =
+    [
+        "Rotation shop Shop.Web set 11 in 21 from 1 at 9000 [5 6]",
+        "old = 1 0.1@00000007 9223372036854775807 0 0 None",
+        "End",
+        "Rotation shop Shop.Web set 11 in 21 from 1 at 9000 []",
+        "Roster 11 21 a 31 9000 0 Needed 2 True True False, 99 22 b-ä 32 8000 500 Covered 1 False False True",
+        .. State,
+        .. Expected[6..^1],
+        "Evicted timed 0.3@00000007 True",
+        .. State,
+        "Recency plain 70000 9 2",
+        .. State,
+        .. State,
+    ];
+
+    private static string[] State => ["Heartbeat 9000 1 False", "alive 1767225600000 a: a b-ä"];
 
     [Test]
     public async Task FilesOfVersion1_AreRead() =>
-        Assert.That(await SampleLog.ReadAsync(new MemoryDisk { Files = ReadGolden() }), Is.EqualTo(Expected));
+        Assert.That(await SampleLog.ReadAsync(new MemoryDisk { Files = ReadGolden("Format1") }), Is.EqualTo(Expected));
+
+    [Test]
+    public async Task FilesOfVersion1_WithTheRecordsThatRelease02Skips_AreRead() =>
+        Assert.That(await SampleLog.ReadAsync(new MemoryDisk { Files = ReadGolden("Format1WithSets") }), Is.EqualTo(ExpectedWithSets));
 
     /// <summary>A change of the format by mistake would show here first.</summary>
     [Test]
@@ -37,23 +58,31 @@ internal sealed class GoldenFileTests
     {
         var disk = new MemoryDisk();
         await WriteAsync(disk);
-        Assert.That(disk.Files, Is.EqualTo(ReadGolden()));
+        Assert.That(disk.Files, Is.EqualTo(ReadGolden("Format1WithSets")));
     }
 
-    private static SortedDictionary<string, byte[]> ReadGolden() =>
-        new(Directory.GetFiles(Folder).ToDictionary(static file => Path.GetFileName(file)!, File.ReadAllBytes), StringComparer.Ordinal);
+    private static SortedDictionary<string, byte[]> ReadGolden(string folder) =>
+        new(
+            Directory
+                .GetFiles(Path.Combine(Repository.Root, "tests", "DistCache.Tests", "Persistence", folder))
+                .ToDictionary(static file => Path.GetFileName(file)!, File.ReadAllBytes),
+            StringComparer.Ordinal
+        );
 
     private static async Task WriteAsync(MemoryDisk disk)
     {
-        var entries = new DistCache.Persistence.LogBuffer();
+        var entries = new LogBuffer();
         SampleLog.Set(entries, "old", "1", clock: 1);
-        var time = new ManualTime();
-        var log = await SampleLog.BeginAsync(disk, time, () => entries.Take()!);
+        var recency = new byte[RecordFormat.RecencyBytes("plain".Length)];
+        RecordFormat.WriteRecency(recency, "plain"u8, new Recency(70_000, 9, 2));
+        var folder = SampleLog.Folder(disk);
+        await folder.TryOpenAsync(acceptsForeignBackups: false);
+        var log = SampleLog.Create(
+            folder,
+            content: new() { Entries = () => entries.Take()!, Recency = [RecordFormat.Record(RecordKind.Recency, recency)] }
+        );
+        log.RequestSnapshot([new SavedSet(5, []) { Id = 6 }]);
         await log.WriteAsync();
-        var saved = log.SaveAsync(CancellationToken.None);
-        await log.WriteAsync();
-        time.Advance(TimeSpan.FromSeconds(1));
-        Assert.That(await saved, Is.True);
 
         SampleLog.Set(log.Buffer, "plain", "value", clock: 2);
         SampleLog.Set(log.Buffer, "timed", "ä", clock: 3, new Expiration(1_800_000_000_000, 0));
@@ -63,6 +92,7 @@ internal sealed class GoldenFileTests
         log.Buffer.Used("sliding"u8, new EntryVersion(4, 7), 6_000);
         log.Buffer.Forgotten("old"u8, new EntryVersion(1, 7));
         log.Buffer.Cleared(new PrefixClear("pre:"u8.ToArray(), new EntryVersion(7, 7)));
-        await log.WriteAsync();
+        log.Buffer.Evicted("timed"u8, new EntryVersion(3, 7), leavesTombstone: true);
+        await log.CloseAsync(isHandedOver: false, Patience.Time);
     }
 }

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using DistCache.Hosting;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
@@ -51,7 +52,7 @@ internal sealed class HostedRestartTests
             })
         );
         await Wait.UntilAsync(first.Services.Listens);
-        await WaitForHealthAsync(first, HealthStatus.Unhealthy, "waits until the other members have started", token);
+        await WaitForHealthAsync(first, HealthStatus.Unhealthy, "waits until enough of these members are back with their files: b", token);
         Assert.That(sessions.IsCompleted, Is.False);
         using var second = await StartAsync(Build("b", first), token);
         await Task.WhenAll(started, sessions);
@@ -68,7 +69,7 @@ internal sealed class HostedRestartTests
         disk.Syncing = hanging.Task;
         using var cancellation = CancellationTokenSource.CreateLinkedTokenSource(token);
         var saved = SaveAsync(b, cancellation.Token);
-        await Wait.UntilAsync(() => b.Services.GetRequiredService<Node>().Engine.WarmStart!.KeepsEntries);
+        await Wait.UntilAsync(() => b.Services.GetRequiredService<Node>().Engine.Save!.KeepsEntries);
         await cancellation.CancelAsync();
         await Assert.ThatAsync(() => saved, Throws.InstanceOf<OperationCanceledException>());
         hanging.SetResult();
@@ -102,19 +103,25 @@ internal sealed class HostedRestartTests
             await earlier.StopAsync(token);
         }
 
-        // The snapshot and the log are opened to be checked, and again to be read.
-        using var files = new SemaphoreSlim(1);
-        disk.Reading = () => files.WaitAsync(token);
+        // The disk hangs once in each of the two stages.
+        var (isChecked, isRead) = (new TaskCompletionSource(), new TaskCompletionSource());
         using var a = Build("a", disk: disk);
+        disk.Reading = () =>
+            a.Services.GetRequiredService<Node>().Engine.WarmStart!.Progress switch
+            {
+                { } text when Regex.IsMatch(text, "has checked [1-9]") => isChecked.Task.WaitAsync(token),
+                { } text when Regex.IsMatch(text, "has read [1-9]") => isRead.Task.WaitAsync(token),
+                _ => Task.CompletedTask,
+            };
         var started = a.StartAsync(token);
         await WaitForHealthAsync(a, HealthStatus.Unhealthy, @"has checked [1-9]\d* bytes", token);
         await Wait.UntilAsync(a.Services.Listens);
         using var b = Build("b", a);
         var read = b.Services.Cache().GetStringAsync(Keys[0], token);
         await WaitForHealthAsync(b, HealthStatus.Unhealthy, "waits until the other members have read", token);
-        files.Release(2);
+        isChecked.SetResult();
         await WaitForHealthAsync(a, HealthStatus.Unhealthy, @"has read [1-9]\d* of \d+ bytes", token);
-        files.Release();
+        isRead.SetResult();
         await started;
         Assert.That(await read, Is.EqualTo(Keys[0]));
     }
@@ -155,6 +162,7 @@ internal sealed class HostedRestartTests
         using (var earlier = await StartAsync(Build("a"), token))
         {
             await FillAsync([earlier], token);
+            await SaveAsync(earlier, token);
             await earlier.Services.Cache().RemoveAsync(Keys[0], token);
             await earlier.StopAsync(token);
         }
@@ -171,7 +179,7 @@ internal sealed class HostedRestartTests
         Assert.That((await host.Services.HealthAsync(token)).Status, Is.EqualTo(status));
         Assert.That(
             await Task.WhenAll(Keys.Select(key => cache.GetStringAsync(key, token))),
-            Is.EqualTo(Keys.Select(key => fault == "cut log" && key != Keys[0] ? key : null))
+            Is.EqualTo(Keys.Select(key => fault is "cut log" or "unwritable" && key != Keys[0] ? key : null))
         );
         await cache.SetStringAsync("new", "value", token);
         Assert.That(await cache.GetStringAsync("new", token), Is.EqualTo("value"));

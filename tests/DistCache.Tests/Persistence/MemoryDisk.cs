@@ -2,18 +2,25 @@ using DistCache.Persistence;
 
 namespace DistCache.Tests.Persistence;
 
-/// <summary>A folder in memory, whose operations complete at once.</summary>
+/// <summary>A folder in memory, whose operations complete at once. As on Windows, an open file cannot be deleted or renamed.</summary>
 internal sealed class MemoryDisk : IDisk
 {
+    private readonly Lock _lock = new();
+    private readonly List<string> _open = [];
+
+    /// <summary>While a node uses the disk, read the files from a <see cref="Copy"/>.</summary>
     public SortedDictionary<string, byte[]> Files { get; init; } = new(StringComparer.Ordinal);
 
-    /// <summary>The files in sub-folders.</summary>
-    public SortedDictionary<string, byte[]> Moved { get; } = new(StringComparer.Ordinal);
+    /// <summary>The files in sub-folders, by their names without the sub-folder.</summary>
+    public SortedDictionary<string, byte[]> Moved { get; private init; } = new(StringComparer.Ordinal);
 
-    /// <summary>Called before each write; may throw.</summary>
+    /// <summary>Called before each modification; may throw.</summary>
     public Action Writing { get; set; } = static () => { };
 
-    /// <summary>What each sync waits for.</summary>
+    /// <summary>No byte can be appended. Files can still be created, renamed and deleted.</summary>
+    public bool IsFull { get; set; }
+
+    /// <summary>What each sync of a file waits for.</summary>
     public Task Syncing { get; set; } = Task.CompletedTask;
 
     /// <summary>What the opening of each file for reading waits for.</summary>
@@ -21,61 +28,129 @@ internal sealed class MemoryDisk : IDisk
 
     public string Name => "memory";
 
-    public MemoryDisk Copy() => new() { Files = new SortedDictionary<string, byte[]>(Files, StringComparer.Ordinal) };
+    /// <summary>The files as a crash at this moment would leave them.</summary>
+    public MemoryDisk Copy()
+    {
+        lock (_lock)
+        {
+            return new() { Files = new(Files, StringComparer.Ordinal), Moved = new(Moved, StringComparer.Ordinal) };
+        }
+    }
 
-    public ValueTask<IReadOnlyList<string>> OpenAsync() => new([.. Files.Keys]);
+    public ValueTask<IReadOnlyList<string>> OpenAsync() => new([.. Copy().Files.Keys]);
 
     public ValueTask<IDiskFile> CreateAsync(string name)
     {
         Writing();
-        Files[name] = [];
-        return new(new OpenFile(this, name));
+        lock (_lock)
+        {
+            ThrowIfOpenLocked(name);
+            Files[name] = [];
+            return new(OpenLocked(name));
+        }
     }
 
     public async ValueTask<IDiskFile> ReadAsync(string name)
     {
         await Reading();
-        return new OpenFile(this, name);
+        lock (_lock)
+        {
+            return OpenLocked(name);
+        }
     }
 
     public ValueTask DeleteAsync(string name)
     {
         Writing();
-        Files.Remove(name);
-        return default;
+        lock (_lock)
+        {
+            ThrowIfOpenLocked(name);
+            Files.Remove(name);
+            return default;
+        }
     }
 
-    public ValueTask MoveAsync(string name, string subFolder)
+    public ValueTask MoveAsync(string name, string newName)
     {
         Writing();
-        Moved.Add(name, Files[name]);
-        Files.Remove(name);
-        return default;
+        lock (_lock)
+        {
+            ThrowIfOpenLocked(name);
+            (Path.GetFileName(newName) == newName ? Files : Moved).Add(Path.GetFileName(newName), Files[name]);
+            Files.Remove(name);
+            return default;
+        }
     }
+
+    public ValueTask SyncAsync() => default;
 
     public void Dispose() { }
 
+    private OpenFile OpenLocked(string name)
+    {
+        _open.Add(Files.ContainsKey(name) ? name : throw new FileNotFoundException($"Could not find {name}."));
+        return new OpenFile(this, name);
+    }
+
+    private void ThrowIfOpenLocked(string name)
+    {
+        if (_open.Contains(name))
+        {
+            throw new IOException($"The process cannot access the file {name} because it is open.");
+        }
+    }
+
     private sealed class OpenFile(MemoryDisk disk, string name) : IDiskFile
     {
-        public long Length => disk.Files[name].Length;
+        private bool _isClosed;
+
+        public long Length => Bytes.Length;
+
+        private byte[] Bytes
+        {
+            get
+            {
+                lock (disk._lock)
+                {
+                    return disk.Files[name];
+                }
+            }
+        }
 
         public ValueTask AppendAsync(IReadOnlyList<ReadOnlyMemory<byte>> pieces)
         {
             disk.Writing();
-            disk.Files[name] = pieces.Aggregate(disk.Files[name], static (bytes, piece) => [.. bytes, .. piece.Span]);
-            return default;
+            if (disk.IsFull)
+            {
+                throw new IOException("No space left on device");
+            }
+
+            lock (disk._lock)
+            {
+                disk.Files[name] = pieces.Aggregate(disk.Files[name], static (bytes, piece) => [.. bytes, .. piece.Span]);
+                return default;
+            }
         }
 
         public ValueTask SyncAsync() => new(disk.Syncing);
 
         public ValueTask<int> ReadAsync(long position, Memory<byte> buffer)
         {
-            var rest = disk.Files[name].AsSpan((int)Math.Min(position, Length));
+            var rest = Bytes.AsSpan((int)Math.Min(position, Length));
             rest = rest[..Math.Min(rest.Length, buffer.Length)];
             rest.CopyTo(buffer.Span);
             return new(rest.Length);
         }
 
-        public void Dispose() { }
+        public void Dispose()
+        {
+            lock (disk._lock)
+            {
+                if (!_isClosed)
+                {
+                    _isClosed = disk._open.Remove(name);
+                }
+            }
+        }
     }
 }

@@ -1,4 +1,5 @@
 using DistCache.Persistence;
+using DistCache.Restart;
 using DistCache.Tests.Membership;
 
 namespace DistCache.Tests.Persistence;
@@ -14,14 +15,14 @@ internal sealed class UnusedFilesTests
         {
             foreach (var key in (string[])["first", "second", "third"])
             {
-                await RunWithoutLoadingAsync(new FolderDisk(folder.FullName), key, logger);
+                await RunWithoutLoadingAsync(SampleLog.DiskAt(folder.FullName), key, logger);
             }
 
             string[] kept = [.. Directory.GetDirectories(Path.Combine(folder.FullName, "unused")).Order(StringComparer.Ordinal)];
             Assert.That(kept, Has.Length.EqualTo(2));
             foreach (var (path, key) in kept.Zip(["first", "second"]))
             {
-                using var disk = new FolderDisk(path);
+                using var disk = SampleLog.DiskAt(path);
                 Assert.That(await SampleLog.ReadAsync(disk), Has.Some.StartsWith($"{key} = "));
                 Assert.That(logger.Lines, Has.Exactly(1).Matches<string>(line => line.Contains(path) && line.Contains("To load them")));
             }
@@ -39,14 +40,12 @@ internal sealed class UnusedFilesTests
         await RunWithoutLoadingAsync(disk, "key");
         if (isDamaged)
         {
-            disk.Files[SavedFiles.SnapshotName(1)][^1] ^= 1;
+            disk.Files[FileNames.Of(2, FileNames.Snapshot)][^1] ^= 1;
         }
 
         var before = disk.Copy();
-        disk.Writing = isDamaged ? disk.Writing : static () => throw new IOException("No space left on device");
-        var log = await SampleLog.BeginAsync(disk);
-        disk.Writing = static () => { };
-        await log.WriteAsync();
+        disk.IsFull = !isDamaged;
+        await RunWithoutLoadingAsync(disk, "later key");
         Assert.That(disk.Moved, Is.EqualTo(before.Files));
     }
 
@@ -62,10 +61,16 @@ internal sealed class UnusedFilesTests
 
     private static async Task RunWithoutLoadingAsync(IDisk disk, string key, LineLogger? logger = null, bool isHandedOver = false)
     {
-        var log = SampleLog.Create(disk, logger: logger);
-        await log.OpenAsync();
-        log.Discard("the test says so");
-        log.Begin(SampleLog.Alive);
+        var folder = SampleLog.Folder(disk, logger: logger);
+        foreach (var set in await SampleLog.CheckAsync(folder))
+        {
+            var decision = LoadRule.DecideAlone(set, loadsAtOnce: false) ?? LoadRule.GiveUp(set, "the test says so");
+            await (decision.Action == LoadAction.Delete ? folder.DeleteAsync(set.Names) : folder.SetAsideAsync(set, decision.Reason));
+        }
+
+        var log = SampleLog.Create(folder, logger: logger);
+        log.RequestFirstSnapshot();
+        await log.WriteAsync();
         SampleLog.Set(log.Buffer, key, "value", clock: 1);
         await log.CloseAsync(isHandedOver, Patience.Time);
     }

@@ -28,6 +28,31 @@ internal static class SampleMessages
 
     public static readonly EntryRecord Entry = new(Bytes("key"), Version, Remaining, EntryFlags.Tombstone, Bytes("value"));
 
+    public static readonly RosterReport Report = new(
+        Identity,
+        Number: 1UL << 40,
+        Set: ulong.MaxValue,
+        Horizon: Version.Clock,
+        [
+            new RosterEntry(ulong.MaxValue - 1, ulong.MaxValue - 2, Identity, Version.Clock + 1)
+            {
+                State = Enum.GetValues<FileSetState>().Max(),
+                IsRunning = true,
+                AwayMilliseconds = int.MaxValue,
+                Copies = 3,
+                Votes = true,
+                MustLoad = true,
+            },
+        ],
+        [new FoundSet(ulong.MaxValue - 3, Enum.GetValues<LoadStage>().Max(), Version.Clock + 2, Version.Clock + 3, [7, ulong.MaxValue])]
+    )
+    {
+        IsComplete = true,
+        IsChecking = true,
+        IsOpen = true,
+        SettledMap = Table,
+    };
+
     private const ulong Table = 0xFFFF_FFFF_FFFF_FFFF;
 
     /// <summary>One of each kind, with those that nodes of the first release do not know.</summary>
@@ -71,6 +96,7 @@ internal static class SampleMessages
         yield return new LastNumbersRequest(Identity, Watches: true);
         yield return StartStateRequest.Instance;
         yield return new SaveRequest(Table);
+        yield return new RosterRequest(Report, WantsSync: true);
         yield return new StatusRequest(1L << 40);
         yield return new StatusRequest(EventsAfter: null);
     }
@@ -82,7 +108,11 @@ internal static class SampleMessages
             yield return reply;
         }
 
-        yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1) { AreOwnersSilent = true };
+        yield return new ChangeReply(Enum.GetValues<ChangeOutcome>().Max(), Table, Version, Number: -1)
+        {
+            AreOwnersSilent = true,
+            WaitsForFiles = true,
+        };
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {
             Silent = [new SilentOwner(Identity, new PeerAddress("host", 7_600), Slots(), ulong.MaxValue, 5_000)],
@@ -94,6 +124,7 @@ internal static class SampleMessages
         yield return new LastNumbersReply(Identity, 1L << 40, 1L << 41);
         yield return new StartStateReply(Enum.GetValues<StartPhase>().Max(), Identity.Name, 1L << 40, [Identity.Name, Member.Accuser]);
         yield return new SaveReply(IsDone: true, "No space.");
+        yield return new RosterReply(Report);
         yield return new StatusReply(Bytes("{}"));
     }
 
