@@ -1,0 +1,109 @@
+using DistCache.Entries;
+using DistCache.Persistence;
+using static DistCache.Tests.Restart.SampleRoster;
+
+namespace DistCache.Tests.Persistence;
+
+internal sealed class LatestRecordsTests
+{
+    private const int EndSeconds = 100;
+
+    [Test]
+    public void Key_ThatNoLogMentions_IsHeld() =>
+        Assert.That(
+            Read(static log => SampleLog.Set(log, "other", "v", clock: 9)).Find("k"u8, Version(1)),
+            Is.EqualTo((EntryFate.Held, 0L))
+        );
+
+    [TestCase(1UL, 2UL)]
+    [TestCase(2UL, 1UL)]
+    public void Versions_OfOneKeyInAnyOrder_LeaveOnlyTheHighest(ulong first, ulong second)
+    {
+        var latest = Read(log =>
+        {
+            SampleLog.Set(log, "k", "v", first);
+            SampleLog.Set(log, "k", "v", second);
+        });
+        Assert.That(
+            (FateOf(latest, 1), FateOf(latest, 2), FateOf(latest, 3)),
+            Is.EqualTo((EntryFate.Gone, EntryFate.Held, EntryFate.Held))
+        );
+    }
+
+    [Test]
+    public void Eviction_ConcernsItsVersionAndOlderOnes([Values] bool leavesTombstone)
+    {
+        var latest = Read(log => log.Evicted("k"u8, Version(2), leavesTombstone));
+        var evicted = leavesTombstone ? EntryFate.GoneWithTombstone : EntryFate.Gone;
+        Assert.That((FateOf(latest, 1), FateOf(latest, 2), FateOf(latest, 3)), Is.EqualTo((EntryFate.Gone, evicted, EntryFate.Held)));
+    }
+
+    [Test]
+    public void Entry_ThatAnotherOwnerSendsAgainAfterItsEviction_IsHeld()
+    {
+        var latest = Read(static log =>
+        {
+            log.Evicted("k"u8, Version(1), leavesTombstone: false);
+            SampleLog.Set(log, "k", "v", clock: 1);
+        });
+        Assert.That(FateOf(latest, 1), Is.EqualTo(EntryFate.Held));
+    }
+
+    [Test]
+    public void Uses_GiveTheLatestTime_AndBringNothingBack()
+    {
+        var latest = Read(static log =>
+        {
+            log.Used("k"u8, Version(1), 9_000);
+            log.Evicted("k"u8, Version(1), leavesTombstone: false);
+            log.Used("k"u8, Version(1), 8_000);
+        });
+        Assert.That(latest.Find("k"u8, Version(1)), Is.EqualTo((EntryFate.Gone, 9_000L)));
+        Assert.That(latest.Find("k"u8, Version(2)), Is.EqualTo((EntryFate.Held, 0L)));
+    }
+
+    /// <summary>The new owner may have lost its power before it synced the entry.</summary>
+    [TestCase(EndSeconds - 4, true)]
+    [TestCase(EndSeconds - 3, false)]
+    public void HandOff_CountsUnlessItIsInTheLastThreeSeconds(int seconds, bool counts)
+    {
+        var latest = Read(static log => log.Forgotten("k"u8, Version(1)), HeartbeatAt(seconds));
+        Assert.That(FateOf(latest, 1), Is.EqualTo(counts ? EntryFate.Gone : EntryFate.Held));
+    }
+
+    [Test]
+    public void HandOff_InALogThatRelease02HasAdded_Counts()
+    {
+        var header = StateRecords.Write(new FileHeader(LogOrigin.Start, SampleLog.Cluster, "", Set: null));
+        var latest = Read(static log => log.Forgotten("k"u8, Version(1)), [.. HeartbeatAt(EndSeconds), .. header]);
+        Assert.That(FateOf(latest, 1), Is.EqualTo(EntryFate.Gone));
+    }
+
+    [Test]
+    public void RecencyRecord_IsNoted()
+    {
+        Assert.That(Read(static _ => { }, HeartbeatAt(1)).HasRecency, Is.False);
+        Assert.That(Read(static _ => { }, RecordFormat.Record(RecordKind.Recency, [])).HasRecency, Is.True);
+    }
+
+    private static LatestRecords Read(Action<IEntryJournal> write, byte[]? before = null)
+    {
+        var (latest, buffer) = (new LatestRecords(At(EndSeconds), seed: 1), new LogBuffer());
+        write(buffer);
+        foreach (var piece in buffer.Take()!.Prepend(before))
+        {
+            for (var rest = piece; !rest.IsEmpty; )
+            {
+                latest.Add(RecordFormat.ReadNext(ref rest, out var body), body);
+            }
+        }
+
+        return latest;
+    }
+
+    private static byte[] HeartbeatAt(int seconds) => StateRecords.Write(new Heartbeat(At(seconds), Horizon: 0, HasOldMembers: false));
+
+    private static EntryVersion Version(ulong clock) => new(clock, 7);
+
+    private static EntryFate FateOf(LatestRecords latest, ulong clock) => latest.Find("k"u8, Version(clock)).Fate;
+}
