@@ -114,7 +114,8 @@ internal static class SampleLog
         set is null ? "" : $" set {set.Id} in {set.Folder} from {set.FirstNumber} at {set.Clock} [{string.Join(' ', set.Replaces)}]";
 
     private static string Describe(RosterEntry entry) =>
-        $"{entry.Set} {entry.Folder} {entry.Node.Name} {entry.Node.Incarnation} {entry.LastSeen} {entry.AwayMilliseconds} {entry.State} {entry.Copies} {entry.IsRunning} {entry.Votes} {entry.MustLoad}";
+        $"{entry.Set} {entry.Folder} {entry.Node.Name} {entry.Node.Incarnation} {entry.LastSeen} {entry.AwayMilliseconds} "
+        + $"{entry.State} {entry.Copies} {entry.IsRunning} {entry.Votes} {entry.MustLoad}";
 
     private static string Text(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(bytes.Span);
 

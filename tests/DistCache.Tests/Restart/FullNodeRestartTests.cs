@@ -14,8 +14,9 @@ internal sealed class FullNodeRestartTests(Eviction eviction) : FolderTest
 
     private static readonly byte[][] Values = [new byte[100], new byte[700], new byte[3_000]];
 
+    /// <summary>The entries may not quite fit again. Only a graceful stop has saved which of them are the coldest.</summary>
     [Test]
-    public async Task Node_AfterARestart_HoldsWhatItHeld([Values] bool hasCrashed)
+    public async Task Node_AfterARestart_HoldsNearlyAllThatItHeld_AndNothingElse([Values] bool hasCrashed)
     {
         var app = await StartFullAsync("a");
         var held = app.HeldKeys();
@@ -24,7 +25,8 @@ internal sealed class FullNodeRestartTests(Eviction eviction) : FolderTest
         await (hasCrashed ? CrashAsync(app) : app.StopAsync());
         var restored = (await Build("a", Small).StartAsync()).HeldKeys();
 
-        Assert.That(held.Except(restored), Is.Empty, "lost");
+        Assert.That(held.Except(restored).Count(), Is.LessThan(held.Count * 3 / 100), "lost");
+        Assert.That(hasCrashed ? [] : Named("hot", HotKeys).Except(restored), Is.Empty, "lost although hot");
         Assert.That(restored.Except(held), Is.Empty, "evicted before");
     }
 
@@ -40,7 +42,7 @@ internal sealed class FullNodeRestartTests(Eviction eviction) : FolderTest
         var (expected, found) = (await FloodAsync(running), await FloodAsync(restarted));
 
         Assert.That(before.Except(found).Count(), Is.GreaterThan(FloodKeys / 4));
-        Assert.That(Named("hot", HotKeys).Where(before.Contains).Except(found), Is.Empty);
+        Assert.That(Named("hot", HotKeys).Except(found), Is.Empty);
         Assert.That(Named("hot", HotKeys).Except(expected), Is.Empty);
 
         // Under LFU it depends on each store's random hash which of the cold entries stay, also without a restart.

@@ -6,7 +6,7 @@ using NUnit.Framework.Constraints;
 
 namespace DistCache.Tests.Restart;
 
-/// <summary>Two nodes have crashed together. The first one that is back opens without its files, and loads them with the second one.</summary>
+/// <summary>Two nodes have crashed together. The first that is back opens without its files, and loads them with the second.</summary>
 internal sealed class MissingMemberTests : FolderTest
 {
     [Test]
