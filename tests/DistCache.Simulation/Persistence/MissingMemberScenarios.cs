@@ -32,6 +32,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Nodes_WithoutFiles_ThatStartMinutesBeforeTheOthers_LetThemLoad()
     {
         using var cluster = Filled(2, disks: 4);
@@ -165,6 +166,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void AllOwners_ThatCrashAndComeBack_BringTheirKeys_WhileOtherKeysCanBeChanged()
     {
         using var cluster = Filled(3);
@@ -201,6 +203,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     }
 
     [Test]
+    [Category("Slow")]
     public void Power_FailsAtAnyStepOfALoad_LosesNothing([Values(1, 2)] int nodes)
     {
         using var cluster = Filled(nodes);
@@ -297,6 +300,55 @@ internal sealed class MissingMemberScenarios : DiskScenarios
         cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("Access denied", StringComparison.Ordinal));
         cluster.Simulation.Run(TimeSpan.FromSeconds(5));
         CheckAllIsBack(cluster);
+    }
+
+    [Test]
+    [Category("Slow")]
+    public void ThirtyNodes_ThatStartOneAfterAnother_HaveEverything_AndThenSendNoReports()
+    {
+        using var cluster = Filled(30);
+        CrashAll(cluster);
+        foreach (var node in cluster.Nodes)
+        {
+            node.Start();
+            cluster.Simulation.RunUntil(() => CacheCluster.CacheOf(node).HasStarted, StartLimit, "it is ready");
+        }
+
+        CheckAllIsBack(cluster);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(10));
+        var reports = 0;
+        cluster.Members.Network.Sent = (_, message) => reports += message is StampedRequest { Request: Protocol.RosterRequest } ? 1 : 0;
+        cluster.Simulation.Run(TimeSpan.FromSeconds(20));
+        Assert.That(reports, Is.Zero);
+    }
+
+    /// <summary>The commonest faults and deployments must not make callers wait for files.</summary>
+    [Test]
+    public void Nodes_ThatCrashOrRestartOneAtATime_RefuseNoChangeForFiles([Values] bool crashes)
+    {
+        using var cluster = Filled(3);
+        foreach (var node in cluster.Nodes)
+        {
+            (crashes ? () => node.Crash() : (Action)(() => node.Leave()))();
+            RunAndCheck(TimeSpan.FromSeconds(crashes ? 1 : 3));
+            node.Start();
+            RunAndCheck(TimeSpan.FromSeconds(8));
+        }
+
+        CheckAllIsBack(cluster);
+
+        void RunAndCheck(TimeSpan time) =>
+            Assert.That(
+                cluster.Simulation.RunUntil(
+                    () =>
+                        cluster.Simulation.RunningNodes.Any(static node =>
+                            CacheCluster.CacheOf(node) is { HasStarted: true, Engine.Roster.Refusal: not null }
+                        ),
+                    time
+                ),
+                Is.False,
+                cluster.Simulation.Describe
+            );
     }
 
     /// <summary>A cluster with entries and a counter at 1 on disk.</summary>

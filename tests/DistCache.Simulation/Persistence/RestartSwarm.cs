@@ -17,6 +17,7 @@ public sealed class RestartSwarm
 {
     /// <summary>Crashes during a load (72), a deletion (166), a first round of the log (315) and a hand-off (802, 1081).</summary>
     [Test]
+    [Category("Slow")]
     public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 315, 802, 1081)] int seed) => Run(seed);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]

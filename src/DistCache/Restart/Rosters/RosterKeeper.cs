@@ -63,7 +63,7 @@ internal sealed class RosterKeeper(
 
     /// <summary>For the health check: why changes of keys that are not found are refused; null while they are not.</summary>
     public string? Refusal =>
-        _view is var view && RefusesChanges(view)
+        _view is var view && RosterRule.RefusesChanges(view)
             ? $"Counters, locks and other atomic operations are refused for keys that may be in the saved files of "
                 + $"{RosterView.NamesOf(view.Unloaded)}."
             : null;
@@ -241,7 +241,9 @@ internal sealed class RosterKeeper(
                 _copies.Follow(routing, view, routing.Others.Select(_reports.Of));
             }
 
-            DecideLocked(view);
+            RosterRule.MarkUnloaded(_roster, view, _copies.IsClusterSettled);
+            var isTimeUp = _joinedAt is { } joinedAt && time.GetElapsedTime(joinedAt) >= settings.JoinTimeout;
+            RosterRule.TryComplete(_roster, view, settings.LoadsAtOnce, isTimeUp, _isOpen);
             _view = ViewLocked(routing);
             PublishLocked(_view);
         }
@@ -394,59 +396,6 @@ internal sealed class RosterKeeper(
             IsOldLocked(member) || (_reports.HasAnswered(member, _foundNumber) && _reports.Of(member) is { IsChecking: false, Set: not 0 });
     }
 
-    /// <summary>Completes the roster, and decides which sets must be loaded and which are covered.</summary>
-    private void DecideLocked(RosterView view)
-    {
-        var mayLackEntries = view.MayLackEntries;
-        var unloaded = view.Unloaded.Select(static entry => entry.Set).ToHashSet();
-        var outvoted = !view.IsComplete && view.HasAllAnswers ? view.FindOutvoted() : [];
-        _roster.Update(entry =>
-            !entry.IsRunning && outvoted.Contains(entry.Folder) ? entry with { State = FileSetState.Outvoted }
-            : !unloaded.Contains(entry.Set) ? entry
-            : entry with { MustLoad = entry.MustLoad || mayLackEntries, State = IsCovered(entry) ? FileSetState.Covered : entry.State }
-        );
-
-        if (mayLackEntries && view.Unloaded.Any(IsCovered))
-        {
-            KeepCoveredSetsLocked();
-        }
-
-        var acceptsMajority = _joinedAt is { } joinedAt && time.GetElapsedTime(joinedAt) >= settings.JoinTimeout;
-        if (
-            !view.IsComplete
-            && view.HasAllAnswers
-            && (
-                settings.LoadsAtOnce
-                || (view.HasOldMembers ? _isOpen : (view with { Entries = _roster.Entries }).HasQuorum(acceptsMajority))
-            )
-        )
-        {
-            _roster.Complete();
-
-            // The operator has given up on the missing members, so later starts need not be told again.
-            var givenUp = settings.LoadsAtOnce ? view.Missing.Select(static entry => entry.Set).ToHashSet() : [];
-            _roster.Update(entry =>
-                entry.State == FileSetState.Needed && givenUp.Contains(entry.Set) ? entry with { State = FileSetState.Covered } : entry
-            );
-            if (givenUp.Count > 0)
-            {
-                KeepCoveredSetsLocked();
-            }
-        }
-
-        // If entries may be lost, the cluster goes on without them once changes no longer wait.
-        bool IsCovered(RosterEntry entry) =>
-            view.IsComplete && _copies.IsClusterSettled && (!mayLackEntries || (!view.IsFound(entry) && view.Unloaded.All(IsOverdue)));
-    }
-
-    /// <summary>
-    /// The cluster goes on without sets that it needed. A set that was covered earlier may now have the last copy of an entry.
-    /// </summary>
-    private void KeepCoveredSetsLocked() =>
-        _roster.Update(static entry => entry.State == FileSetState.Covered ? entry with { MustLoad = true } : entry);
-
-    private static bool IsOverdue(RosterEntry entry) => entry.AwayMilliseconds >= AwaitedFiles.Limit.TotalMilliseconds;
-
     private void PublishLocked(RosterView view)
     {
         var areAnyAwaited =
@@ -456,8 +405,6 @@ internal sealed class RosterKeeper(
             || view.Entries.Any(static entry => entry is { IsRunning: false, State: < FileSetState.Released })
             || view.Found.Any(static found => found.Highest > 0)
             || (view.Horizon == 0 && _runTime < FoundingTime && settings.MayHavePeers);
-        routingManager.Files.Update(areAnyAwaited, RefusesChanges(view) ? _copies.Intact : null);
+        routingManager.Files.Update(areAnyAwaited, RosterRule.RefusesChanges(view) ? _copies.Intact : null);
     }
-
-    private static bool RefusesChanges(RosterView view) => view.MayLackEntries && !view.HasOldMembers && !view.Unloaded.All(IsOverdue);
 }

@@ -1,0 +1,81 @@
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Restart;
+
+/// <summary>
+/// What a member concludes from its roster about the sets that are away. Each member decides by itself, and passes the result on.
+/// </summary>
+internal static class RosterRule
+{
+    /// <summary>Whether changes of keys that are not found are refused, because the keys may be in unloaded sets.</summary>
+    public static bool RefusesChanges(RosterView view) => view.MayLackEntries && !view.HasOldMembers && !view.Unloaded.All(IsOverdue);
+
+    /// <summary>Decides which unloaded sets must be loaded, and which are covered.</summary>
+    /// <param name="roster">The roster to modify.</param>
+    /// <param name="view">Its present picture.</param>
+    /// <param name="isSettled">All live members have had all entries of their slots for a while.</param>
+    public static void MarkUnloaded(Roster roster, RosterView view, bool isSettled)
+    {
+        var unloaded = view.Unloaded.ToArray();
+        var mayCover = view.IsComplete && isSettled;
+        if (!view.MayLackEntries)
+        {
+            Mark(roster, mayCover ? unloaded : [], static entry => entry with { State = FileSetState.Covered });
+            return;
+        }
+
+        Mark(roster, unloaded, static entry => entry with { MustLoad = true });
+        if (mayCover && unloaded.All(IsOverdue))
+        {
+            GoOnWithoutMissing(roster, view);
+        }
+    }
+
+    /// <summary>Completes an incomplete roster if enough sets are back.</summary>
+    /// <param name="roster">The roster to modify.</param>
+    /// <param name="view">Its present picture.</param>
+    /// <param name="loadsAtOnce">The operator has said that missing members are not waited for.</param>
+    /// <param name="isTimeUp">The time to wait for all members is over, so a majority is enough.</param>
+    /// <param name="isOpen">This node has finished its start.</param>
+    public static void TryComplete(Roster roster, RosterView view, bool loadsAtOnce, bool isTimeUp, bool isOpen)
+    {
+        if (view.IsComplete || !view.HasAllAnswers)
+        {
+            return;
+        }
+
+        var outvoted = view.FindOutvoted();
+        roster.Update(entry => !entry.IsRunning && outvoted.Contains(entry.Folder) ? entry with { State = FileSetState.Outvoted } : entry);
+        view = view with { Entries = [.. roster.Entries] };
+        if (loadsAtOnce)
+        {
+            // The roster is saved, so later starts need not be told again.
+            GoOnWithoutMissing(roster, view);
+        }
+
+        // With a member of release 0.2 that release's rule has decided by the time this node opens.
+        if (loadsAtOnce || (view.HasOldMembers ? isOpen : view.HasQuorum(acceptsMajority: isTimeUp)))
+        {
+            roster.Complete();
+        }
+    }
+
+    /// <summary>
+    /// Stops waiting for sets that the cluster needed. A set that was covered earlier may now have the last copy of an entry.
+    /// </summary>
+    private static void GoOnWithoutMissing(Roster roster, RosterView view)
+    {
+        var missing = view.Missing.ToArray();
+        var covered = view.Entries.Where(entry => entry.State == FileSetState.Covered && missing.Length > 0);
+        Mark(roster, [.. missing, .. covered], static entry => entry with { State = FileSetState.Covered, MustLoad = true });
+    }
+
+    private static void Mark(Roster roster, RosterEntry[] entries, Func<RosterEntry, RosterEntry> mark)
+    {
+        var sets = entries.Select(static entry => entry.Set).ToHashSet();
+        roster.Update(entry => sets.Contains(entry.Set) ? mark(entry) : entry);
+    }
+
+    private static bool IsOverdue(RosterEntry entry) => entry.AwayMilliseconds >= AwaitedFiles.Limit.TotalMilliseconds;
+}
