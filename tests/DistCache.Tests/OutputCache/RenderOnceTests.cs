@@ -49,7 +49,7 @@ internal sealed class RenderOnceTests : IAsyncDisposable
         await Wait.UntilAsync(() => Waiting == 2 || Volatile.Read(ref _renders) > 1);
         PauseOf(1).End();
 
-        Assert.That(await requests, Is.All.EqualTo("render 1"));
+        Assert.That(await requests, Is.All.EqualTo("render 1"), () => string.Join('\n', _site.Log.Lines));
         Assert.That(_renders, Is.EqualTo(1));
     }
 

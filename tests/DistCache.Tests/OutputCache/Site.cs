@@ -17,6 +17,9 @@ internal sealed class Site : IAsyncDisposable
     private readonly List<WebApplication> _instances = [];
     private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false, UseCookies = false });
 
+    /// <summary>The lines of all instances.</summary>
+    public LineLogger Log { get; } = new();
+
     /// <summary>By default longer than any test, so a request that waits in vain fails its test.</summary>
     public TimeSpan MaximumWait { get; set; } = TimeSpan.FromHours(1);
 
@@ -36,7 +39,7 @@ internal sealed class Site : IAsyncDisposable
         var builder = WebApplication.CreateEmptyBuilder(new());
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
         builder.Services.AddRoutingCore();
-        builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), new LineLogger(), options =>
+        builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), Log, options =>
             options.Hybrid.MaximumWait = MaximumWait
         );
         builder
