@@ -24,6 +24,38 @@ public static class FreePorts
         }
     }
 
+    /// <summary>The first of two free ports in a row, for a server that listens on a range.</summary>
+    public static int TakePair()
+    {
+        const int Attempts = 100;
+        for (var attempt = 0; attempt < Attempts; attempt++)
+        {
+            var first = Take();
+            if (first < IPEndPoint.MaxPort && TryTake(first + 1))
+            {
+                return first;
+            }
+        }
+
+        throw new InvalidOperationException($"None of {Attempts} free ports was followed by a free port.");
+    }
+
+    private static bool TryTake(int port)
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, port);
+        try
+        {
+            listener.Start();
+        }
+        catch (SocketException exception) when (exception.SocketErrorCode is SocketError.AddressAlreadyInUse or SocketError.AccessDenied)
+        {
+            return false;
+        }
+
+        Reserve(listener);
+        return true;
+    }
+
     /// <summary>
     /// Linux chooses free ports at random, so another process could get this one before its server has started. A closed connection keeps
     /// the port in TIME_WAIT for a minute: Linux then does not choose it, but a server can bind it. Other systems give ports in turn.

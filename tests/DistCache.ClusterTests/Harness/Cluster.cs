@@ -58,9 +58,10 @@ internal sealed class Cluster : IAsyncDisposable
 
     /// <param name="index">Which node.</param>
     /// <param name="program">Another build of the node program than this one: the path of its .dll.</param>
-    public async Task StartAsync(int index, string? program = null)
+    /// <param name="settings">Further configuration for this start. It overrides that of the cluster.</param>
+    public async Task StartAsync(int index, string? program = null, params string[] settings)
     {
-        var node = NodeProcess.Start(_role, SettingsOf(index), _network?.LauncherOf(index), program);
+        var node = NodeProcess.Start(_role, [.. SettingsOf(index), .. settings], _network?.LauncherOf(index), program);
         lock (_lives)
         {
             _lives.Add((index, node));
@@ -70,11 +71,31 @@ internal sealed class Cluster : IAsyncDisposable
         _urls[index] = (await node.WaitUntilReadyAsync()).Url;
     }
 
-    public async Task StartAllAsync(string? program = null)
+    public async Task StartAllAsync(string? program = null, params string[] settings)
     {
-        await Task.WhenAll(Enumerable.Range(0, Count).Select(index => StartAsync(index, program)));
+        await Task.WhenAll(Enumerable.Range(0, Count).Select(index => StartAsync(index, program, settings)));
         await WaitUntilAgreedAsync();
     }
+
+    /// <summary>Starts each node when the one before it is ready, as a StatefulSet does.</summary>
+    public async Task StartInTurnAsync(IEnumerable<int> order, params string[] settings)
+    {
+        foreach (var index in order)
+        {
+            await StartAsync(index, program: null, settings);
+        }
+    }
+
+    /// <summary>Stops each running node gracefully when the one before it has ended.</summary>
+    public async Task StopInTurnAsync()
+    {
+        foreach (var index in Running.ToArray())
+        {
+            Assert.That(await this[index].StopAsync(), Is.Zero, $"the exit code of {NameOf(index)}");
+        }
+    }
+
+    public Task KillAllAsync() => Task.WhenAll(Running.ToArray().Select(index => this[index].KillAsync()));
 
     public string[] SettingsOf(int index) =>
         [

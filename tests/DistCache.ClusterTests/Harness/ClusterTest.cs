@@ -118,7 +118,7 @@ internal abstract class ClusterTest
         }
     }
 
-    private static async Task<List<string?>> ReadAsync(NodeProcess node, string[] keys)
+    protected static async Task<List<string?>> ReadAsync(NodeProcess node, string[] keys)
     {
         List<string?> values = [];
         foreach (var part in keys.Chunk(CallsAtOnce))

@@ -34,6 +34,13 @@ internal static class DotNet
     public static Task PackAsync(string project, string output, string version) =>
         RunBuildAsync("pack", project, output, [$"-p:PackageVersion={version}"]);
 
+    /// <summary>Publishes a program with its runtime. NuGet fetches that runtime from the user's sources, unless its cache has it.</summary>
+    public static async Task PublishAsync(string project, string output, string runtime)
+    {
+        string[] arguments = ["publish", project, "--output", output, "--runtime", runtime, "--self-contained", .. BuildSwitches];
+        (await ChildProcess.RunAsync(Programs.DotNet, arguments, timeout: Patience)).EnsureSuccess();
+    }
+
     private static async Task RunBuildAsync(string verb, string project, string output, string[] switches)
     {
         var noPackages = Directory.CreateDirectory(Path.Combine(Path.GetDirectoryName(project)!, "obj", "no-packages")).FullName;

@@ -40,6 +40,9 @@ internal sealed class NodeProcess : IAsyncDisposable
     /// <summary>All that it logged.</summary>
     public string Errors => _process.Errors;
 
+    /// <summary>The log arrives by another way than replies do, so a test waits for an event.</summary>
+    public bool HasLogged(int eventId) => Errors.Contains($"[{eventId}] ", StringComparison.Ordinal);
+
     /// <param name="role">A role of <see cref="NodeHost"/>.</param>
     /// <param name="configuration">The words after it.</param>
     /// <param name="launcher">A command that becomes the process, if it is not to start as it is.</param>
@@ -91,6 +94,8 @@ internal sealed class NodeProcess : IAsyncDisposable
     public Task ClearAsync(string prefix) => AskAsync(Command.Clear, [prefix]);
 
     public Task SaveAsync(string key, string value) => AskAsync(Command.Save, [key], value);
+
+    public Task SaveClusterAsync() => AskAsync(Command.SaveCluster, []);
 
     public async Task<string?> LoadAsync(string key) => (await AskAsync(Command.Load, [key])).Values![0];
 

@@ -15,6 +15,9 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
     public const string Save = "save";
     public const string Load = "load";
 
+    /// <summary>Makes all members write a snapshot.</summary>
+    public const string SaveCluster = "save cluster";
+
     /// <summary>Acquires a lock, if nobody has it, for as long as the command's time says; the value of the reply is its token.</summary>
     public const string Lock = "lock";
 

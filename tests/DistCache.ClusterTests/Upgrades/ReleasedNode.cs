@@ -14,13 +14,15 @@ internal static class ReleasedNode
 
     private const string PlainProgram = "await DistCache.ClusterTests.NodeHost.RunAsync(DistCache.ClusterTests.NodeHost.Build(args[1..]));";
 
-    private const string HybridProgram = """
+    private const string ProgramWithAdditions = """
+        using DistCache;
         using DistCache.ClusterTests;
         using Microsoft.Extensions.DependencyInjection;
 
         var host = NodeHost.Build(args[1..], builder => builder.Services.AddDistCacheHybridCache());
         var cache = host.Services.GetRequiredService<Microsoft.Extensions.Caching.Hybrid.HybridCache>();
-        await NodeHost.RunAsync(host, new HybridCommands(cache, (_, reply) => Task.FromResult(reply)).DoAsync);
+        var changes = new ChangeCommands(host.Services.GetRequiredService<IDistCache>(), host.Services.GetRequiredService<DistCacheCluster>(), null);
+        await NodeHost.RunAsync(host, new HybridCommands(cache, changes.DoAsync).DoAsync);
         """;
 
     private const string ProjectText = """
@@ -52,7 +54,7 @@ internal static class ReleasedNode
     /// <param name="release">The version of a release, such as "0.1".</param>
     public static async Task<string> GetProgramAsync(string release)
     {
-        var (commit, files) = (Commits[release], ReadFiles(hasHybridCache: release != "0.1"));
+        var (commit, files) = (Commits[release], ReadFiles(hasAdditions: release != "0.1"));
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\0', [commit, .. files.Values])));
         var folder = Path.Combine(Tests, "obj", "released", $"{release}-{Convert.ToHexStringLower(hash)[..16]}");
         if (!Directory.Exists(folder))
@@ -67,22 +69,23 @@ internal static class ReleasedNode
     }
 
     /// <summary>The texts of the program's project, by file name.</summary>
-    private static SortedDictionary<string, string> ReadFiles(bool hasHybridCache)
+    private static SortedDictionary<string, string> ReadFiles(bool hasAdditions)
     {
         List<string> paths =
         [
             .. Directory.GetFiles(Path.Combine(Tests, "Node"), "*.cs"),
             RepositoryRoot.Combine("tests", "DistCache.TestHarness", $"{nameof(StarvationMeter)}.cs"),
         ];
-        if (hasHybridCache)
+        if (hasAdditions)
         {
             paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(HybridCommands)}.cs"));
+            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(ChangeCommands)}.cs"));
         }
 
         return new(paths.ToDictionary(static path => Path.GetFileName(path), File.ReadAllText), StringComparer.Ordinal)
         {
             [$"{Name}.csproj"] = ProjectText,
-            ["Program.cs"] = hasHybridCache ? HybridProgram : PlainProgram,
+            ["Program.cs"] = hasAdditions ? ProgramWithAdditions : PlainProgram,
         };
     }
 

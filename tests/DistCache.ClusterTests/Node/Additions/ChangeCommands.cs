@@ -3,10 +3,11 @@ using System.Globalization;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>The commands of a node that need what the released build does not have.</summary>
+/// <summary>The commands of a node that need what release 0.1 does not have.</summary>
 /// <param name="cache">The cache.</param>
-/// <param name="items">The items of <see cref="ItemTable"/>; null if the node has no database.</param>
-internal sealed class ChangeCommands(IDistCache cache, SourcedCache<string, string>? items)
+/// <param name="cluster">Its cluster.</param>
+/// <param name="items">The items in the database; null if the node has no database.</param>
+internal sealed class ChangeCommands(IDistCache cache, DistCacheCluster cluster, SourcedCache<string, string>? items)
 {
     private readonly ConcurrentDictionary<string, CacheLock> _locks = new();
 
@@ -27,6 +28,9 @@ internal sealed class ChangeCommands(IDistCache cache, SourcedCache<string, stri
                 return reply with { Values = [held is not null && _locks.TryAdd($"{held.Token}", held) ? $"{held.Token}" : null] };
             case Command.Unlock:
                 await (_locks.TryRemove(command.Value!, out var released) ? released.DisposeAsync() : default);
+                return reply;
+            case Command.SaveCluster:
+                await cluster.SaveAsync();
                 return reply;
             case Command.Save:
                 await items!.SetAsync(command.Keys[0], command.Value!);

@@ -30,6 +30,7 @@ internal static class Program
             var services = host.Services;
             var changes = new ChangeCommands(
                 services.GetRequiredService<IDistCache>(),
+                services.GetRequiredService<DistCacheCluster>(),
                 services.GetService<SourcedCache<string, string>>()
             );
             await NodeHost.RunAsync(host, new HybridCommands(services.GetRequiredService<HybridCache>(), changes.DoAsync).DoAsync);

@@ -4,24 +4,12 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Processes that keep their entries on disk.</summary>
 [Category("Processes")]
-internal sealed class PersistenceTests : ClusterTest
+internal sealed class PersistenceTests : SavedClusterTest
 {
     private const int Keys = 3_000;
 
     /// <summary>Far more than one caller writes while a process stops.</summary>
     private const int MaximumLateWrites = 2_000_000;
-
-    private DirectoryInfo _folder = null!;
-
-    [SetUp]
-    public void MakeFolder() => _folder = Directory.CreateTempSubdirectory("distcache-");
-
-    [TearDown]
-    public async Task DeleteFolderAsync()
-    {
-        await EndProcessesAsync();
-        _folder.Delete(recursive: true);
-    }
 
     [Test]
     public async Task AllNodes_KilledAndStarted_HaveWhatWasAcknowledged()
@@ -30,7 +18,7 @@ internal sealed class PersistenceTests : ClusterTest
         await cluster.StartAllAsync();
         var (entries, removed) = await WriteAsync(cluster);
         await WaitForDiskAsync(cluster);
-        await Task.WhenAll(cluster.Running.ToArray().Select(index => cluster[index].KillAsync()));
+        await cluster.KillAllAsync();
         await cluster.StartAllAsync();
         await AssertHoldsAsync(cluster, entries);
         await AssertHasNoneAsync(cluster, removed);
@@ -55,15 +43,7 @@ internal sealed class PersistenceTests : ClusterTest
         await AssertHasNoneAsync(cluster, removed);
     }
 
-    /// <summary>A busy machine may start one process long after another.</summary>
-    private Cluster NewCluster() =>
-        NewCluster(
-            3,
-            NodeHost.ConsoleRole,
-            PatientCalls,
-            "--DistCache:Cluster:JoinTimeout=00:02:00",
-            $"--DistCache:Persistence:Folder={Path.Combine(_folder.FullName, Cluster.Self)}"
-        );
+    private Cluster NewCluster() => NewSavedCluster(3, LongJoin);
 
     private static async Task<(Dictionary<string, string> Entries, string[] Removed)> WriteAsync(Cluster cluster)
     {
@@ -96,23 +76,5 @@ internal sealed class PersistenceTests : ClusterTest
         }
 
         throw new TimeoutException($"The process has not ended after {watch.Elapsed} and {acknowledged.Count} acknowledged writes.");
-    }
-
-    /// <summary>Changes are written in their order: when the last ones of each node are in a file, so are all others.</summary>
-    private async Task WaitForDiskAsync(Cluster cluster)
-    {
-        await FillAsync(cluster, 100, "last");
-        await cluster.WaitUntilAsync("each node has written the last changes", () => _folder.GetDirectories().All(HasLast));
-
-        static bool HasLast(DirectoryInfo folder) =>
-            folder
-                .GetFiles("*.log")
-                .Any(static file =>
-                {
-                    using var stream = file.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-                    using var bytes = new MemoryStream();
-                    stream.CopyTo(bytes);
-                    return bytes.GetBuffer().AsSpan().IndexOf("last:"u8) >= 0;
-                });
     }
 }

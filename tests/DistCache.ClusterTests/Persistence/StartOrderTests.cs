@@ -1,0 +1,79 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>Nodes with saved files that start one after another, each when the one before it is ready.</summary>
+[Platform(Unix)]
+[Category("Processes")]
+internal sealed class StartOrderTests : SavedClusterTest
+{
+    /// <summary>How the cluster ends. Graceful stops go from the first node to the third.</summary>
+    public enum Ending
+    {
+        Killed,
+
+        /// <summary>Each node hands its entries over, so the third node's files have all of them.</summary>
+        HandedOver,
+
+        /// <summary>After <see cref="DistCacheCluster.SaveAsync"/> each node keeps its entries.</summary>
+        Saved,
+    }
+
+    [TestCase("123", Ending.HandedOver, false)]
+    [TestCase("132", Ending.Killed, false)]
+    [TestCase("213", Ending.Saved, true)]
+    [TestCase("231", Ending.Killed, false)]
+    [TestCase("312", Ending.HandedOver, false)]
+    [TestCase("321", Ending.Saved, false)]
+    public async Task ThreeNodes_StartedOneAfterAnother_HaveEverythingWhenTheLastIsReady(string order, Ending ending, bool hasDefaultJoin)
+    {
+        var cluster = NewSavedCluster(3);
+        await cluster.StartAllAsync();
+        var contents = await WriteRoundAsync(cluster);
+        await EndAsync(cluster, ending);
+        var files = ListSavedFiles();
+
+        await cluster.StartInTurnAsync(order.Select(static digit => digit - '1'), hasDefaultJoin ? [] : [ShortJoin]);
+
+        await AssertHoldsAsync(cluster, contents);
+        await AssertReplacedAsync(cluster, files);
+        await AssertHoldsAsync(cluster, contents);
+    }
+
+    [Test]
+    public async Task BothOwnersOfSomeKeys_KilledWhileTheThirdNodeGoesOn_BringBackOnlyWhatItHasNotChanged()
+    {
+        var cluster = NewSavedCluster(3, ShortJoin);
+        await cluster.StartAllAsync();
+        var contents = await WriteRoundAsync(cluster);
+        await WaitForDiskAsync(cluster);
+        await Task.WhenAll(cluster[0].KillAsync(), cluster[1].KillAsync());
+        string[] files = [.. SavedFilesIn(FolderOf(0)), .. SavedFilesIn(FolderOf(1))];
+        await cluster.WaitUntilAgreedAsync();
+        Assert.That(await ReadAsync(cluster[2], [.. contents.Entries.Keys]), Has.Some.Null, "Some keys have lost both owners.");
+        await OverwriteAndRemoveAsync(cluster, contents);
+
+        await cluster.StartAsync(0);
+        await AssertHasNoneAsync(cluster, [.. contents.Removed]);
+        await cluster.StartAsync(1);
+
+        await AssertHoldsAsync(cluster, contents);
+        await AssertReplacedAsync(cluster, files);
+        await AssertHoldsAsync(cluster, contents);
+    }
+
+    private async Task EndAsync(Cluster cluster, Ending ending)
+    {
+        if (ending == Ending.Killed)
+        {
+            await WaitForDiskAsync(cluster);
+            await cluster.KillAllAsync();
+            return;
+        }
+
+        if (ending == Ending.Saved)
+        {
+            await cluster[0].SaveClusterAsync();
+        }
+
+        await cluster.StopInTurnAsync();
+    }
+}
