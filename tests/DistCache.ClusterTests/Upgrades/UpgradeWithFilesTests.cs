@@ -1,0 +1,99 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>Nodes of release 0.2 and of this build start on each other's files. Nodes of release 0.2 must start together.</summary>
+[Platform(Unix)]
+[Category("Processes")]
+internal sealed class UpgradeWithFilesTests : SavedClusterTest
+{
+    private const int FilesSetAside = 802;
+
+    private string _released = null!;
+
+    [OneTimeSetUp]
+    public async Task BuildReleasedNodeAsync() => _released = await ReleasedNode.GetProgramAsync("0.2");
+
+    [Test]
+    public async Task FilesOfRelease02_UnderNodesThatStartOneAfterAnother_AreLoadedWhole()
+    {
+        var cluster = NewSavedCluster(3);
+        await cluster.StartAllAsync(_released, LongJoin);
+        var contents = await WriteRoundAsync(cluster);
+        await EndAsync(cluster, isGraceful: false);
+        var files = ListSavedFiles();
+
+        await cluster.StartInTurnAsync([2, 0, 1], ShortJoin);
+
+        await AssertHoldsAsync(cluster, contents);
+        await AssertReplacedAsync(cluster, files);
+        await AssertHoldsAsync(cluster, contents);
+    }
+
+    [Test]
+    public async Task RollBack_ToRelease02AndForwardAgain_KeepsEverything([Values] bool isGraceful)
+    {
+        var cluster = NewSavedCluster(3);
+        await cluster.StartAllAsync();
+        var contents = await WriteRoundAsync(cluster);
+        await EndAsync(cluster, isGraceful);
+
+        await cluster.StartAllAsync(_released, LongJoin);
+        await AssertHoldsAsync(cluster, contents);
+        await WriteRoundAsync(cluster, contents);
+        await EndAsync(cluster, isGraceful);
+        var files = ListSavedFiles();
+
+        await cluster.StartInTurnAsync([0, 1, 2], ShortJoin);
+        await AssertHoldsAsync(cluster, contents);
+        await AssertReplacedAsync(cluster, files);
+        await AssertHoldsAsync(cluster, contents);
+    }
+
+    [Test]
+    public async Task MixedCluster_KilledAndStartedTogether_HasEverything()
+    {
+        var cluster = NewSavedCluster(3, LongJoin);
+        await StartMixedAsync(cluster);
+        var contents = await WriteRoundAsync(cluster);
+        await EndAsync(cluster, isGraceful: false);
+
+        // The node of release 0.2 continues its files.
+        string[] files = [.. SavedFilesIn(FolderOf(1)), .. SavedFilesIn(FolderOf(2))];
+
+        await StartMixedAsync(cluster);
+
+        await AssertHoldsAsync(cluster, contents);
+        await AssertReplacedAsync(cluster, files);
+    }
+
+    [Test]
+    public async Task Node_ThatReturnsToARunningMixedCluster_SetsItsFilesAside()
+    {
+        var cluster = NewSavedCluster(3, LongJoin);
+        await StartMixedAsync(cluster);
+        var contents = await WriteRoundAsync(cluster);
+        await WaitForDiskAsync(cluster);
+        await cluster[2].KillAsync();
+        var files = SavedFilesIn(FolderOf(2)).ToDictionary(static file => Path.GetFileName(file), File.ReadAllBytes);
+        await cluster.WaitUntilAgreedAsync();
+        await OverwriteAndRemoveAsync(cluster, contents);
+
+        await cluster.StartAsync(2);
+
+        await cluster.WaitUntilAsync("the node warns that it has set its files aside", () => cluster[2].HasLogged(FilesSetAside));
+        var unused = Directory.GetFiles(Path.Combine(FolderOf(2), "unused"), "*", SearchOption.AllDirectories);
+        Assert.That(unused.ToDictionary(static file => Path.GetFileName(file), File.ReadAllBytes), Is.EqualTo(files));
+        await AssertHoldsAsync(cluster, contents);
+    }
+
+    private async Task StartMixedAsync(Cluster cluster)
+    {
+        await Task.WhenAll(cluster.StartAsync(0, _released), cluster.StartAsync(1), cluster.StartAsync(2));
+        await cluster.WaitUntilAgreedAsync();
+    }
+
+    private async Task EndAsync(Cluster cluster, bool isGraceful)
+    {
+        await (isGraceful ? cluster[0].SaveClusterAsync() : WaitForDiskAsync(cluster));
+        await (isGraceful ? cluster.StopInTurnAsync() : cluster.KillAllAsync());
+    }
+}
