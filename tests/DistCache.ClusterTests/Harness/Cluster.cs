@@ -77,15 +77,6 @@ internal sealed class Cluster : IAsyncDisposable
         await WaitUntilAgreedAsync();
     }
 
-    /// <summary>Starts each node when the one before it is ready, as a StatefulSet does.</summary>
-    public async Task StartInTurnAsync(IEnumerable<int> order, params string[] settings)
-    {
-        foreach (var index in order)
-        {
-            await StartAsync(index, program: null, settings);
-        }
-    }
-
     /// <summary>Stops each running node gracefully when the one before it has ended.</summary>
     public async Task StopInTurnAsync()
     {

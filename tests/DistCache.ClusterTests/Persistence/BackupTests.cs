@@ -35,7 +35,7 @@ internal sealed class BackupTests : SavedClusterTest
         var restored = NewSavedCluster(size, FolderSetting(Path.Combine(folders, Cluster.Self)));
 
         // A single node has the default settings. Of five nodes, the two without a snapshot start first.
-        await restored.StartInTurnAsync(Enumerable.Range(0, size).Reverse(), size == 1 ? [] : [ShortJoin]);
+        await (size == 1 ? restored.StartAsync(0) : StartInTurnAsync(restored, [.. Enumerable.Range(0, size).Reverse()]));
 
         await AssertHoldsAsync(restored, contents);
         var values = await ReadAsync(restored[0], concurrent);

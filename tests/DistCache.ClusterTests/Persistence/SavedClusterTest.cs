@@ -5,11 +5,11 @@ namespace DistCache.ClusterTests;
 /// <summary>A test with nodes that keep their entries on disk, each in a sub-folder of a temporary folder.</summary>
 internal abstract class SavedClusterTest : ClusterTest
 {
-    /// <summary>For nodes that start one after another: each waits this long for those that come later.</summary>
-    protected const string ShortJoin = "--DistCache:Cluster:JoinTimeout=00:00:01";
-
-    /// <summary>For nodes that start together: a busy machine may start one process long after another.</summary>
+    /// <summary>For a node that must meet the others before it is ready: a busy machine may start one process long after another.</summary>
     protected const string LongJoin = "--DistCache:Cluster:JoinTimeout=00:02:00";
+
+    /// <summary>For a node that starts before others, and so waits in vain.</summary>
+    private const string ShortJoin = "--DistCache:Cluster:JoinTimeout=00:00:01";
 
     private const int KeysPerRound = 300;
 
@@ -36,6 +36,26 @@ internal abstract class SavedClusterTest : ClusterTest
         NewCluster(count, NodeHost.ConsoleRole, [PatientCalls, FolderSetting(Path.Combine(Root, Cluster.Self)), .. settings]);
 
     protected string FolderOf(int index) => Path.Combine(Root, Cluster.NameOf(index));
+
+    /// <summary>
+    /// Starts each node when the one before it is ready, as a StatefulSet does. On a busy machine a node with <see cref="ShortJoin"/> may be
+    /// ready before it has met the running nodes. So the last node starts when they have met, and has time to meet them too.
+    /// </summary>
+    protected static async Task StartInTurnAsync(Cluster cluster, params int[] order)
+    {
+        foreach (var index in order[..^1])
+        {
+            await cluster.StartAsync(index, program: null, ShortJoin);
+        }
+
+        await cluster.WaitUntilAsync("the running nodes have met", HaveMetAsync);
+        await cluster.StartAsync(order[^1], program: null, LongJoin);
+
+        async Task<bool> HaveMetAsync() =>
+            (await Task.WhenAll(cluster.Running.Select(index => cluster[index].ViewAsync()))).All(view =>
+                view.Alive.Count() == order.Length - 1
+            );
+    }
 
     /// <summary>Writes new entries, overwrites and removes some of all entries, and increments the counters.</summary>
     protected static async Task<Contents> WriteRoundAsync(Cluster cluster, Contents? earlier = null)

@@ -40,13 +40,12 @@ internal sealed class SharedFolderTests : SavedClusterTest
         var range = $"127.0.0.1:{port}-{port + 1}";
         var cluster = NewSavedCluster(
             2,
-            ShortJoin,
             FolderSetting(Path.Combine(Root, "{port}")),
             $"--DistCache:Cluster:Listen={range}",
             $"--DistCache:Cluster:Seeds:0={range}",
             $"--DistCache:Cluster:Seeds:1={range}"
         );
-        await cluster.StartInTurnAsync([0, 1]);
+        await StartInTurnAsync(cluster, 0, 1);
         await cluster.WaitUntilAgreedAsync();
         var contents = await WriteRoundAsync(cluster);
         await WaitForDiskAsync(cluster);
@@ -56,7 +55,7 @@ internal sealed class SharedFolderTests : SavedClusterTest
         await cluster.StopInTurnAsync();
         var files = ListSavedFiles();
 
-        await cluster.StartInTurnAsync([1, 0]);
+        await StartInTurnAsync(cluster, 1, 0);
 
         await AssertHoldsAsync(cluster, contents);
         await AssertReplacedAsync(cluster, files);

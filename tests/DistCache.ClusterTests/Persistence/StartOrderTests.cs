@@ -17,13 +17,12 @@ internal sealed class StartOrderTests : SavedClusterTest
         Saved,
     }
 
-    [TestCase("123", Ending.HandedOver, false)]
-    [TestCase("132", Ending.Killed, false)]
-    [TestCase("213", Ending.Saved, true)]
-    [TestCase("231", Ending.Killed, false)]
-    [TestCase("312", Ending.HandedOver, false)]
-    [TestCase("321", Ending.Saved, false)]
-    public async Task ThreeNodes_StartedOneAfterAnother_HaveEverythingWhenTheLastIsReady(string order, Ending ending, bool hasDefaultJoin)
+    [TestCase("123", Ending.HandedOver)]
+    [TestCase("132", Ending.Killed)]
+    [TestCase("231", Ending.Killed)]
+    [TestCase("312", Ending.HandedOver)]
+    [TestCase("321", Ending.Saved)]
+    public async Task ThreeNodes_StartedOneAfterAnother_HaveEverythingWhenTheLastIsReady(string order, Ending ending)
     {
         var cluster = NewSavedCluster(3);
         await cluster.StartAllAsync();
@@ -31,17 +30,36 @@ internal sealed class StartOrderTests : SavedClusterTest
         await EndAsync(cluster, ending);
         var files = ListSavedFiles();
 
-        await cluster.StartInTurnAsync(order.Select(static digit => digit - '1'), hasDefaultJoin ? [] : [ShortJoin]);
+        await StartInTurnAsync(cluster, [.. order.Select(static digit => digit - '1')]);
 
         await AssertHoldsAsync(cluster, contents);
         await AssertReplacedAsync(cluster, files);
         await AssertHoldsAsync(cluster, contents);
     }
 
+    /// <summary>The sixth order. A node that meets nobody within the default time is ready alone, so this test waits for the loads.</summary>
+    [Test]
+    public async Task ThreeNodes_StartedOneAfterAnotherWithTheDefaultJoinTimeout_HaveEverything()
+    {
+        var cluster = NewSavedCluster(3);
+        await cluster.StartAllAsync();
+        var contents = await WriteRoundAsync(cluster);
+        await EndAsync(cluster, Ending.Saved);
+        var files = ListSavedFiles();
+
+        await cluster.StartAsync(1);
+        await cluster.StartAsync(0);
+        await cluster.StartAsync(2);
+
+        await AssertReplacedAsync(cluster, files);
+        await cluster.WaitUntilAgreedAsync();
+        await AssertHoldsAsync(cluster, contents);
+    }
+
     [Test]
     public async Task BothOwnersOfSomeKeys_KilledWhileTheThirdNodeGoesOn_BringBackOnlyWhatItHasNotChanged()
     {
-        var cluster = NewSavedCluster(3, ShortJoin);
+        var cluster = NewSavedCluster(3, LongJoin);
         await cluster.StartAllAsync();
         var contents = await WriteRoundAsync(cluster);
         await WaitForDiskAsync(cluster);

@@ -21,7 +21,7 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
         await EndAsync(cluster, isGraceful: false);
         var files = ListSavedFiles();
 
-        await cluster.StartInTurnAsync([2, 0, 1], ShortJoin);
+        await StartInTurnAsync(cluster, 2, 0, 1);
 
         await AssertHoldsAsync(cluster, contents);
         await AssertReplacedAsync(cluster, files);
@@ -42,7 +42,7 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
         await EndAsync(cluster, isGraceful);
         var files = ListSavedFiles();
 
-        await cluster.StartInTurnAsync([0, 1, 2], ShortJoin);
+        await StartInTurnAsync(cluster, 0, 1, 2);
         await AssertHoldsAsync(cluster, contents);
         await AssertReplacedAsync(cluster, files);
         await AssertHoldsAsync(cluster, contents);

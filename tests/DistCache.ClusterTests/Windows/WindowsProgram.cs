@@ -85,7 +85,10 @@ internal sealed class WindowsProgram(string folder, string[] addresses) : ILogge
             builder.Services.AddDistCache(options =>
             {
                 (options.Cluster.NodeName, options.Cluster.Listen) = ($"node-{index + 1}", address);
-                (options.Cluster.Profile, options.Cluster.JoinTimeout) = (ClusterProfile.Fast, TimeSpan.FromSeconds(1));
+                options.Cluster.Profile = ClusterProfile.Fast;
+
+                // The first nodes wait in vain. The last node must meet them before it is ready.
+                options.Cluster.JoinTimeout = index < addresses.Length - 1 ? TimeSpan.FromSeconds(1) : Patience;
                 Array.ForEach(addresses, options.Cluster.Seeds.Add);
                 options.Replication.Timeout = TimeSpan.FromSeconds(10);
                 options.Persistence.Folder = Path.Combine(folder, "{node}");
