@@ -21,19 +21,10 @@ internal enum EntryFate : byte
 /// at once, no record needs to remove anything from the running cache, and old writes do not evict what was in use.
 /// </summary>
 /// <remarks>Keys are known by a 64-bit hash. The table takes about 60 bytes for each key in the logs, and only during the load.</remarks>
-/// <param name="end">The hybrid clock at which the set ends.</param>
 /// <param name="seed">A random number, so that no caller can choose keys that collide.</param>
-internal sealed class LatestRecords(ulong end, ulong seed)
+internal sealed class LatestRecords(ulong seed)
 {
-    /// <summary>
-    /// A hand-off this close to the end does not count: the new owner may have lost its power before it synced the entry. The extra copy
-    /// is harmless, because no removal of that time can have been forgotten.
-    /// </summary>
-    private static readonly TimeSpan HandOffGrace = TimeSpan.FromSeconds(3);
-
     private readonly Dictionary<ulong, Latest> _latest = [];
-    private readonly ulong _lateFrom = HybridClock.Subtract(end, HandOffGrace);
-    private bool _isLate;
 
     /// <summary>Whether a log has the recency of all entries, as after a graceful stop. That of the snapshot is then out of date.</summary>
     public bool HasRecency { get; private set; }
@@ -51,7 +42,7 @@ internal sealed class LatestRecords(ulong end, ulong seed)
                 var use = RecordFormat.ReadUse(body);
                 Note(use.Key.Span, use.Version, fate: null, use.LastAccess);
                 break;
-            case RecordKind.Forget when !_isLate:
+            case RecordKind.Forget:
                 var forgotten = RecordFormat.ReadKey(body);
                 Note(forgotten.Key.Span, forgotten.Version, EntryFate.Gone);
                 break;
@@ -59,13 +50,7 @@ internal sealed class LatestRecords(ulong end, ulong seed)
                 var evicted = RecordFormat.ReadEvicted(body);
                 Note(evicted.Key.Span, evicted.Version, evicted.LeavesTombstone ? EntryFate.GoneWithTombstone : EntryFate.Gone);
                 break;
-            case RecordKind.Heartbeat:
-                _isLate = StateRecords.ReadHeartbeat(body.Span).Clock >= _lateFrom;
-                break;
-            case RecordKind.File:
-                // Release 0.2 may have continued the files, and writes no heartbeats.
-                _isLate = false;
-                break;
+
             case RecordKind.Recency:
                 HasRecency = true;
                 break;

@@ -162,6 +162,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
             Folder = Array.Find(_roster, entry => entry.Set == set.Id)?.Folder ?? set.Id,
             End = end,
             Horizon = heartbeat.Horizon,
+            HasForeignEntries = heartbeat.HasForeignEntries,
             Roster = [.. _roster.Select(AtEnd)],
         };
 

@@ -80,7 +80,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
         var nodes = Running;
         shape.Shuffle(nodes);
         nodes = shape.Next(3) == 0 ? nodes : nodes[..shape.Next(1, nodes.Length + 1)];
-        var (how, areAll) = (shape.Next(4), nodes.Length == Running.Length);
+        var how = shape.Next(4);
         if (how == 0 && Serving is [var saver, ..])
         {
             Await(CacheCluster.CacheOf(saver).Engine.Save!.SaveAllAsync(CancellationToken.None), StartLimit);
@@ -90,7 +90,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
         {
             if (how < 2)
             {
-                if (areAll || CacheCluster.CacheOf(node).Engine.Save!.KeepsEntries)
+                if (CacheCluster.CacheOf(node).Engine.Save!.KeepsEntries)
                 {
                     NoteEnd(node);
                 }
@@ -110,7 +110,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
         _simulation.RunUntil(() => !nodes.Any(static node => node.IsRunning), StartLimit, "they have stopped");
     }
 
-    /// <summary>The node is about to end, perhaps without a hand-over.</summary>
+    /// <summary>The node is about to end without a hand-over.</summary>
     private void NoteEnd(SimulatedNode node) =>
         _mayLackTombstones |= MayHaveOnlyTombstone(node) && Running.Any(other => other != node && IsSpreading(other));
 

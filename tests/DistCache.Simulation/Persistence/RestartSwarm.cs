@@ -15,10 +15,10 @@ namespace DistCache.Simulation.Persistence;
 /// </summary>
 public sealed class RestartSwarm
 {
-    /// <summary>Crashes during a load (72), a deletion (166), a first round of the log (315) and a hand-off (802, 1081).</summary>
+    /// <summary>Crashes during a load (72), a deletion (166), a first round of the log (315) and a hand-off (233, 802, 877, 1081).</summary>
     [Test]
     [Category("Slow")]
-    public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 315, 802, 1081)] int seed) => Run(seed);
+    public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 233, 315, 802, 877, 1081)] int seed) => Run(seed);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(int batch) => Seeds.Run(batch, Run, unlessSet: 16);

@@ -39,9 +39,7 @@ internal sealed class Site : IAsyncDisposable
         var builder = WebApplication.CreateEmptyBuilder(new());
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
         builder.Services.AddRoutingCore();
-        builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), Log, options =>
-            options.Hybrid.MaximumWait = MaximumWait
-        );
+        builder.Services.AddNode(_instances.FirstOrDefault()?.Services.Address(), Log, options => options.Hybrid.MaximumWait = MaximumWait);
         builder
             .Services.AddDistCacheOutputCache()
             .AddOutputCache(options =>

@@ -61,6 +61,17 @@ internal sealed class GoldenFileTests
         Assert.That(disk.Files, Is.EqualTo(ReadGolden("Format1WithSets")));
     }
 
+    /// <summary>The golden files have neither flag.</summary>
+    [TestCase(true, false, 1)]
+    [TestCase(false, true, 2)]
+    public void Flags_OfAHeartbeat_KeepTheirBits(bool hasOldMembers, bool hasForeignEntries, byte bits)
+    {
+        var heartbeat = new Heartbeat(Clock: 9_000, Horizon: 1, hasOldMembers, hasForeignEntries);
+        ReadOnlyMemory<byte> record = StateRecords.Write(heartbeat);
+        RecordFormat.ReadNext(ref record, out var body);
+        Assert.That((body.Span[^1], StateRecords.ReadHeartbeat(body.Span)), Is.EqualTo((bits, heartbeat)));
+    }
+
     private static SortedDictionary<string, byte[]> ReadGolden(string folder) =>
         new(
             Directory

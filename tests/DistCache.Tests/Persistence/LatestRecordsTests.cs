@@ -6,8 +6,6 @@ namespace DistCache.Tests.Persistence;
 
 internal sealed class LatestRecordsTests
 {
-    private const int EndSeconds = 100;
-
     [Test]
     public void Key_ThatNoLogMentions_IsHeld() =>
         Assert.That(
@@ -62,21 +60,14 @@ internal sealed class LatestRecordsTests
         Assert.That(latest.Find("k"u8, Version(2)), Is.EqualTo((EntryFate.Held, 0L)));
     }
 
-    /// <summary>The new owner may have lost its power before it synced the entry.</summary>
-    [TestCase(EndSeconds - 4, true)]
-    [TestCase(EndSeconds - 3, false)]
-    public void HandOff_CountsUnlessItIsInTheLastThreeSeconds(int seconds, bool counts)
-    {
-        var latest = Read(static log => log.Forgotten("k"u8, Version(1)), HeartbeatAt(seconds));
-        Assert.That(FateOf(latest, 1), Is.EqualTo(counts ? EntryFate.Gone : EntryFate.Held));
-    }
-
     [Test]
-    public void HandOff_InALogThatRelease02HasAdded_Counts()
+    public void HandOff_ConcernsItsVersionAndOlderOnes()
     {
-        var header = StateRecords.Write(new FileHeader(LogOrigin.Start, SampleLog.Cluster, "", Set: null));
-        var latest = Read(static log => log.Forgotten("k"u8, Version(1)), [.. HeartbeatAt(EndSeconds), .. header]);
-        Assert.That(FateOf(latest, 1), Is.EqualTo(EntryFate.Gone));
+        var latest = Read(static log => log.Forgotten("k"u8, Version(2)));
+        Assert.That(
+            (FateOf(latest, 1), FateOf(latest, 2), FateOf(latest, 3)),
+            Is.EqualTo((EntryFate.Gone, EntryFate.Gone, EntryFate.Held))
+        );
     }
 
     [Test]
@@ -88,7 +79,7 @@ internal sealed class LatestRecordsTests
 
     private static LatestRecords Read(Action<IEntryJournal> write, byte[]? before = null)
     {
-        var (latest, buffer) = (new LatestRecords(At(EndSeconds), seed: 1), new LogBuffer());
+        var (latest, buffer) = (new LatestRecords(seed: 1), new LogBuffer());
         write(buffer);
         foreach (var piece in buffer.Take()!.Prepend(before))
         {

@@ -126,6 +126,14 @@ internal sealed class LoadRuleTests
             Is.EqualTo(waits ? LoadAction.WaitForOperator : LoadAction.Load)
         );
 
+    /// <summary>The node learned of no removals of these entries, so members that ended with it may know more.</summary>
+    [Test]
+    public void Set_WithEntriesThatItsNodeDidNotOwn_WaitsForMembersThatEndedAtTheSameTime([Values] bool hasForeignEntries) =>
+        Assert.That(
+            Decide(AllBack with { Found = [Found('a')] }, Set with { HasForeignEntries = hasForeignEntries }),
+            Is.EqualTo(hasForeignEntries ? LoadAction.WaitForOperator : LoadAction.Load)
+        );
+
     [TestCase(LoadStage.Due, false, true)]
     [TestCase(LoadStage.Reading, false, false)]
     [TestCase(LoadStage.Read, true, true)]

@@ -34,7 +34,7 @@ internal readonly record struct LoadDecision(LoadAction Action, string Reason = 
 /// <list type="number">
 /// <item>The cluster has forgotten no removal since the set's end: see <see cref="Roster.Horizon"/>.</item>
 /// <item>No majority went on that this node does not know of: see <see cref="RosterView.HasQuorum"/>.</item>
-/// <item>The sets that outlived this one and are missing cannot have all copies of a removal.</item>
+/// <item>The missing sets that may know more than this one cannot have all copies of a removal.</item>
 /// <item>The later sets that are back have been loaded.</item>
 /// </list>
 /// </summary>
@@ -114,7 +114,9 @@ internal static class LoadRule
             return entry.State == FileSetState.Covered ? Delete : new(LoadAction.WaitForCopies);
         }
 
-        var later = view.Entries.Where(other => MayHaveRemovals(other) && !view.IsFound(other) && HasOutlived(other, set)).ToArray();
+        var later = view
+            .Entries.Where(other => MayHaveRemovals(other) && !view.IsFound(other) && (set.HasForeignEntries || HasOutlived(other, set)))
+            .ToArray();
         if (RosterView.MayHaveAllCopies(later))
         {
             return WaitFor(later);

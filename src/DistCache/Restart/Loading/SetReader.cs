@@ -18,7 +18,7 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     /// </summary>
     private const double FirstShare = 0.9;
 
-    private readonly LatestRecords _latest = new(set.End, seed);
+    private readonly LatestRecords _latest = new(seed);
 
     /// <summary>A log may have more clears than a node can remember, and each of them must keep its entries out.</summary>
     private readonly ClearedPrefixes _cleared = new(lifetime: 0, maximum: int.MaxValue);

@@ -13,11 +13,35 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
     private readonly Lock _lock = new();
     private string[] _members = [];
 
-    public RunState ReadState() => keeper.ReadState(ReadAlive());
+    /// <summary>The last epoch in which this node was found to own all that it holds.</summary>
+    private RoutingEpoch? _tidyEpoch;
+    private bool _hasForeignEntries;
+
+    public RunState ReadState()
+    {
+        var state = keeper.ReadState(ReadAlive());
+        return state with { Heartbeat = state.Heartbeat with { HasForeignEntries = HasForeignEntries() } };
+    }
 
     public IEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(store);
 
     public IEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(store);
+
+    /// <summary>A leaving node owns nothing, but its entries are as current as they were before.</summary>
+    private bool HasForeignEntries()
+    {
+        lock (_lock)
+        {
+            var routing = routingManager.Current;
+            if (routing.View.Self.State is not (MemberState.Leaving or MemberState.Left) && _tidyEpoch != routing.Epoch)
+            {
+                _hasForeignEntries = store.HeldSlots().Any(slot => routing.RoleOf(slot) == SlotRole.NonOwner);
+                _tidyEpoch = _hasForeignEntries ? null : routing.Epoch;
+            }
+
+            return _hasForeignEntries;
+        }
+    }
 
     /// <summary>
     /// Null until this node is open and has no unread set: release 0.2 would take all files of the folder for up to date.
