@@ -83,7 +83,10 @@ internal sealed class Evictor(
             else if (giver >= 0)
             {
                 var leastAge = policy.Eldest(giver) is var eldest and not 0 ? store.AgeOf(eldest) / YoungerByFactor : 0;
-                wasGiven = GivePageOf(giver) && policy.Eldest(sizeClass) is var own and not 0 && store.AgeOf(own) >= leastAge;
+                wasGiven =
+                    GivePageOf(giver, policy.Pushed(sizeClass))
+                    && policy.Eldest(sizeClass) is var own and not 0
+                    && store.AgeOf(own) >= leastAge;
             }
             else
             {
@@ -232,16 +235,16 @@ internal sealed class Evictor(
     }
 
     /// <summary>Frees a page of the class. Returns false if evicting only the oldest entries of the class did not free a page.</summary>
-    private bool GivePageOf(int sizeClass) =>
+    private bool GivePageOf(int sizeClass, uint taker = 0) =>
         sizeClass < _classes.LargeClass && slabs.HasPageToSpare(sizeClass)
             ? EmptyPage(sizeClass, slabs.SparsestPage(sizeClass))
-            : GivePageWith(policy.Eldest(sizeClass));
+            : GivePageWith(policy.Eldest(sizeClass), taker);
 
-    private bool GivePageWith(uint handle)
+    private bool GivePageWith(uint handle, uint taker = 0)
     {
         if (!store.IsLarge(handle))
         {
-            return EmptyPage(lists.SizeClassOf(handle), _memory.PageOf(handle), store.AgeOf(handle) / YoungerByFactor);
+            return EmptyPage(lists.SizeClassOf(handle), _memory.PageOf(handle), store.AgeOf(handle) / YoungerByFactor, taker);
         }
 
         store.Departures.Evict(handle);
@@ -250,14 +253,15 @@ internal sealed class Evictor(
 
     /// <summary>
     /// Frees a page: evicts entries of its class until the page's remaining entries fit into other pages, and moves them there. Returns
-    /// false if the eviction stopped because the class's remaining values are younger than <paramref name="leastAge"/>.
+    /// false if the eviction stopped because the class's remaining values are younger than <paramref name="leastAge"/>, or are
+    /// used more often than the entry <paramref name="taker"/>, for which the page is meant.
     /// </summary>
-    private bool EmptyPage(int sizeClass, int page, uint leastAge = 0)
+    private bool EmptyPage(int sizeClass, int page, uint leastAge = 0, uint taker = 0)
     {
         slabs.StartLeaving(page);
         while (slabs.FreeChunks(sizeClass) < _memory.Info(page).Live)
         {
-            if (lists.ValueCount(sizeClass) > 0 && store.AgeOf(policy.Eldest(sizeClass)) < leastAge)
+            if (lists.ValueCount(sizeClass) > 0 && IsSpared(policy.Eldest(sizeClass), leastAge, taker))
             {
                 slabs.StopLeaving(page);
                 return false;
@@ -292,6 +296,9 @@ internal sealed class Evictor(
         slabs.GivePage(page);
         return true;
     }
+
+    private bool IsSpared(uint handle, uint leastAge, uint taker) =>
+        store.AgeOf(handle) < leastAge || (taker != 0 && !policy.IsWorthLess(handle, taker));
 
     private void Move(uint source, int sizeClass)
     {
