@@ -150,7 +150,11 @@ public sealed class NodeEndTests
             (options.Memory.Eviction, options.Memory.SizeLimit) = (Eviction.None, 2 << 20)
         );
         await other.StartAsync(token);
-        await Wait.UntilAsync(() => Owners(host.Services) == 2);
+        await Wait.UntilAsync(
+            () => Task.FromResult(Owners(host.Services) == 2),
+            describe: () =>
+                Task.FromResult(string.Join("\n", [.. host.Services.View().Members.Select(static member => $"{member}"), .. log.Lines]))
+        );
 
         await host.StopAsync(isCancelled ? new CancellationToken(canceled: true) : token);
 
