@@ -110,14 +110,12 @@ internal sealed class NearCopies(
             return default;
         }
 
-        return new NearTicket(term.Holder, term.Generation, Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]));
+        var bucketStamp = Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]);
+        return new NearTicket(term.Holder, term.Generation, bucketStamp, time.GetUtcNow().ToUnixTimeMilliseconds());
     }
 
-    /// <summary>
-    /// Keeps the primary's answer as a near copy, unless the ticket is invalid by now. <paramref name="age"/> is the time since the
-    /// request.
-    /// </summary>
-    public void Keep(in NearTicket ticket, ReadOnlySpan<byte> key, ReadReply reply, TimeSpan age)
+    /// <summary>Keeps the primary's answer as a near copy, unless the ticket is invalid by now.</summary>
+    public void Keep(in NearTicket ticket, ReadOnlySpan<byte> key, ReadReply reply)
     {
         if (
             store is null
@@ -129,11 +127,10 @@ internal sealed class NearCopies(
         }
 
         // Count the expiration from the time of the request, so that the near copy does not outlive the entry.
-        var askedAt = time.GetUtcNow().ToUnixTimeMilliseconds() - (long)age.TotalMilliseconds;
         var info = new EntryInfo(
             reply.Version,
-            reply.Remaining.ToExpiration(askedAt),
-            reply.Remaining.ToLastAccess(askedAt),
+            reply.Remaining.ToExpiration(ticket.AskedAt),
+            reply.Remaining.ToLastAccess(ticket.AskedAt),
             EntryFlags.None
         );
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];

@@ -6,4 +6,5 @@ namespace DistCache.Near;
 /// <param name="Holder">See <see cref="ReadRequest.Holder"/>; 0 if the answer is not kept.</param>
 /// <param name="Generation">Grows when all near copies from this primary are dropped.</param>
 /// <param name="BucketStamp">Grows when the near copies in the key's bucket are dropped.</param>
-internal readonly record struct NearTicket(uint Holder, uint Generation, uint BucketStamp);
+/// <param name="AskedAt">The time of the request in Unix milliseconds. The clock may jump before a late answer arrives.</param>
+internal readonly record struct NearTicket(uint Holder, uint Generation, uint BucketStamp, long AskedAt);

@@ -130,6 +130,29 @@ public sealed class NearScenarios
         Assert.That(Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key)), Is.EqualTo((true, (int?)null)));
     }
 
+    /// <summary>The tests of an application move its clock in this way, and so does an administrator who corrects the time.</summary>
+    [Test]
+    public void Copy_FromAnAnswerThatArrivesAfterTheClocksHaveJumped_EndsWithItsEntry()
+    {
+        using var cluster = Create(seed: 1).Form();
+        var (primary, holder) = Copy(cluster);
+        var life = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(5) };
+        Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(Key, 2, life));
+        cluster.Members.Network[primary.Address, holder.Address] = new Link(TimeSpan.FromMilliseconds(20), TimeSpan.FromMilliseconds(20));
+
+        var read = CacheCluster.CacheOf(holder).ReadAsync(Key);
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(10));
+        foreach (var node in cluster.Nodes)
+        {
+            node.ClockError = TimeSpan.FromMinutes(6);
+        }
+
+        Await(cluster, read);
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(15));
+
+        Assert.That(Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key)), Is.EqualTo((true, (int?)null)));
+    }
+
     /// <summary>Writes 1, and has a node that is no owner read it until it has a copy.</summary>
     private static (SimulatedNode Primary, SimulatedNode Holder) Copy(CacheCluster cluster, DistributedCacheEntryOptions? life = null)
     {

@@ -187,7 +187,7 @@ internal sealed class ReadCoordinator(
             && hit.SlotMapHash == routing.SlotMap.Hash
         )
         {
-            nearCopies.Keep(read.Ticket, read.Request.Key.Span, hit, age: time.GetElapsedTime(read.StartedAt));
+            nearCopies.Keep(read.Ticket, read.Request.Key.Span, hit);
         }
 
         return peerClient.RecordOutcomeAsync(
