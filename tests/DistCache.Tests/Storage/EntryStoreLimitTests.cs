@@ -1,11 +1,12 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
 using DistCache.Entries;
 using DistCache.Storage;
 
 namespace DistCache.Tests.Storage;
 
 /// <summary>What happens at, one below and one above every limit of the tier.</summary>
-internal sealed class EntryStoreLimitTests
+internal sealed partial class EntryStoreLimitTests
 {
     private readonly ManualTime _time = new();
 
@@ -260,9 +261,8 @@ internal sealed class EntryStoreLimitTests
     }
 
     [Test]
-    [NonParallelizable]
     [Category("Slow")]
-    [Platform("Linux", Reason = "The resident set is read from /proc.")]
+    [Platform("Linux", Reason = "The resident pages are read with mincore.")]
     public void ResidentMemory_GoesBackWhenTheTierIsCleared_AndWhenItIsDisposed([Values] bool clear)
     {
         using var tier = new EntryStore(300L << 20, Eviction.Lru, _time);
@@ -271,7 +271,8 @@ internal sealed class EntryStoreLimitTests
             tier.Put($"key{i}", 1, TierFace.Value(3_000, i));
         }
 
-        var full = ResidentBytes();
+        var memory = tier.Memory!.Pool.Memory;
+        Assert.That(ResidentBytes(memory), Is.GreaterThan(200L << 20));
         if (clear)
         {
             tier.Clear();
@@ -279,13 +280,10 @@ internal sealed class EntryStoreLimitTests
         else
         {
             tier.Dispose();
-            Assert.That(
-                SpinWait.SpinUntil(() => tier.Memory!.Pool.Memory.Handle.IsGivenBack, Patience.Time),
-                "a huge block may just be on its way"
-            );
+            Assert.That(SpinWait.SpinUntil(() => memory.Handle.IsGivenBack, Patience.Time), "a huge block may just be on its way");
         }
 
-        Assert.That(full - ResidentBytes(), Is.GreaterThan(150L << 20));
+        Assert.That(ResidentBytes(memory), clear ? Is.LessThan(50L << 20) : Is.Zero);
     }
 
     [Test]
@@ -304,12 +302,18 @@ internal sealed class EntryStoreLimitTests
         Assert.That(_time.ActiveTimers, Is.Zero, "their timers end at the next tick");
     }
 
-    private static long ResidentBytes()
+    /// <summary>Counts only the store's own addresses, because the rest of the process grows and shrinks meanwhile.</summary>
+    private static long ResidentBytes(PageMemory memory)
     {
-        var line = File.ReadLines("/proc/self/status").First(text => text.StartsWith("VmRSS:", StringComparison.Ordinal));
-        return long.Parse(line.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], System.Globalization.CultureInfo.InvariantCulture)
-            << 10;
+        var pages = new byte[(long)memory.Geometry.AddressBytes / Environment.SystemPageSize];
+        Assert.That(FindResidentPages(memory.Handle.Start, (nuint)pages.Length * (nuint)Environment.SystemPageSize, pages), Is.Zero);
+        GC.KeepAlive(memory);
+        return pages.LongCount(static page => (page & 1) != 0) * Environment.SystemPageSize;
     }
+
+    [LibraryImport("libc", EntryPoint = "mincore")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static partial int FindResidentPages(nint address, nuint length, Span<byte> pages);
 
     private static WeakReference<VirtualMemoryRegion> Abandon(TimeProvider time)
     {
