@@ -270,8 +270,18 @@ internal sealed class PeerTransportTests
     public async Task Caller_ThatBlocksWhereItGoesOn_HoldsUpNobody()
     {
         using var gate = new ManualResetEventSlim();
-        await _here.SendAsync(_there, TestNode.Read("dialled"));
+        var mayReply = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var isBlocked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _there.OnRequest = async (_, request, _) =>
+        {
+            await mayReply.Task;
+            return TestNode.Echo(request);
+        };
+
+        // A reply that came before the caller awaits it would let the caller go on, and block, on the test's own thread.
         var blocking = BlockAsync();
+        mayReply.SetResult();
+        await isBlocked.Task.WaitAsync(TestNode.Patience);
         for (var i = 0; i < 100; i++)
         {
             Assert.That(
@@ -286,6 +296,7 @@ internal sealed class PeerTransportTests
         async Task<string> BlockAsync()
         {
             await _here.SendAsync(_there, TestNode.Read("first")).ConfigureAwait(false);
+            isBlocked.SetResult();
             Assert.That(gate.Wait(TestNode.Patience));
             return Text(_here.SendAsync(_there, TestNode.Read("again")).AsTask().GetAwaiter().GetResult());
         }
