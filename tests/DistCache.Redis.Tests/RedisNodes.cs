@@ -108,6 +108,7 @@ internal sealed class RedisNodes : IAsyncDisposable
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.ClearProviders();
+        var clusterName = ClusterNames.OfThisTest;
         builder.Services.AddDistCache(options =>
         {
             if (isAlone)
@@ -116,7 +117,7 @@ internal sealed class RedisNodes : IAsyncDisposable
             }
 
             options.Cluster.Listen = "127.0.0.1:0";
-            options.Cluster.Name = "redis-tests";
+            options.Cluster.Name = clusterName;
             options.Cluster.Profile = ClusterProfile.Fast;
             options.Cluster.JoinTimeout = Wait.DefaultTimeout;
             options.Replication.Timeout = TimeSpan.FromSeconds(20);

@@ -21,8 +21,10 @@ internal static class NodeRegistration
     )
     {
         services.AddLogging(logging => logging.ClearProviders().AddProvider(new Provider(log ?? new LineLogger())));
+        var clusterName = ClusterNames.OfThisTest;
         services.AddDistCache(options =>
         {
+            options.Cluster.Name = clusterName;
             options.Cluster.Listen = "127.0.0.1:0";
             options.Cluster.Profile = ClusterProfile.Fast;
 

@@ -147,7 +147,7 @@ internal sealed class HostedRestartTests
 
     [TestCase("unwritable", "no longer written", HealthStatus.Degraded)]
     [TestCase("shared", "another process uses it", HealthStatus.Degraded)]
-    [TestCase("foreign", "belongs to the cluster shop", HealthStatus.Degraded)]
+    [TestCase("foreign", "belongs to the cluster test-", HealthStatus.Degraded)]
     [TestCase("newer", "format version 2", HealthStatus.Healthy)]
     [TestCase("cut snapshot", "snapshot is damaged", HealthStatus.Healthy)]
     [TestCase("flipped", "is damaged at byte", HealthStatus.Healthy)]
@@ -171,7 +171,7 @@ internal sealed class HostedRestartTests
         using var other = fault == "shared" ? await StartAsync(Build("a"), token) : null;
         var log = new LineLogger();
         using var host = await StartAsync(
-            Build("a", log: log, configure: options => options.Cluster.Name = fault == "foreign" ? "other" : "shop"),
+            Build("a", log: log, configure: options => options.Cluster.Name = fault == "foreign" ? "other" : options.Cluster.Name),
             token
         );
         var cache = host.Services.Cache();
@@ -224,7 +224,7 @@ internal sealed class HostedRestartTests
             log,
             options =>
             {
-                (options.Cluster.Name, options.Cluster.NodeName, options.Persistence.Folder) = ("shop", name, FolderOf(name));
+                (options.Cluster.NodeName, options.Persistence.Folder) = (name, FolderOf(name));
                 configure?.Invoke(options);
             },
             services =>

@@ -61,7 +61,7 @@ internal abstract class FolderTest
 
         void Configure(DistCacheOptions options)
         {
-            (options.Cluster.Name, options.Cluster.NodeName, options.Persistence.Folder) = (SampleLog.Cluster, name, FolderOf(name));
+            (options.Cluster.NodeName, options.Persistence.Folder) = (name, FolderOf(name));
             configure?.Invoke(options);
         }
 

@@ -79,7 +79,7 @@ internal sealed class MissingMemberTests : FolderTest
         await first.StopAsync();
 
         using var disk = SampleLog.DiskAt(first.Folder);
-        var sets = await SampleLog.CheckAsync(SampleLog.Folder(disk));
+        var sets = await SampleLog.CheckAsync(SampleLog.Folder(disk, cluster: ClusterNames.OfThisTest));
         Assert.That(sets.Select(static set => set.Alive is not null), Is.EqualTo(new[] { true, false }));
     }
 

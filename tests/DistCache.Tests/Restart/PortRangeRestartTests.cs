@@ -87,7 +87,7 @@ internal sealed class PortRangeRestartTests : FolderTest
             SampleLog.Set(records, "removed", "", clock, new Expiration(alive.Time + 60_000, 0), isTombstone: true);
         }
 
-        var header = StateRecords.Write(new FileHeader(LogOrigin.Rotation, SampleLog.Cluster, "Shop.Web", Set: null));
+        var header = StateRecords.Write(new FileHeader(LogOrigin.Rotation, ClusterNames.OfThisTest, "Shop.Web", Set: null));
         using var snapshot = await FileWriter.CreateAsync(disk, FileNames.Of(1, FileNames.Snapshot), salt: 1, header);
         await snapshot.CommitAsync([RecordFormat.End(0)]);
         using var log = await FileWriter.CreateAsync(disk, FileNames.Of(1, FileNames.Log), salt: 2, header);

@@ -97,7 +97,12 @@ internal sealed class RemovalRestartTests : FolderTest
 
         await log.CloseAsync(isHandedOver: false, Patience.Time);
 
-        var app = await Build("a", LoadAtOnce, disk: disk).StartAsync();
+        var app = await Build(
+                "a",
+                static options => (options.Cluster.Name, options.Persistence.OnMissingMembers) = (SampleLog.Cluster, OnMissingMembers.Load),
+                disk: disk
+            )
+            .StartAsync();
 
         Assert.That(app.HeldKeys(), Is.EqualTo(new[] { "kept" }));
         Assert.That(app.Events, Has.None.EqualTo(803));

@@ -64,6 +64,7 @@ public sealed class TwoApplicationsTests
         var builder = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings { ApplicationName = application });
         builder.Services.AddNode(seed, log, options =>
         {
+            options.Cluster.Name = new ClusterOptions().Name;
             options.Cluster.Listen = listen;
             options.Cluster.SharedSecret = hasSecret ? "a secret of more than 16 characters" : null;
         });

@@ -47,7 +47,9 @@ public sealed class RegistrationTests
         foreach (var isInCode in new[] { false, true })
         {
             var log = new LineLogger();
-            var registrations = new ServiceCollection().AddNode(seed: null, log, static options => options.Cluster.Listen = null);
+            var registrations = new ServiceCollection().AddNode(seed: null, log, static options =>
+                (options.Cluster.Name, options.Cluster.Listen) = (new ClusterOptions().Name, null)
+            );
             Add(earlierName, earlierListen, isInCode: false);
             Add(laterName, laterListen, isInCode);
             using var services = registrations.BuildServiceProvider();
