@@ -199,6 +199,16 @@ internal sealed class EntryStore : IDisposable
         }
     }
 
+    /// <summary>Prefetches the key's part of the index, for a caller that knows its next keys. Changes nothing.</summary>
+    public void Prefetch(ReadOnlySpan<byte> key)
+    {
+        if (TryGetMemory(out var state))
+        {
+            var keyHash = state.Hash.Compute(key);
+            state.ShardOf(keyHash).Store.Index.PrefetchBucket(keyHash);
+        }
+    }
+
     /// <summary>
     /// Whether the entry may be evicted to free memory. An entry that cannot be evicted is refused while there is no room for it, and may
     /// fit later.

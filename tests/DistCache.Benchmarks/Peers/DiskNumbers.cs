@@ -120,7 +120,7 @@ internal static class DiskNumbers
             }
 
             Console.WriteLine(
-                $"restart {restart} with {entries:N0} entries of 16 + 100 bytes: {seconds:F1} s until it answers, {missing:N0} missing"
+                $"restart {restart} with {entries:N0} entries of 16 + 100 bytes: {seconds:F2} s until it answers, {missing:N0} missing"
             );
         }
     }

@@ -18,7 +18,16 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     /// </summary>
     private const double FirstShare = 0.9;
 
+    /// <summary>
+    /// For this many keys the store's memory is prefetched before it is used. Keys lie at random places, so a load would otherwise spend
+    /// much of its time waiting for one cache miss after another.
+    /// </summary>
+    private const int Lookahead = 16;
+
     private readonly LatestRecords _latest = new(seed);
+
+    /// <summary>Entry records of the present block that wait for their prefetch.</summary>
+    private readonly Queue<(ReadOnlyMemory<byte> Key, EntryInfo Info, ReadOnlyMemory<byte> Value)> _prefetched = new();
 
     /// <summary>A log may have more clears than a node can remember, and each of them must keep its entries out.</summary>
     private readonly ClearedPrefixes _cleared = new(lifetime: 0, maximum: int.MaxValue);
@@ -79,12 +88,18 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
             foreach (var (name, length) in set.Files)
             {
                 _skipsRecency = _latest.HasRecency && !FileNames.Is(name, FileNames.Log);
-                await ReadAsync(name, length, Restore, progress, cancellationToken).ConfigureAwait(false);
+                await ReadAsync(name, length, Restore, EndBlock, cancellationToken).ConfigureAwait(false);
             }
         }
         finally
         {
             _recency!.Finish();
+        }
+
+        void EndBlock(int bytes)
+        {
+            RestorePrefetched(keep: 0);
+            progress(bytes);
         }
     }
 
@@ -133,18 +148,58 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
 
     private void Restore(RecordKind kind, ReadOnlyMemory<byte> body)
     {
-        if (kind == RecordKind.Entry && IsDue(_position++))
+        if (kind == RecordKind.Entry)
         {
-            var (key, info, value) = RecordFormat.ReadEntry(body);
-            Restore(key.Span, info, value);
+            var entry = RecordFormat.ReadEntry(body);
+            store.Prefetch(entry.Key.Span);
+            _prefetched.Enqueue(entry);
+            RestorePrefetched(keep: Lookahead);
         }
         else if (kind == RecordKind.Recency && !_skipsRecency)
         {
-            for (var rest = body.Span; !rest.IsEmpty; )
+            RestorePrefetched(keep: 0);
+            RestoreRecency(body.Span);
+        }
+    }
+
+    private void RestorePrefetched(int keep)
+    {
+        while (_prefetched.Count > keep)
+        {
+            var (key, info, value) = _prefetched.Dequeue();
+            if (IsDue(_position++))
+            {
+                Restore(key.Span, info, value);
+            }
+        }
+    }
+
+    /// <summary>Goes over each group of keys three times: for their buckets, for their entries, and to set their recency.</summary>
+    private void RestoreRecency(ReadOnlySpan<byte> items)
+    {
+        while (!items.IsEmpty)
+        {
+            var after = items;
+            for (var count = 0; count < Lookahead && !after.IsEmpty; count++)
+            {
+                RecordFormat.ReadRecency(ref after, out var key);
+                store.Prefetch(key);
+            }
+
+            var group = items[..^after.Length];
+            for (var rest = group; !rest.IsEmpty; )
+            {
+                RecordFormat.ReadRecency(ref rest, out var key);
+                _recency!.Prefetch(key);
+            }
+
+            for (var rest = group; !rest.IsEmpty; )
             {
                 var recency = RecordFormat.ReadRecency(ref rest, out var key);
                 _recency!.Set(key, recency, set.End);
             }
+
+            items = after;
         }
     }
 

@@ -13,6 +13,15 @@ internal sealed class RecencyRestorer(StoreState state)
 
     private bool _isAnySet;
 
+    /// <summary>Prefetches the key's entry, which <see cref="Set"/> will soon change. Its bucket should be prefetched already.</summary>
+    public void Prefetch(ReadOnlySpan<byte> key)
+    {
+        var keyHash = state.Hash.Compute(key);
+        var shard = state.ShardOf(keyHash);
+        using var change = shard.Lock.Change();
+        shard.Store.Index.PrefetchEntries(keyHash);
+    }
+
     /// <summary>Sets the recency of the key's value, unless that value has a version above <paramref name="savedUntil"/>.</summary>
     public void Set(ReadOnlySpan<byte> key, Recency recency, ulong savedUntil)
     {

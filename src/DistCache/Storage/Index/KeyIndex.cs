@@ -116,6 +116,29 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
         return false;
     }
 
+    /// <summary>Prefetches the bucket of a hash. Needs no lock: a stale bucket is harmless.</summary>
+    public void PrefetchBucket(ulong keyHash) => PageMemory.Prefetch(in _chains.Glance(_layout.BucketOf(keyHash)));
+
+    /// <summary>Prefetches the entries that may have this hash, and the overflow bucket.</summary>
+    public void PrefetchEntries(ulong keyHash)
+    {
+        if (Count == 0)
+        {
+            return;
+        }
+
+        ref var bucket = ref _chains.Primary(_layout.BucketOf(keyHash));
+        for (var matches = bucket.Match(HashBits.Tag(keyHash)); matches != 0; )
+        {
+            _memory.PrefetchWithKey(bucket.Handles[Bucket.Next(ref matches)]);
+        }
+
+        if (bucket.Overflow != 0)
+        {
+            PageMemory.Prefetch(in _chains.Overflow(bucket.Overflow));
+        }
+    }
+
     public ReadOnlySpan<byte> KeyOf(uint handle) => _memory.Header(handle).Shape.KeyIn(_memory.Chunk(handle));
 
     public ulong HashOf(uint handle) => hash.Compute(KeyOf(handle));
@@ -239,7 +262,7 @@ internal sealed class KeyIndex(PagePool pool, int shard, KeyHash hash, int baseB
         Count -= _moved.Count;
         foreach (var handle in _moved)
         {
-            _memory.Prefetch(handle);
+            _memory.PrefetchWithKey(handle);
         }
 
         foreach (var handle in _moved)

@@ -121,6 +121,28 @@ internal sealed unsafe class PageMemory
         }
     }
 
+    /// <summary>Prefetches an entry's header and the start of its key, which may lie in the next cache line.</summary>
+    public void PrefetchWithKey(uint handle)
+    {
+        if (Sse.IsSupported)
+        {
+            Sse.Prefetch0(AddressOf(handle));
+            Sse.Prefetch0(AddressOf(handle) + CacheLineBytes - 1);
+        }
+    }
+
+    /// <summary>Prefetches the start of a chunk. A handle beyond the end of its page is harmless.</summary>
+    public void PrefetchChunk(uint handle) => FetchEntry(AddressOf(handle));
+
+    /// <summary>Prefetches a bucket. A null reference is harmless.</summary>
+    public static void Prefetch(ref readonly Bucket bucket)
+    {
+        if (Sse.IsSupported)
+        {
+            Sse.Prefetch0(Unsafe.AsPointer(in bucket));
+        }
+    }
+
     /// <summary>Prefetches the descriptor of a live entry's page.</summary>
     public void PrefetchInfo(uint handle)
     {

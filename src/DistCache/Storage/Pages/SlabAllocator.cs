@@ -42,6 +42,9 @@ internal sealed class SlabAllocator(PagePool pool, SizeClasses classes, int shar
         {
             handle = _memory.HandleOf(page, info.FirstUnused);
             info.FirstUnused += info.ChunkUnits;
+
+            // The next chunk has never been used, so it is in no processor cache.
+            _memory.PrefetchChunk(handle + info.ChunkUnits);
         }
 
         info.Live++;
