@@ -1,0 +1,73 @@
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Diagnostics;
+
+// The events from 500 on: connections between nodes.
+internal static partial class Log
+{
+    [LoggerMessage(500, LogLevel.Warning, "Rejected a connection from {Peer} to the peer port: {Reason}")]
+    public static partial void ConnectionRefused(ILogger logger, string peer, string reason);
+
+    // A "lane" is a channel. The names of events and of their properties stay as they were released, since queries of logs use them.
+    [LoggerMessage(501, LogLevel.Warning, "Rejected a peer connection from {Peer}: {Reason}", EventName = "LaneRefused")]
+    public static partial void ChannelRefused(ILogger logger, string peer, string reason);
+
+    [LoggerMessage(502, LogLevel.Warning, "Closed the {Lane} connection to {Peer}, because the peer violated the protocol: {Reason}")]
+    public static partial void PeerMisbehaved(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
+
+    [LoggerMessage(EventId = 503, Message = "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
+    public static partial void ConnectFailed(ILogger logger, LogLevel level, PeerAddress peer, PeerChannel lane, string reason);
+
+    [LoggerMessage(
+        504,
+        LogLevel.Debug,
+        "The {Lane} connection to {Peer} is open. The node there is {Identity}.",
+        EventName = "DialSucceeded"
+    )]
+    public static partial void Connected(ILogger logger, PeerAddress peer, PeerChannel lane, NodeIdentity identity);
+
+    [LoggerMessage(505, LogLevel.Information, "Lost the {Lane} connection to {Peer}: {Reason}", EventName = "LaneBroken")]
+    public static partial void ChannelBroken(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
+
+    [LoggerMessage(506, LogLevel.Error, "Handling a request of kind {Kind} from {Peer} failed with an unexpected exception.")]
+    public static partial void HandlerFailed(ILogger logger, uint kind, NodeIdentity peer, Exception exception);
+
+    [LoggerMessage(
+        507,
+        LogLevel.Error,
+        "A handler failed when it was notified that {Peer} cannot be reached.",
+        EventName = "BrokenSubscriberFailed"
+    )]
+    public static partial void BrokenConnectionHandlerFailed(ILogger logger, PeerAddress peer, Exception exception);
+
+    [LoggerMessage(
+        508,
+        LogLevel.Warning,
+        "The applications {Application} and {Other} share one cluster and its entries, because neither sets Cluster.Name. "
+            + "If that is intended, set the same Cluster.Name in both; otherwise give each its own."
+    )]
+    public static partial void ApplicationsShareCluster(ILogger logger, string application, string other);
+
+    [LoggerMessage(
+        520,
+        LogLevel.Information,
+        "The certificate for peer connections was renewed. New connections use {Thumbprint}, valid until {NotAfter:u}."
+    )]
+    public static partial void CertificateRenewed(ILogger logger, string thumbprint, DateTime notAfter);
+
+    [LoggerMessage(
+        521,
+        LogLevel.Warning,
+        "The certificate for peer connections cannot be renewed. The previous one stays in use. {Problem}"
+    )]
+    public static partial void CertificateNotRenewed(ILogger logger, string problem);
+
+    [LoggerMessage(
+        522,
+        LogLevel.Information,
+        "Peers are trusted with every certificate that {Roots} signed, directly or through issuing authorities. To admit the "
+            + "certificates of one issuing authority only, trust that one instead of its root (Cluster.Tls.AuthorityPath)."
+    )]
+    public static partial void RootTrusted(ILogger logger, string roots);
+}

@@ -1,0 +1,129 @@
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Diagnostics;
+
+// The events from 100 on: hosting.
+internal static partial class Log
+{
+    [LoggerMessage(
+        100,
+        LogLevel.Information,
+        "Node {Node} listens on {Address} and has joined the cluster {Cluster}. Seeds: {Seeds}. Members: {Members}."
+    )]
+    public static partial void NodeStarted(
+        ILogger logger,
+        NodeIdentity node,
+        PeerAddress address,
+        string cluster,
+        string seeds,
+        int members
+    );
+
+    [LoggerMessage(
+        101,
+        LogLevel.Information,
+        "Node {Node} is leaving the cluster. Its entries were handed over: {IsHandedOver}, after {Milliseconds:F0} ms."
+    )]
+    public static partial void NodeLeaves(ILogger logger, NodeIdentity node, bool isHandedOver, double milliseconds);
+
+    [LoggerMessage(
+        102,
+        LogLevel.Warning,
+        "The peer port {Address} accepts connections from other machines without a shared secret or mutual TLS: "
+            + "every client that reaches it can read and write the cache. Set Cluster.SharedSecret or Cluster.Tls."
+    )]
+    public static partial void OpenPort(ILogger logger, PeerAddress address);
+
+    [LoggerMessage(103, LogLevel.Information, "Local cache, no port: {Reason}.")]
+    public static partial void LocalCache(ILogger logger, string reason);
+
+    [LoggerMessage(
+        104,
+        LogLevel.Warning,
+        "The cache of this service provider is private: another provider, built from the same registrations, runs the node. "
+            + "Resolve IDistributedCache from the host's provider (host.Services), not from one that BuildServiceProvider() creates."
+    )]
+    public static partial void PrivateCache(ILogger logger);
+
+    [LoggerMessage(105, LogLevel.Warning, "The first use of the cache could not start the node. The next use will retry. Reason: {Reason}")]
+    public static partial void NodeNotStarted(ILogger logger, string reason);
+
+    [LoggerMessage(
+        106,
+        LogLevel.Warning,
+        "{Reason} The application runs without the node, which tries again every second. "
+            + "Until it has joined, reads and writes of the cache fail. "
+            + "Several instances on one machine need a range with a port for each, for example Cluster.Listen=0.0.0.0:7600-7609."
+    )]
+    public static partial void PortTaken(ILogger logger, string reason);
+
+    [LoggerMessage(
+        107,
+        LogLevel.Warning,
+        "The dashboard answers 404, because no authorization policy says who may see it. "
+            + "Call RequireAuthorization on what MapDistCacheDashboard returns."
+    )]
+    public static partial void DashboardHidden(ILogger logger);
+
+    [LoggerMessage(
+        108,
+        LogLevel.Warning,
+        "Node {Node} could not hand over {Count} entries within {Seconds:F1} s. They are lost unless another node has a copy. "
+            + "Raise HostOptions.ShutdownTimeout, and Cluster.LeaveTimeout if it is set. Check that the other nodes respond and have room."
+    )]
+    public static partial void EntriesNotHandedOver(ILogger logger, NodeIdentity node, long count, double seconds);
+
+    [LoggerMessage(
+        109,
+        LogLevel.Warning,
+        "Node {Node} could not hand over {Count} entries, because the members that were to take them were declared dead. "
+            + "They are lost unless another node has a copy. Stop a node only while DistCacheCluster.IsSafeToStopAsync returns true."
+    )]
+    public static partial void NoMemberTookEntries(ILogger logger, NodeIdentity node, long count);
+
+    [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect, because this release does not know them: {Keys}.")]
+    public static partial void UnknownKeys(ILogger logger, string keys);
+
+    [LoggerMessage(
+        114,
+        LogLevel.Warning,
+        "{Key} is {Days}, which .NET reads as {Days} days. Write {Days}.00:00:00 for days, or for example 00:00:30 for 30 seconds."
+    )]
+    public static partial void TimeInDays(ILogger logger, string key, int days);
+
+    [LoggerMessage(
+        120,
+        LogLevel.Warning,
+        "AddDistCache was called several times, and a later call has replaced options of an earlier one: {Replaced}. "
+            + "All calls configure the same node. Set these options in one place."
+    )]
+    public static partial void OptionsReplaced(ILogger logger, string replaced);
+
+    [LoggerMessage(
+        121,
+        LogLevel.Warning,
+        "Entries may use {SizeLimit} bytes (Memory.SizeLimit) and the garbage-collected heap {HeapLimit} bytes, "
+            + "but this machine or container has only {Memory} bytes. When both are full, the system ends the process. "
+            + "Lower Memory.SizeLimit or System.GC.HeapHardLimitPercent, or give the container more memory."
+    )]
+    public static partial void MemoryExceeded(ILogger logger, long sizeLimit, long heapLimit, long memory);
+
+    [LoggerMessage(
+        122,
+        LogLevel.Information,
+        "Uneven load: for ten minutes node {Node} has had {Figures}. Usual causes: zones of unequal size (slots), "
+            + "a different Memory.SizeLimit or hash tags (memory), keys that most callers read (reads)."
+    )]
+    public static partial void Unbalanced(ILogger logger, NodeName node, string figures);
+
+    [LoggerMessage(123, LogLevel.Information, "Node {Node} again has about as much to hold and to answer as an average member.")]
+    public static partial void Balanced(ILogger logger, NodeName node);
+
+    [LoggerMessage(
+        124,
+        LogLevel.Warning,
+        "Near.SizeLimit and Near.Expiration have no effect: this node keeps no near copies, because {Reason}."
+    )]
+    public static partial void NearOptionsUnused(ILogger logger, string reason);
+}

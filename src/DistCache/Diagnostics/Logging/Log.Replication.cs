@@ -1,0 +1,99 @@
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Diagnostics;
+
+// The events from 300 on: replication.
+internal static partial class Log
+{
+    [LoggerMessage(
+        300,
+        LogLevel.Information,
+        "The slot map {Hash:x16} has {Nodes} nodes. This node must import {Slots} slots.",
+        EventName = "TableChanged"
+    )]
+    public static partial void SlotMapChanged(ILogger logger, int nodes, ulong hash, int slots);
+
+    [LoggerMessage(
+        301,
+        LogLevel.Information,
+        "This node has imported all its slots under the slot map {Hash:x16}, after {Milliseconds:F0} ms.",
+        EventName = "TakeoverComplete"
+    )]
+    public static partial void ImportComplete(ILogger logger, ulong hash, double milliseconds);
+
+    [LoggerMessage(302, LogLevel.Debug, "This node dropped {Count} entries that it does not own: all their owners have stored them.")]
+    public static partial void EntriesReleased(ILogger logger, int count);
+
+    [LoggerMessage(
+        303,
+        LogLevel.Debug,
+        "{Slots} slots differed from those of {Member}. This node has sent the entries that were missing there."
+    )]
+    public static partial void SlotsCompared(ILogger logger, NodeIdentity member, int slots);
+
+    [LoggerMessage(
+        304,
+        LogLevel.Error,
+        "The import of slots failed with an unexpected exception. Will retry.",
+        EventName = "TakeoverFailed"
+    )]
+    public static partial void ImportFailed(ILogger logger, Exception exception);
+
+    [LoggerMessage(305, LogLevel.Error, "{Part} failed with an unexpected exception. Will run again in its next round.")]
+    public static partial void BackgroundFailed(ILogger logger, string part, Exception exception);
+
+    [LoggerMessage(
+        306,
+        LogLevel.Warning,
+        "Members {Strangers} returned after a partition of at least 7/8 of TombstoneLifetime. "
+            + "They stay excluded until the smaller side has cleared its data and rejoined.",
+        EventName = "StrangersMet"
+    )]
+    public static partial void StaleMembersReturned(ILogger logger, string strangers);
+
+    [LoggerMessage(
+        307,
+        LogLevel.Warning,
+        "This node has cleared its data and rejoined as {Identity}, "
+            + "because it was partitioned or paused for at least 7/8 of TombstoneLifetime.",
+        EventName = "BegunAnew"
+    )]
+    public static partial void ResetAndRejoined(ILogger logger, NodeIdentity identity);
+
+    [LoggerMessage(
+        308,
+        LogLevel.Warning,
+        "This node was paused for {Duration}. Its entries may be stale; "
+            + "they are not served until each other member has answered or is declared dead.",
+        EventName = "BecameUnsure"
+    )]
+    public static partial void DataPossiblyStale(ILogger logger, TimeSpan duration);
+
+    [LoggerMessage(
+        309,
+        LogLevel.Warning,
+        "This node's clock was more than a day ahead and has been set back. "
+            + "Other nodes reject what it stamped in the future, so it dropped its {Count} entries and rejoins as {Identity}."
+    )]
+    public static partial void ClockCorrected(ILogger logger, long count, NodeIdentity identity);
+
+    [LoggerMessage(
+        320,
+        LogLevel.Warning,
+        "Member {Member} is silent, and may have the only copies of {Slots} slots. "
+            + "Counters, locks and compare-and-set of their keys are refused until an owner is back, for {Seconds} s at most. "
+            + "After that the keys count as absent. If its process has ended for good, start it again to end the wait."
+    )]
+    public static partial void WaitsForSilentOwner(ILogger logger, NodeIdentity member, int slots, long seconds);
+
+    [LoggerMessage(
+        321,
+        LogLevel.Warning,
+        "Member {Member} is silent, and may have the only copies of {Slots} slots. "
+            + "Their keys count as absent: counters begin again at zero, and locks can get a second holder. "
+            + "To refuse such changes instead, set Replication.MinimumMembers above half of the nodes.",
+        EventName = "GoesOnWithoutSilentOwner"
+    )]
+    public static partial void ContinuesWithoutSilentOwner(ILogger logger, NodeIdentity member, int slots);
+}
