@@ -7,7 +7,8 @@ namespace DistCache.Persistence;
 /// <remarks>All calls run on the thread pool, because a disk may hang.</remarks>
 /// <param name="findPath">Returns the path, which may depend on the port that the node has opened.</param>
 /// <param name="logger">Warns of a lock that does not hold.</param>
-internal sealed class FolderDisk(Func<string> findPath, ILogger logger) : IDisk
+/// <param name="tryLock">Replaces <see cref="TryLock"/>, for a test that needs another kind of file system.</param>
+internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<string, FileStream?>? tryLock = null) : IDisk
 {
     private const string LockName = "lock";
 
@@ -15,6 +16,7 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger) : IDisk
     private const int SharingViolation = unchecked((int)0x8007_0020);
 
     private readonly Lock _gate = new();
+    private readonly Func<string, FileStream?> _tryLock = tryLock ?? TryLock;
     private FileStream? _lock;
     private bool _isRestricted;
     private bool _isDisposed;
@@ -107,7 +109,7 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger) : IDisk
             return;
         }
 
-        var taken = TryLock()
+        var taken = _tryLock(PathOf(LockName))
             ?? throw new FolderTakenException(
                 "another process uses it. Give each node a folder of its own, for example with {node} or {port} in Persistence.Folder"
             );
@@ -123,7 +125,7 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger) : IDisk
         }
 
         // Some network file systems grant every lock.
-        using var second = TryLock();
+        using var second = _tryLock(PathOf(LockName));
         if (second is not null)
         {
             Log.FolderNotLocked(logger, Name);
@@ -131,11 +133,11 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger) : IDisk
     }
 
     /// <summary>Opens and locks the lock file. Returns null if it is locked already.</summary>
-    private FileStream? TryLock()
+    private static FileStream? TryLock(string path)
     {
         try
         {
-            var file = PrivateFiles.Open(PathOf(LockName), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            var file = PrivateFiles.Open(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
             if (OperatingSystem.IsWindows() || !UnixFiles.IsRefusedLock(file.SafeFileHandle))
             {
                 return file;
