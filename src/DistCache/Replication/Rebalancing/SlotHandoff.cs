@@ -45,8 +45,8 @@ internal sealed class SlotHandoff(
     /// </summary>
     private (RoutingEpoch? Epoch, ulong UpTo) _offered;
 
-    /// <summary>When the first round of a routing epoch ended.</summary>
-    private (RoutingEpoch? Epoch, long At) _firstRound;
+    /// <summary>For each slot, the timestamp since which its owners have had all its entries, in this routing epoch.</summary>
+    private (RoutingEpoch? Epoch, Dictionary<Slot, long> Since) _held = (null, []);
 
     /// <summary>Whether this node owns all slots of which it has entries.</summary>
     public bool IsDone => Foreign(routingManager.Current).IsEmpty;
@@ -88,10 +88,11 @@ internal sealed class SlotHandoff(
 
     private async Task ReleaseAllAsync(RoutingSnapshot routing)
     {
-        var (limit, areAllHeld) = (stable.Limit, true);
+        var limit = stable.Limit;
         var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
-        var (releasedBefore, mayForget) = (Released, !routing.IsTemporaryReplica && HaveOwnersSynced(routing));
-        var pages = sync.Scan(Foreign(routing), (_, info) => info.Version.Clock > offered);
+        var (releasedBefore, foreign, incomplete) = (Released, Foreign(routing), new SlotSet());
+        var mayForget = routing.IsTemporaryReplica ? [] : SyncedByOwners(foreign, routing);
+        var pages = sync.Scan(foreign, (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => routingManager.IsCurrent(routing)))
         {
             var offers = routing
@@ -101,17 +102,20 @@ internal sealed class SlotHandoff(
             foreach (var entry in entries)
             {
                 // In a new slot map this node may own the entry.
-                var isHeld = !lacking.Contains(entry) && routingManager.IsCurrent(routing);
-                areAllHeld &= isHeld;
-                if (isHeld && mayForget && store.Forget(entry.Key.Span, entry.Version))
+                var slot = Slot.Of(entry.Key.Span);
+                if (lacking.Contains(entry) || !routingManager.IsCurrent(routing))
+                {
+                    incomplete.Add(slot);
+                }
+                else if (mayForget.Contains(slot) && store.Forget(entry.Key.Span, entry.Version))
                 {
                     Interlocked.Increment(ref _released);
                 }
             }
         }
 
-        _offered = areAllHeld ? (routing.Epoch, limit) : default;
-        _firstRound = _firstRound.Epoch == routing.Epoch ? _firstRound : (routing.Epoch, time.GetTimestamp());
+        _offered = incomplete.IsEmpty ? (routing.Epoch, limit) : default;
+        NoteHeld(foreign.Where(slot => !incomplete.Contains(slot)), routing);
 
         if (Released > releasedBefore)
         {
@@ -120,13 +124,26 @@ internal sealed class SlotHandoff(
     }
 
     /// <summary>
-    /// With persistence the first round only offers. Otherwise a crash of the new owners would lose old entries that this node had on disk.
-    /// A leaving node does not wait here: it asks the owners to sync before it deletes its files.
+    /// With persistence a slot is dropped only when its owners have had it for <see cref="SyncTime"/>. Otherwise a crash of the new owners
+    /// would lose old entries that this node had on disk. A leaving node does not wait here: it asks the owners to sync before it deletes
+    /// its files.
     /// </summary>
-    private bool HaveOwnersSynced(RoutingSnapshot routing) =>
-        !routingManager.Files.IsPersistenceOn
-        || routing.View.Self.State == MemberState.Leaving
-        || (_firstRound.Epoch == routing.Epoch && time.GetElapsedTime(_firstRound.At) >= SyncTime);
+    private SlotSet SyncedByOwners(SlotSet slots, RoutingSnapshot routing) =>
+        !routingManager.Files.IsPersistenceOn || routing.View.Self.State == MemberState.Leaving
+            ? slots
+            : [.. slots.Where(slot => HeldSince(slot, routing) is { } since && time.GetElapsedTime(since) >= SyncTime)];
+
+    private void NoteHeld(IEnumerable<Slot> slots, RoutingSnapshot routing)
+    {
+        if (routingManager.Files.IsPersistenceOn)
+        {
+            var now = time.GetTimestamp();
+            _held = (routing.Epoch, slots.ToDictionary(static slot => slot, slot => HeldSince(slot, routing) ?? now));
+        }
+    }
+
+    private long? HeldSince(Slot slot, RoutingSnapshot routing) =>
+        _held.Epoch == routing.Epoch && _held.Since.TryGetValue(slot, out var since) ? since : null;
 
     /// <summary>
     /// Returns the entries that an owner still lacks. A temporary replica may refuse them, and gets no entries from another temporary
