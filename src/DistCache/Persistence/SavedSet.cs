@@ -33,8 +33,8 @@ internal sealed record SavedSet(ulong FileId, IReadOnlyList<string> Names)
     /// <summary>The last Alive record; null if the run never had a state that release 0.2 may load.</summary>
     public AliveNote? Alive { get; init; }
 
-    /// <summary>The set has entries that its run did not own, which may have been out of date when it ended.</summary>
-    public bool HasForeignEntries { get; init; }
+    /// <summary>The set has entries of slots that its run did not own or still imported. They may have been out of date.</summary>
+    public bool HasMovingEntries { get; init; }
 
     /// <summary>The set is a snapshot without logs, which an operator has put there.</summary>
     public bool IsBackup { get; init; }

@@ -162,7 +162,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
             Folder = Array.Find(_roster, entry => entry.Set == set.Id)?.Folder ?? set.Id,
             End = end,
             Horizon = heartbeat.Horizon,
-            HasForeignEntries = heartbeat.HasForeignEntries,
+            HasMovingEntries = heartbeat.HasMovingEntries,
             Roster = [.. _roster.Select(AtEnd)],
         };
 
@@ -188,6 +188,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
             Folder = self,
             End = end,
             Horizon = HybridClock.Subtract(end, OldHorizonLag),
+            HasMovingEntries = _heartbeat is { HasMovingEntries: true },
             Roster = [.. alive.Members.Append(alive.Self).Distinct().Select(EntryOf)],
         };
 

@@ -64,9 +64,9 @@ internal sealed class GoldenFileTests
     /// <summary>The golden files have neither flag.</summary>
     [TestCase(true, false, 1)]
     [TestCase(false, true, 2)]
-    public void Flags_OfAHeartbeat_KeepTheirBits(bool hasOldMembers, bool hasForeignEntries, byte bits)
+    public void Flags_OfAHeartbeat_KeepTheirBits(bool hasOldMembers, bool hasMovingEntries, byte bits)
     {
-        var heartbeat = new Heartbeat(Clock: 9_000, Horizon: 1, hasOldMembers, hasForeignEntries);
+        var heartbeat = new Heartbeat(Clock: 9_000, Horizon: 1, hasOldMembers, hasMovingEntries);
         ReadOnlyMemory<byte> record = StateRecords.Write(heartbeat);
         RecordFormat.ReadNext(ref record, out var body);
         Assert.That((body.Span[^1], StateRecords.ReadHeartbeat(body.Span)), Is.EqualTo((bits, heartbeat)));

@@ -128,11 +128,19 @@ internal sealed class LoadRuleTests
 
     /// <summary>The node learned of no removals of these entries, so members that ended with it may know more.</summary>
     [Test]
-    public void Set_WithEntriesThatItsNodeDidNotOwn_WaitsForMembersThatEndedAtTheSameTime([Values] bool hasForeignEntries) =>
+    public void Set_WithEntriesThatItsNodeDidNotOwn_WaitsForMembersThatEndedAtTheSameTime([Values] bool hasMovingEntries) =>
         Assert.That(
-            Decide(AllBack with { Found = [Found('a')] }, Set with { HasForeignEntries = hasForeignEntries }),
-            Is.EqualTo(hasForeignEntries ? LoadAction.WaitForOperator : LoadAction.Load)
+            Decide(AllBack with { Found = [Found('a')] }, Set with { HasMovingEntries = hasMovingEntries }),
+            Is.EqualTo(hasMovingEntries ? LoadAction.WaitForOperator : LoadAction.Load)
         );
+
+    [Test]
+    public void Set_WithMovingEntries_DoesNotWaitForMembersThatTheClusterHadGivenUp()
+    {
+        RosterEntry[] lost = [.. "bc".Select(static name => Away(name, 60) with { State = FileSetState.Covered, MustLoad = true })];
+        var set = Set with { HasMovingEntries = true, Roster = [Running('a'), .. lost] };
+        Assert.That(Decide(AllBack with { Entries = [Away('a'), .. lost], Found = [Found('a')] }, set), Is.EqualTo(LoadAction.Load));
+    }
 
     [TestCase(LoadStage.Due, false, true)]
     [TestCase(LoadStage.Reading, false, false)]

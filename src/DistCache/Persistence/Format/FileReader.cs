@@ -28,7 +28,7 @@ internal static class FileReader
     /// </summary>
     /// <param name="disk">The folder.</param>
     /// <param name="name">The file.</param>
-    /// <param name="visit">Receives each record. The memory is valid only during the call.</param>
+    /// <param name="visit">Receives each record. The memory is valid until <paramref name="progress"/> returns.</param>
     /// <param name="progress">Receives the size of each block, after the block's records were visited.</param>
     /// <param name="limit">No block is read from this position on.</param>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>

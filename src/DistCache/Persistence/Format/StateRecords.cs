@@ -22,8 +22,10 @@ internal sealed record SetHeader(ulong Id, ulong Folder, long FirstNumber, ulong
 /// <param name="Clock">The log has everything that this node stored up to this hybrid clock.</param>
 /// <param name="Horizon">The highest clock of a removal that the cluster may have forgotten.</param>
 /// <param name="HasOldMembers">A member of release 0.1 or 0.2 is alive, which the roster does not list.</param>
-/// <param name="HasForeignEntries">The node holds entries that it does not own, and so learns of no later writes to them.</param>
-internal sealed record Heartbeat(ulong Clock, ulong Horizon, bool HasOldMembers, bool HasForeignEntries = false);
+/// <param name="HasMovingEntries">
+/// The node holds entries of slots that it does not own or still imports. It may have missed later writes to them.
+/// </param>
+internal sealed record Heartbeat(ulong Clock, ulong Horizon, bool HasOldMembers, bool HasMovingEntries = false);
 
 /// <param name="Time">Milliseconds since 1970 by the node's wall clock.</param>
 /// <param name="Self">The node's name.</param>
@@ -36,7 +38,7 @@ internal sealed record AliveNote(long Time, string Self, IReadOnlyList<string> M
 /// File       origin 1, cluster name text, application text,
 ///            [set 8, folder 8, first number 8, clock 8, count 2, replaced sets 8 each]    not in release 0.2
 /// Alive      time 8, this node's name text, count 2, names of the live members text each
-/// Heartbeat  clock 8, horizon 8, flags 1: 1 has old members, 2 has foreign entries
+/// Heartbeat  clock 8, horizon 8, flags 1: 1 has old members, 2 has moving entries
 /// Roster     count 2, for each set: set 8, folder 8, name text, incarnation 8, last seen 8, away 8, state 1, copies 1, flags 1
 ///            flags: 1 is running, 2 votes, 4 must load
 /// text       length in bytes 2, UTF-8
@@ -45,7 +47,7 @@ internal sealed record AliveNote(long Time, string Self, IReadOnlyList<string> M
 internal static class StateRecords
 {
     private const byte OldMembersFlag = 1;
-    private const byte ForeignEntriesFlag = 2;
+    private const byte MovingEntriesFlag = 2;
 
     private const byte RunningFlag = 1;
     private const byte VotesFlag = 2;
@@ -84,14 +86,14 @@ internal static class StateRecords
             [
                 .. Number(heartbeat.Clock),
                 .. Number(heartbeat.Horizon),
-                (byte)((heartbeat.HasOldMembers ? OldMembersFlag : 0) | (heartbeat.HasForeignEntries ? ForeignEntriesFlag : 0)),
+                (byte)((heartbeat.HasOldMembers ? OldMembersFlag : 0) | (heartbeat.HasMovingEntries ? MovingEntriesFlag : 0)),
             ]
         );
 
     public static Heartbeat ReadHeartbeat(ReadOnlySpan<byte> rest)
     {
         var (clock, horizon, flags) = (ReadNumber(ref rest), ReadNumber(ref rest), ReadByte(ref rest));
-        return new Heartbeat(clock, horizon, (flags & OldMembersFlag) != 0, (flags & ForeignEntriesFlag) != 0);
+        return new Heartbeat(clock, horizon, (flags & OldMembersFlag) != 0, (flags & MovingEntriesFlag) != 0);
     }
 
     public static byte[] Write(IReadOnlyList<RosterEntry> roster) =>

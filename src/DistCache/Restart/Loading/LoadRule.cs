@@ -114,9 +114,7 @@ internal static class LoadRule
             return entry.State == FileSetState.Covered ? Delete : new(LoadAction.WaitForCopies);
         }
 
-        var later = view
-            .Entries.Where(other => MayHaveRemovals(other) && !view.IsFound(other) && (set.HasForeignEntries || HasOutlived(other, set)))
-            .ToArray();
+        var later = view.Entries.Where(other => MayHaveRemovals(other) && !view.IsFound(other) && MayKnowMore(other, set)).ToArray();
         if (RosterView.MayHaveAllCopies(later))
         {
             return WaitFor(later);
@@ -140,6 +138,11 @@ internal static class LoadRule
 
     private static bool MayHaveRemovals(RosterEntry entry) =>
         entry is { IsRunning: false } and ({ State: FileSetState.Needed } or { State: FileSetState.Covered, MustLoad: true });
+
+    /// <summary>Moving entries may lack removals that any member had, except one without which the cluster had gone on already.</summary>
+    private static bool MayKnowMore(RosterEntry other, SavedSet set) =>
+        HasOutlived(other, set)
+        || (set.HasMovingEntries && !set.Roster.Any(entry => entry.Set == other.Set && entry.State == FileSetState.Covered));
 
     /// <summary>The other run was alive after the set's run last saw it.</summary>
     private static bool HasOutlived(RosterEntry other, SavedSet set) =>

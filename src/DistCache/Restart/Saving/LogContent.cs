@@ -13,14 +13,12 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
     private readonly Lock _lock = new();
     private string[] _members = [];
 
-    /// <summary>The last epoch in which this node was found to own all that it holds.</summary>
-    private RoutingEpoch? _tidyEpoch;
-    private bool _hasForeignEntries;
+    private bool _hasMovingEntries;
 
     public RunState ReadState()
     {
         var state = keeper.ReadState(ReadAlive());
-        return state with { Heartbeat = state.Heartbeat with { HasForeignEntries = HasForeignEntries() } };
+        return state with { Heartbeat = state.Heartbeat with { HasMovingEntries = HasMovingEntries() } };
     }
 
     public IEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(store);
@@ -28,18 +26,17 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
     public IEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(store);
 
     /// <summary>A leaving node owns nothing, but its entries are as current as they were before.</summary>
-    private bool HasForeignEntries()
+    private bool HasMovingEntries()
     {
         lock (_lock)
         {
             var routing = routingManager.Current;
-            if (routing.View.Self.State is not (MemberState.Leaving or MemberState.Left) && _tidyEpoch != routing.Epoch)
+            if (routing.View.Self.State is not (MemberState.Leaving or MemberState.Left))
             {
-                _hasForeignEntries = store.HeldSlots().Any(slot => routing.RoleOf(slot) == SlotRole.NonOwner);
-                _tidyEpoch = _hasForeignEntries ? null : routing.Epoch;
+                _hasMovingEntries = store.HeldSlots().Any(slot => routing.RoleOf(slot) is SlotRole.NonOwner or SlotRole.Importing);
             }
 
-            return _hasForeignEntries;
+            return _hasMovingEntries;
         }
     }
 
