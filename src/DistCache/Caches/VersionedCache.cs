@@ -351,8 +351,10 @@ internal sealed class VersionedCache(
     private async ValueTask<bool> IsAbsentAsync(string key, CancellationToken cancellationToken)
     {
         var request = CompareAndSetRequest.IsAbsent(Encode(key));
-        return (await ChangeAsync(Operation.TryRemove, request, valueLength: 0, cancellationToken).ConfigureAwait(false)).Outcome
-            == ChangeOutcome.Changed;
+        var reply = await _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken).ConfigureAwait(false);
+        return reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected
+            ? reply.Outcome == ChangeOutcome.Changed
+            : throw FailureOf("read", reply, valueLength: 0);
     }
 
     private async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)

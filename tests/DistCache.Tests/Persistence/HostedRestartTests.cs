@@ -145,7 +145,7 @@ internal sealed class HostedRestartTests
         }
     }
 
-    [TestCase("unwritable", "no longer written", HealthStatus.Degraded)]
+    [TestCase("unwritable", "are not written", HealthStatus.Degraded)]
     [TestCase("shared", "another process uses it", HealthStatus.Degraded)]
     [TestCase("foreign", "belongs to the cluster test-", HealthStatus.Degraded)]
     [TestCase("newer", "format version 2", HealthStatus.Healthy)]

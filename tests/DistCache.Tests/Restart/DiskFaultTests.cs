@@ -168,6 +168,17 @@ internal sealed class DiskFaultTests : FolderTest
     }
 
     [Test]
+    public async Task Health_OfANodeThatMissesItsSeeds_NamesTheFaultOfItsFolderToo()
+    {
+        await SaveKeysAsync("a", static options => options.Cluster.Name = "other");
+
+        var app = await Build("a", static options => options.Cluster.Seeds.Add($"127.0.0.1:{FreePorts.Take()}")).StartAsync();
+
+        await app.WaitForHealthAsync(HealthStatus.Degraded, "belongs to the cluster other");
+        await app.WaitForHealthAsync(HealthStatus.Degraded, "No other member is alive");
+    }
+
+    [Test]
     public async Task SecondNode_OnTheFolderOfARunningNode_SaysSo_AndHarmsNothing()
     {
         var first = await Build("a").StartAsync();

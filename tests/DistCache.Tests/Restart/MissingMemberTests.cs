@@ -27,6 +27,10 @@ internal sealed class MissingMemberTests : FolderTest
         );
         await Assert.ThatAsync(async () => await first.Items.IncrementAsync("visits", cancellationToken: Token), isRefused);
         await Assert.ThatAsync(
+            async () => await first.Items.IncrementAsync("visits", by: 0, cancellationToken: Token),
+            Throws.TypeOf<DistCacheUnavailableException>().With.Message.StartsWith("The read was rejected")
+        );
+        await Assert.ThatAsync(
             async () => await first.Items.TryLockAsync("job", TimeSpan.FromMinutes(1), cancellationToken: Token),
             isRefused
         );

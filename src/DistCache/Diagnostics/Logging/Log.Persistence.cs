@@ -16,8 +16,8 @@ internal static partial class Log
         802,
         LogLevel.Warning,
         "This node has not loaded the entries in {Folder}: {Reason}. The files ({Bytes} bytes) were moved to {UnusedFolder}. "
-            + "If the cluster has its entries, delete that folder. To load them, stop this node, move them back, and start it once with "
-            + "Persistence.OnMissingMembers set to Load. Entries that were removed since may then return."
+            + "If the cluster has its entries, delete that folder. To load files that are not damaged, stop this node, move them back, "
+            + "and start it once with Persistence.OnMissingMembers set to Load. Entries that were removed since may then return."
     )]
     public static partial void SavedEntriesSetAside(ILogger logger, string folder, string reason, long bytes, string unusedFolder);
 
@@ -27,7 +27,7 @@ internal static partial class Log
     [LoggerMessage(
         804,
         LogLevel.Error,
-        "Entries are no longer written to {Folder}: {Reason}. The cache goes on, and this node keeps trying to use the folder."
+        "Entries are not written to {Folder}: {Reason}. The cache goes on, and this node keeps trying to use the folder."
     )]
     public static partial void DiskFailed(ILogger logger, string folder, string reason);
 
@@ -60,7 +60,8 @@ internal static partial class Log
         810,
         LogLevel.Warning,
         "{Wait} The node serves without them, and sets them aside if missing members stay away for {Minutes} minutes. "
-            + "If those members will not come back, restart this node once with Persistence.OnMissingMembers set to Load."
+            + "Start those members: they may have the only copies of entries. If they will not come back, restart this node once with "
+            + "Persistence.OnMissingMembers set to Load."
     )]
     public static partial void SavedEntriesWait(ILogger logger, string wait, int minutes);
 

@@ -45,20 +45,19 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
                 $"No other member is alive. {dead} did not respond and were declared dead."
             ),
             _ when alive < needed => (HealthStatus.Degraded, $"{alive} members are alive; writes are rejected below {needed}."),
-            _ when node.Engine.DiskLog?.Problem is { } problem => (
-                HealthStatus.Degraded,
-                $"Entries are not written to Persistence.Folder: {problem}."
-            ),
-            _ when node.Engine.DiskLog?.Stall is { } stall => (
-                HealthStatus.Degraded,
-                $"Changes wait to be written to Persistence.Folder: {stall}."
-            ),
+
             _ when reading.ImportingSlots > 0 => (
                 HealthStatus.Degraded,
                 $"{reading.ImportingSlots} slots are still being imported from other members."
             ),
             _ => (HealthStatus.Healthy, $"{alive} members are alive."),
         };
+        if (life.Phase != NodePhase.Leaving && FindDiskProblem() is { } diskProblem)
+        {
+            (status, description) =
+                status == HealthStatus.Healthy ? (HealthStatus.Degraded, diskProblem) : (status, $"{description} {diskProblem}");
+        }
+
         var waiting = string.Join(
             ", ",
             sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}")
@@ -73,6 +72,14 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         };
         return Task.FromResult(new HealthCheckResult(status, description, exception: null, data));
     }
+
+    private string? FindDiskProblem() =>
+        node.Engine.DiskLog switch
+        {
+            { Problem: { } problem } => $"Entries are not written to Persistence.Folder: {problem}.",
+            { Stall: { } stall } => $"Changes wait to be written to Persistence.Folder: {stall}.",
+            _ => null,
+        };
 
     /// <summary>Says which saved files the cluster waits for; null if it lacks none that matter.</summary>
     private string? FindWaitForFiles() =>
