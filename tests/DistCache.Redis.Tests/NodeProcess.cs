@@ -1,3 +1,5 @@
+using Microsoft.Extensions.DependencyInjection;
+
 namespace DistCache.Redis.Tests;
 
 /// <summary>A node in a process of its own. It prints its Redis port, and stops at the end of its input.</summary>
@@ -5,11 +7,13 @@ internal static class NodeProcess
 {
     /// <param name="seed">The node to join; none to stay alone.</param>
     public static ChildProcess Start(params string[] seed) =>
-        ChildProcess.Start(Programs.DotNet, [typeof(NodeProcess).Assembly.Location, .. seed]);
+        ChildProcess.Start(Programs.DotNet, [typeof(NodeProcess).Assembly.Location, ClusterNames.OfThisTest, .. seed]);
 
     private static async Task Main(string[] arguments)
     {
-        await using var nodes = await RedisNodes.StartAsync(1, seed: arguments.FirstOrDefault());
+        await using var nodes = await RedisNodes.StartAsync(1, seed: arguments.ElementAtOrDefault(1), register: (_, services) =>
+            services.Configure<DistCacheOptions>(options => options.Cluster.Name = arguments[0])
+        );
         Console.WriteLine(nodes.PortOf(0));
         await Task.Factory.StartNew(Console.In.ReadToEnd, TaskCreationOptions.LongRunning);
     }
