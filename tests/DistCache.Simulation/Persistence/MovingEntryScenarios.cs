@@ -1,5 +1,4 @@
 using DistCache.Protocol;
-using DistCache.Routing;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Persistence;
