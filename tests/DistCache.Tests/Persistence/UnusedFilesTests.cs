@@ -24,7 +24,7 @@ internal sealed class UnusedFilesTests
             {
                 using var disk = SampleLog.DiskAt(path);
                 Assert.That(await SampleLog.ReadAsync(disk), Has.Some.StartsWith($"{key} = "));
-                Assert.That(logger.Lines, Has.Exactly(1).Matches<string>(line => line.Contains(path) && line.Contains("To load them")));
+                Assert.That(logger.Lines, Has.Exactly(1).Matches<string>(line => line.Contains(path) && line.Contains("move them back")));
             }
         }
         finally
