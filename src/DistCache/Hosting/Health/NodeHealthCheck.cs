@@ -45,7 +45,6 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
                 $"No other member is alive. {dead} did not respond and were declared dead."
             ),
             _ when alive < needed => (HealthStatus.Degraded, $"{alive} members are alive; writes are rejected below {needed}."),
-
             _ when reading.ImportingSlots > 0 => (
                 HealthStatus.Degraded,
                 $"{reading.ImportingSlots} slots are still being imported from other members."

@@ -101,8 +101,9 @@ internal sealed class SlotHandoff(
             var lacking = (await Task.WhenAll(offers).ConfigureAwait(false)).SelectMany(static lacking => lacking).ToHashSet();
             foreach (var entry in entries)
             {
-                // In a new slot map this node may own the entry.
                 var slot = Slot.Of(entry.Key.Span);
+
+                // In a new slot map this node may own the entry.
                 if (lacking.Contains(entry) || !routingManager.IsCurrent(routing))
                 {
                     incomplete.Add(slot);
