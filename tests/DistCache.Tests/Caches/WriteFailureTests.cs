@@ -12,6 +12,7 @@ namespace DistCache.Tests.Caches;
 
 /// <summary>What an application learns of a write that the cluster did not acknowledge.</summary>
 [CancelAfter(Patience.Milliseconds)]
+[NonParallelizable]
 public sealed class WriteFailureTests
 {
     private static readonly DistributedCacheEntryOptions Forever = new();
@@ -99,7 +100,6 @@ public sealed class WriteFailureTests
 
     /// <summary>The port is that of the test itself, so the node cannot start.</summary>
     [Test]
-    [NonParallelizable]
     public async Task Node_ThatCannotStart_FailsOrIgnoresWritesAsTheOptionSays([Values] OnWriteFailure onFailure, CancellationToken token)
     {
         using var taken = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);

@@ -6,6 +6,7 @@ namespace DistCache.Tests.Routing;
 
 /// <summary>With the default timeout of a second: beats may be late by one, signs by a quarter of it.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[NonParallelizable]
 public sealed class PauseDetectorTests : IDisposable
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
@@ -83,7 +84,6 @@ public sealed class PauseDetectorTests : IDisposable
 
     /// <summary>On a timer's thread an exception would end the process; the next one comes as if nothing had been.</summary>
     [Test]
-    [NonParallelizable]
     public void Timers_ThatMeetAnException_GoOnAndSaySoOnce([Values] bool ofBeats)
     {
         using var counted = Instruments.Collect("distcache.replication.failures");

@@ -14,6 +14,7 @@ namespace DistCache.Tests.Hosting;
 
 /// <summary>Whether there is a node in this process at all, and the one line that says what it is.</summary>
 [CancelAfter(Patience.Milliseconds)]
+[NonParallelizable]
 public sealed class StartLineTests
 {
     private const string Local = "Local cache, no port: ";
@@ -150,7 +151,6 @@ public sealed class StartLineTests
     [TestCase("GetDocument.Insider")]
     [TestCase("dotnet-swagger")]
     [TestCase("ef")]
-    [NonParallelizable]
     public async Task Start_InABuildTimeTool_OpensNoPort(string tool, CancellationToken token)
     {
         var own = Assembly.GetEntryAssembly();

@@ -7,6 +7,7 @@ using Microsoft.Extensions.Options;
 
 namespace DistCache.Tests.Transport;
 
+[NonParallelizable]
 internal sealed class HealthCheckTests
 {
     private TestNode _node = null!;
@@ -79,7 +80,6 @@ internal sealed class HealthCheckTests
     [TestCase(new byte[] { 0x0A })]
     [TestCase(new byte[] { 0x0A, 0x05, 0x41 })]
     [TestCase(new byte[] { 0x12, 0x00 })]
-    [NonParallelizable]
     public async Task Request_ThatIsNotOne_IsRefused(byte[] request)
     {
         using var metrics = Instruments.Collect("distcache.wire.connections.refused");
