@@ -61,6 +61,7 @@ internal class CallSequence(int seed, ManualTime time)
             // Microsoft's cache orders removals of tags by the clock. All these milliseconds together stay far below a minute.
             time.Advance(TimeSpan.FromMilliseconds(1));
             transcript.Add($"{step}: {await chosen[_random.Next(chosen.Length)]()}; {_runs} runs");
+            await (Microsoft?.UntilIdleAsync() ?? Task.CompletedTask);
         }
 
         return transcript;
@@ -196,7 +197,7 @@ internal class CallSequence(int seed, ManualTime time)
         await ((leaving & 2) == 0 ? Task.CompletedTask : Task.WhenAll(secondCaller.CancelAsync(), second));
         if (leaving == 3)
         {
-            // The factory ends by its token. Neither cache says when it has cleaned up after that.
+            // The factory ends by its token, after its callers have left.
             await hasEnded.Task;
             await Cache.RemoveAsync(key);
             return $"{await first}, joined by {await second}";
@@ -215,6 +216,12 @@ internal class CallSequence(int seed, ManualTime time)
             runs.TrySetResult();
             await mayEnd.Task.WaitAsync(token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             hasEnded.TrySetResult();
+            if (token.IsCancellationRequested)
+            {
+                // A cancelled factory takes a moment to unwind, and the next call may come before that.
+                await Task.Delay(1, CancellationToken.None);
+            }
+
             token.ThrowIfCancellationRequested();
             return firstValue;
         }

@@ -1,3 +1,5 @@
+using System.Collections;
+using System.Reflection;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Caching.Memory;
@@ -30,6 +32,19 @@ internal sealed class MicrosoftCache : IDisposable
 
     /// <summary>Completes at the next write to the distributed cache, which Microsoft's cache makes after its callers have their object.</summary>
     public Task NextWrite => _backend.NextWrite;
+
+    /// <summary>
+    /// Waits until the cache has forgotten the factories that have ended. No public member tells that. Until then it refuses a call for
+    /// the same key with another type of state, and its late clean-up removes the record of a newer factory.
+    /// </summary>
+    public Task UntilIdleAsync()
+    {
+        var field = Cache.GetType().GetField("_currentOperations", BindingFlags.Instance | BindingFlags.NonPublic);
+        var operations =
+            field?.GetValue(Cache) as ICollection
+            ?? throw new InvalidOperationException("Microsoft's cache no longer keeps its running factories in _currentOperations.");
+        return Wait.UntilAsync(() => operations.Count == 0);
+    }
 
     public void ForgetLocally(string key) => _provider.GetRequiredService<IMemoryCache>().Remove(key);
 
