@@ -1,6 +1,7 @@
 namespace DistCache.Redis.Tests;
 
 [CancelAfter(120_000)]
+[Parallelizable(ParallelScope.All)]
 internal sealed class AtomicityTests
 {
     /// <summary>A value that GETSET has returned is gone, so no other GETSET returns it again.</summary>

@@ -9,6 +9,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
 
     /// <summary>Nodes that run for minutes would otherwise confirm their slots, and the files would be too old.</summary>
     [Test]
+    [Category("Slow")]
     public void Nodes_ThatStartMinutesApart_HaveEverything([Values("crash", "stop", "save")] string end, [Values] bool isReversed)
     {
         using var cluster = Filled(3);

@@ -110,6 +110,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A snapshot begins, and the power fails at one of its steps.</summary>
     [Test]
+    [Category("Slow")]
     public void Power_FailsAtAnyStepOfASnapshot_LosesNothing([ValueSource(nameof(Seeds))] int seed, [Range(1, 24)] int step)
     {
         using var cluster = Loaded(2, seed);
@@ -219,6 +220,7 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A single node has no other copy. The later steps are those of the rounds after the snapshot, when the writes beside it must be on disk too.</summary>
     [Test]
+    [Category("Slow")]
     public void Power_OfOneNodeFailsAtAnyStepOfASnapshotUnderWrites_UndoesTheLastSecondAtMost(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(1, 3)] int nodes

@@ -7,6 +7,7 @@ namespace DistCache.Tests.Architecture;
 /// The build rejects the clocks, randomness and threads in BannedSymbols.txt. These tests find the mistakes that would disable a
 /// ban without any message: a list that the analyzer does not get, a misspelled symbol, and too wide an exemption in .editorconfig.
 /// </summary>
+[Category("Slow")]
 internal sealed class BannedSymbolsTests
 {
     [Test]

@@ -1,5 +1,6 @@
 namespace DistCache.Tests.Architecture;
 
+[Category("Slow")]
 internal sealed class LayeringTests
 {
     /// <summary>A small library, to which each case adds one file.</summary>

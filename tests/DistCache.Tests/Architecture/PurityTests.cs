@@ -7,6 +7,7 @@ namespace DistCache.Tests.Architecture;
 /// Keeps waiting out of the code that decides, and dangerous APIs in few files. The build bans clocks, randomness and threads:
 /// see <see cref="BannedSymbolsTests"/>.
 /// </summary>
+[Category("Slow")]
 internal sealed class PurityTests
 {
     private const string Clock = "DistCache/Entries/HybridClock.cs";

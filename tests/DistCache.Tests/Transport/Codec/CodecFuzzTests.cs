@@ -16,6 +16,7 @@ internal sealed class CodecFuzzTests
     private const int MostBytesBeside = 16 << 10;
 
     [Test]
+    [Category("Slow")]
     public void Message_ThatIsSpoiled_IsReadOrRefused([Values] bool isRequest) =>
         Fuzz(
             isRequest ? MessageFuzzer.Requests() : [.. SampleMessages.Replies().Select(static reply => MessageFuzzer.Encode(reply))],
