@@ -1,0 +1,34 @@
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Diagnostics;
+
+// The events from 113 to 121: settings that may not do what their author meant.
+internal static partial class Log
+{
+    [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect, because this release does not know them: {Keys}.")]
+    public static partial void UnknownKeys(ILogger logger, string keys);
+
+    [LoggerMessage(
+        114,
+        LogLevel.Warning,
+        "{Key} is {Days}, which .NET reads as {Days} days. Write {Days}.00:00:00 for days, or for example 00:00:30 for 30 seconds."
+    )]
+    public static partial void TimeInDays(ILogger logger, string key, int days);
+
+    [LoggerMessage(
+        120,
+        LogLevel.Warning,
+        "AddDistCache was called several times, and a later call has replaced options of an earlier one: {Replaced}. "
+            + "All calls configure the same node. Set these options in one place."
+    )]
+    public static partial void OptionsReplaced(ILogger logger, string replaced);
+
+    [LoggerMessage(
+        121,
+        LogLevel.Warning,
+        "Entries may use {SizeLimit} bytes (Memory.SizeLimit) and the garbage-collected heap {HeapLimit} bytes, "
+            + "but this machine or container has only {Memory} bytes. When both are full, the system ends the process. "
+            + "Lower Memory.SizeLimit or System.GC.HeapHardLimitPercent, or give the container more memory."
+    )]
+    public static partial void MemoryExceeded(ILogger logger, long sizeLimit, long heapLimit, long memory);
+}
