@@ -30,7 +30,7 @@ public sealed class MetricsTests
     [Test]
     public void Instruments_AreThoseOfThePage()
     {
-        var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "operations.md"))
+        var page = File.ReadAllLines(Path.Combine(Repository.Root, "docs", "metrics.md"))
             .Where(static line => line.StartsWith("| `distcache.", StringComparison.Ordinal));
         var rows = page.Select(static line => line.Split('|')[1].Split('`').Where(static (_, i) => i % 2 == 1).ToArray()).ToArray();
         var documented = rows.SelectMany(static names =>
@@ -51,7 +51,7 @@ public sealed class MetricsTests
             Assert.That(
                 published.Distinct().Where(name => !documented.Any(names => names.Contains(name))),
                 Is.Empty,
-                "docs/operations.md lacks a row."
+                "docs/metrics.md lacks a row."
             );
             Assert.That(
                 documented.Where(names => !names.Any(published.Contains)).Select(static names => names[0]),
