@@ -10,6 +10,9 @@ namespace DistCache.Hosting;
 /// </summary>
 internal static class MemoryBudgetCheck
 {
+    /// <summary>The memory is computed from a percentage, so a budget that fits exactly may seem a few bytes too large.</summary>
+    private const long RoundingBytes = 64 << 10;
+
     public static void Run(long sizeLimit, ILogger logger)
     {
         var info = GC.GetGCMemoryInfo();
@@ -34,5 +37,5 @@ internal static class MemoryBudgetCheck
     /// <param name="heapLimit">What the heap may use: its own limit, or all memory.</param>
     /// <param name="memory">The memory of the machine or container, within a rounding error.</param>
     internal static bool Exceeds(long sizeLimit, long heapLimit, long memory) =>
-        sizeLimit + (heapLimit < memory / 100 * 99 ? heapLimit : 0) > memory;
+        sizeLimit + (heapLimit < memory / 100 * 99 ? heapLimit : 0) > memory + RoundingBytes;
 }

@@ -16,6 +16,11 @@ public sealed class MemoryBudgetCheckTests
     public void Exceeds_EntriesAndHeapBeyondTheMemory_IsTrue(long sizeLimit, long heapLimit, long memory, bool expected) =>
         Assert.That(MemoryBudgetCheck.Exceeds(sizeLimit * MiB, heapLimit * MiB, memory * MiB), Is.EqualTo(expected));
 
+    /// <summary>The figures of the Kubernetes manifest. The memory is computed from 90 % of it, and comes out a byte too small.</summary>
+    [Test]
+    public void Exceeds_ABudgetThatFitsExactly_IsFalse() =>
+        Assert.That(MemoryBudgetCheck.Exceeds(256 * MiB, 768 * MiB, (1024 * MiB) - 1), Is.False);
+
     [Test]
     public void Run_WithMoreThanAnyMachineHas_WarnsOnceWithTheNumbers()
     {
