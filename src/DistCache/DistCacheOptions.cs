@@ -28,4 +28,7 @@ public sealed class DistCacheOptions
     internal (string? Name, string? Listen) BeforeCall { get; set; }
 
     internal List<string> Replaced { get; } = [];
+
+    // The paths of configuration sections that other packages of DistCache read, such as DistCache:Redis. They are no unknown keys.
+    internal HashSet<string> SectionsOfPackages { get; } = new(StringComparer.OrdinalIgnoreCase);
 }

@@ -11,9 +11,12 @@ internal static partial class Log
     [LoggerMessage(
         114,
         LogLevel.Warning,
-        "{Key} is {Days}, which .NET reads as {Days} days. Write {Days}.00:00:00 for days, or for example 00:00:30 for 30 seconds."
+        "{Key} is {Value}, which .NET reads as {Days} days. Write the time with a unit, such as 30s, 5m, 24h or 7d."
     )]
-    public static partial void TimeInDays(ILogger logger, string key, int days);
+    public static partial void TimeInDays(ILogger logger, string key, string value, int days);
+
+    [LoggerMessage(115, LogLevel.Warning, "The value of {Key} has no effect, because that key is a section of options. {Remedy}.")]
+    public static partial void ValueOnSection(ILogger logger, string key, string remedy);
 
     [LoggerMessage(
         120,

@@ -5,39 +5,105 @@ using Microsoft.Extensions.Options;
 namespace DistCache.Hosting;
 
 /// <summary>
-/// Rejects misspelt and misplaced configuration keys, which would otherwise be ignored silently. For other unknown keys it only logs a
-/// warning: they may belong to a newer release, whose configuration must still start this one.
+/// Reports configuration keys that would be ignored silently. It rejects misspelt and misplaced options, and keys that make an open cluster
+/// look closed. For the others it only logs a warning: they may belong to a newer release, whose configuration must still start this one.
+/// No message contains the value of such a key, which may be a secret.
 /// </summary>
 internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> sections, ILoggerFactory? loggers = null)
     : IValidateOptions<DistCacheOptions>
 {
+    private static readonly string[] WordsForOff = ["false", "0", "no", "off", "disabled", "none"];
+
     private bool _hasWarned;
 
     public ValidateOptionsResult Validate(string? name, DistCacheOptions options)
     {
-        var unknown = sections.SelectMany(section => section.FindUnknown()).Distinct().ToLookup(static found => found.Meant is null);
-        if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
+        if (name is not (null or ""))
         {
-            Warn(new SafeLogger(loggers.CreateLogger("DistCache")), [.. unknown[true].Select(static found => found.Key)]);
+            // Named options are not read from these sections.
+            return ValidateOptionsResult.Skip;
         }
 
-        return unknown[false].Any()
-            ? ValidateOptionsResult.Fail(
-                unknown[false].Select(static found => $"The configuration key {found.Key} has no effect. Did you mean {found.Meant}?")
-            )
-            : ValidateOptionsResult.Success;
+        var settings = sections
+            .SelectMany(static section => section.ReadSettings(), static (section, setting) => (Section: section, Setting: setting))
+            .Where(found => !options.SectionsOfPackages.Contains(found.Setting.Source.Path))
+            .DistinctBy(static found => found.Setting.Source.Path, StringComparer.OrdinalIgnoreCase)
+            .Select(found => (found.Section, found.Setting, Failure: FindFailure(found.Section, found.Setting, options.Cluster)))
+            .ToArray();
+        if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
+        {
+            Warn(
+                new SafeLogger(loggers.CreateLogger("DistCache")),
+                settings.Where(static found => found.Failure is null).Select(static found => (found.Section, found.Setting))
+            );
+        }
+
+        List<string> failures = [.. settings.Select(static found => found.Failure).OfType<string>()];
+        if (sections.Any(static section => section.IsRootInPlaceOfSection))
+        {
+            failures.Add(
+                "The configuration key DistCache has no effect. "
+                    + "Did you mean the section itself: AddDistCache(configuration.GetSection(\"DistCache\"))?"
+            );
+        }
+
+        return failures.Count > 0 ? ValidateOptionsResult.Fail(failures) : ValidateOptionsResult.Success;
     }
 
-    private void Warn(SafeLogger logger, string[] unknown)
+    private static string? FindFailure(ConfiguredSection section, Setting setting, ClusterOptions cluster)
     {
-        if (unknown.Length > 0)
+        var (key, value) = (setting.Source.Path, setting.Source.Value?.Trim());
+        return setting switch
+        {
+            { Kind: SettingKind.Section, Path: "Cluster:Tls" }
+                when value is { Length: > 0 } && !WordsForOff.Contains(value, StringComparer.OrdinalIgnoreCase) && !cluster.Tls.IsOn =>
+                $"The configuration key {key} has a value, but only a certificate turns TLS on, so the node would start without TLS. "
+                    + $"Set {section.KeyOf("Cluster:Tls:CertificatePath")}, or remove the value.",
+            { Kind: SettingKind.Unknown, Path: "Cluster" }
+                when setting.Source.Key.Equals("Secret", StringComparison.OrdinalIgnoreCase)
+                    && value is { Length: > 0 }
+                    && cluster.SharedSecret is null =>
+                $"The configuration key {key} has no effect, so the node would start without a secret. "
+                    + $"Rename the key to {section.KeyOf("Cluster:SharedSecret")}.",
+            { Kind: SettingKind.Unknown } when KeySuggestions.IsCertainMistake(setting.Source.Key) =>
+                $"The configuration key {key} has no effect. {Suggest(section, setting)}{ListKeys(section, setting.Path)}.",
+            _ => null,
+        };
+    }
+
+    private static void Warn(SafeLogger logger, IEnumerable<(ConfiguredSection, Setting)> settings)
+    {
+        List<string> unknown = [];
+        foreach (var (section, setting) in settings)
+        {
+            var (key, value) = (setting.Source.Path, setting.Source.Value ?? "");
+            switch (setting.Kind)
+            {
+                case SettingKind.Unknown:
+                    unknown.Add($"{key} ({(Suggest(section, setting) is { } meant ? meant.TrimEnd() : ListKeys(section, setting.Path))})");
+                    break;
+                case SettingKind.BelowOption:
+                    unknown.Add($"{key} ({section.KeyOf(setting.Path)} takes plain values, and has no keys)");
+                    break;
+                case SettingKind.Section when !string.IsNullOrWhiteSpace(value):
+                    var main = KeySuggestions.FindMainOption(setting.Path) is { } option ? $"Did you mean {section.KeyOf(option)}? " : "";
+                    Log.ValueOnSection(logger, key, main + ListKeys(section, setting.Path));
+                    break;
+                case SettingKind.Option when OptionValues.FindSurprisingDays(setting.Option!, value) is { } days:
+                    Log.TimeInDays(logger, key, value.Trim(), days);
+                    break;
+            }
+        }
+
+        if (unknown.Count > 0)
         {
             Log.UnknownKeys(logger, string.Join(", ", unknown));
         }
-
-        foreach (var (key, days) in sections.SelectMany(static section => section.FindTimesInDays()))
-        {
-            Log.TimeInDays(logger, key, days);
-        }
     }
+
+    private static string? Suggest(ConfiguredSection section, Setting unknown) =>
+        KeySuggestions.FindMeant(unknown.Path, unknown.Source.Key) is { } meant ? $"Did you mean {section.KeyOf(meant)}? " : null;
+
+    private static string ListKeys(ConfiguredSection section, string path) =>
+        $"The keys of {section.KeyOf(path)} are {OptionKeys.List(path)}";
 }

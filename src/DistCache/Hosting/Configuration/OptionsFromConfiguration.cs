@@ -16,11 +16,49 @@ internal static class OptionsFromConfiguration
 
     public static void Add(IServiceCollection services, IConfiguration configuration)
     {
-        services.Configure<DistCacheOptions>(configuration);
+        var section = new ConfiguredSection(configuration);
+        services.Configure<DistCacheOptions>(options => Translate(section).Bind(options));
         services.Configure<DistCacheOptions>(options => ReadTexts(options.Cluster, configuration));
-        services.AddSingleton(new ConfiguredSection(configuration));
+        services.AddSingleton<IOptionsChangeTokenSource<DistCacheOptions>>(
+            new ConfigurationChangeTokenSource<DistCacheOptions>(configuration)
+        );
+        services.AddSingleton(section);
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, ConfigurationKeysValidator>());
     }
+
+    /// <summary>Copies the options of a section, with units written as the configuration binder reads them.</summary>
+    /// <exception cref="OptionsValidationException">An option has a value that cannot be read.</exception>
+    private static IConfiguration Translate(ConfiguredSection section)
+    {
+        Dictionary<string, string?> values = [];
+        List<string> failures = [];
+        foreach (var (kind, source, _, option) in section.ReadSettings())
+        {
+            if (kind != SettingKind.Option)
+            {
+                continue;
+            }
+
+            var text = source.Value;
+            if (text is not null && !OptionValues.TryTranslate(option!, text, out text))
+            {
+                failures.Add($"{source.Path} is \"{Printable(source.Value!)}\"; it must be {OptionValues.DescribeAllowed(option!)}.");
+            }
+
+            values[source.Path] = text;
+        }
+
+        if (failures.Count > 0)
+        {
+            throw new OptionsValidationException(Options.DefaultName, typeof(DistCacheOptions), failures);
+        }
+
+        var copy = new ConfigurationBuilder().AddInMemoryCollection(values).Build();
+        return section.Path.Length == 0 ? copy : copy.GetSection(section.Path);
+    }
+
+    /// <summary>Keeps a value on one line of the log.</summary>
+    private static string Printable(string value) => string.Concat(value.Select(static letter => char.IsControl(letter) ? ' ' : letter));
 
     /// <summary>
     /// Reads what the configuration binder ignores: a list that is written as one string, and an address that a later configuration source

@@ -1,10 +1,8 @@
-using System.Text;
 using DistCache.Hosting;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Testing;
 using Microsoft.Extensions.Options;
+using static DistCache.Tests.Hosting.Settings;
 
 namespace DistCache.Tests.Hosting;
 
@@ -154,7 +152,7 @@ public sealed class ConfigurationTests
         Dictionary<string, string[]> expected = [];
         Collect(typeof(DistCacheOptions), "");
         Assert.That(
-            ConfiguredSection.Known.Select(section => (section.Key, section.Value.Select(option => option.Name).Order())),
+            OptionKeys.Sections.Select(section => (section.Key, section.Value.Select(option => option.Name).Order())),
             Is.EquivalentTo(expected.Select(section => (section.Key, section.Value.Order())))
         );
 
@@ -170,39 +168,4 @@ public sealed class ConfigurationTests
             }
         }
     }
-
-    private static DistCacheOptions Read(string json, params (string Key, string Value)[] variables) =>
-        Options(Section(json, variables: variables), new FakeLogCollector());
-
-    private static DistCacheOptions Read(string json, FakeLogCollector log, string? later = null) => Options(Section(json, later), log);
-
-    private static DistCacheOptions Options(IConfiguration configuration, FakeLogCollector log)
-    {
-        using var provider = new ServiceCollection()
-            .AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
-            .AddDistCache(configuration)
-            .Services.BuildServiceProvider();
-        return provider.GetRequiredService<IOptions<DistCacheOptions>>().Value;
-    }
-
-    private static IConfigurationSection Section(string json, string? later = null, params (string Key, string Value)[] variables)
-    {
-        var builder = new ConfigurationBuilder().AddJsonStream(Bytes($$"""{ "DistCache": {{json}} }"""));
-        if (later is not null)
-        {
-            builder.AddJsonStream(Bytes($$"""{ "DistCache": {{later}} }"""));
-        }
-
-        return builder
-            .AddInMemoryCollection(variables.ToDictionary(variable => $"DistCache:{variable.Key}", variable => (string?)variable.Value))
-            .Build()
-            .GetSection("DistCache");
-    }
-
-    private static IConfigurationRoot Json(string json) => new ConfigurationBuilder().AddJsonStream(Bytes(json)).Build();
-
-    private static MemoryStream Bytes(string text) => new(Encoding.UTF8.GetBytes(text));
-
-    private static IEnumerable<string> WarningsOf(FakeLogCollector log) =>
-        log.GetSnapshot().Where(static record => record.Level == LogLevel.Warning).Select(static record => record.Message);
 }

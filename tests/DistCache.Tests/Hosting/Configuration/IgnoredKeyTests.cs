@@ -1,0 +1,141 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using DistCache.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Testing;
+using Microsoft.Extensions.Options;
+using static DistCache.Tests.Hosting.Settings;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>Keys that look like settings and have no effect.</summary>
+internal sealed class IgnoredKeyTests
+{
+    private const string Secret = "a secret of enough letters";
+
+    [Test]
+    public void Tls_TurnedOnWithoutACertificate_StopsTheStart([Values("true", "True", "1", "on", "/certs/node.pem")] string value) =>
+        Assert.That(
+            () => Read("{}", ("Cluster:Tls", value)),
+            Throws.TypeOf<OptionsValidationException>().With.Message.Contains("Set DistCache:Cluster:Tls:CertificatePath")
+        );
+
+    [Test]
+    public void Tls_TurnedOnWithACertificateFromCode_Starts()
+    {
+        using var key = ECDsa.Create();
+        using var certificate = new CertificateRequest("CN=node", key, HashAlgorithmName.SHA256).CreateSelfSigned(
+            DateTimeOffset.UtcNow.AddDays(-1),
+            DateTimeOffset.UtcNow.AddDays(1)
+        );
+        using var provider = new ServiceCollection()
+            .AddDistCache(Section("""{ "Cluster": { "Tls": true } }"""))
+            .Services.AddDistCache(options =>
+            {
+                options.Cluster.Tls.UseCertificate(certificate);
+                options.Cluster.Tls.PeerName = "node";
+            })
+            .Services.BuildServiceProvider();
+        Assert.That(provider.GetRequiredService<IOptions<DistCacheOptions>>().Value.Cluster.Tls.IsOn);
+    }
+
+    [Test]
+    public void Secret_WithoutSharedSecret_StopsTheStartAndIsNotShown([Values("Cluster:Secret", "cluster:SECRET")] string key) =>
+        Assert.That(
+            () => Read("{}", (key, Secret)),
+            Throws
+                .TypeOf<OptionsValidationException>()
+                .With.Message.Contains("DistCache:Cluster:SharedSecret")
+                .And.Message.Not.Contains(Secret)
+        );
+
+    [Test]
+    public void Secret_BesideSharedSecret_IsAWarning()
+    {
+        var log = new FakeLogCollector();
+        Read($$"""{ "Cluster": { "Secret": "x", "SharedSecret": "{{Secret}}" } }""", log);
+        Assert.That(WarningsOf(log).Single(), Does.Contain("DistCache:Cluster:Secret"));
+    }
+
+    [TestCase("Persistence", "data", "Persistence:Folder")]
+    [TestCase("Near", "false", "Near:Enabled")]
+    [TestCase("Memory", "536870912", "Memory:SizeLimit")]
+    [TestCase("Replication", "3", "Replication:ReplicaCount")]
+    [TestCase("Cluster:Tls", "false", "Cluster:Tls:CertificatePath")]
+    [TestCase("Cluster", "redis:6379,password=hunter2", "Cluster:Name")]
+    public void Value_OnASection_IsAWarningWithTheRightKey(string key, string value, string meant)
+    {
+        var warning = WarningsAbout(key, value).Single();
+        Assert.That(warning.Id.Id, Is.EqualTo(115));
+        Assert.That(
+            warning.Message,
+            Does.Contain($"DistCache:{key} ").And.Contain($"Did you mean DistCache:{meant}?").And.Not.Contain(value)
+        );
+    }
+
+    [Test]
+    public void Value_OnTheSectionOfDistCache_IsAWarning()
+    {
+        var log = new FakeLogCollector();
+        Read("false", log);
+        Assert.That(WarningsOf(log).Single(), Does.Contain("The keys of DistCache are Cluster, Memory"));
+    }
+
+    [Test]
+    public void Value_OnASectionWithKeys_LeavesTheKeysTheirEffect() =>
+        Assert.That(Read("""{ "Memory": { "SizeLimit": "64MB" } }""", ("Memory", "5")).Memory.SizeLimit, Is.EqualTo(64 << 20));
+
+    [Test]
+    public void Section_ThatIsEmpty_IsNoMistake()
+    {
+        var log = new FakeLogCollector();
+        Read("""{ "Near": {}, "Cluster": { "Tls": null, "Seeds": [] }, "Memory": "" }""", log);
+        Assert.That(WarningsOf(log), Is.Empty);
+    }
+
+    [TestCase("Cluster:Listen:0")]
+    [TestCase("Memory:SizeLimit:Megabytes")]
+    [TestCase("Cluster:Seeds:0:Host")]
+    public void Key_BelowAnOption_IsAWarning(string key) =>
+        Assert.That(WarningsAbout(key, "1").Single().Message, Does.Contain($"DistCache:{key}"));
+
+    /// <summary>Release 0.2 started with each of these.</summary>
+    [TestCase("Persistence:Path", "Persistence:Folder")]
+    [TestCase("Replication:Replicas", "Replication:ReplicaCount")]
+    [TestCase("Memory:MaxSize", "Memory:SizeLimit")]
+    [TestCase("Near:max_size", "Near:SizeLimit")]
+    [TestCase("Memory:MaxValueBytes", "Memory:MaximumValueBytes")]
+    [TestCase("Replication:MinMembers", "Replication:MinimumMembers")]
+    [TestCase("Cluster:Port", "Cluster:Listen")]
+    [TestCase("Secret", "Cluster:SharedSecret")]
+    [TestCase("Persistence:OnMissingMember", "Persistence:OnMissingMembers")]
+    [TestCase("Cluster:OnMissingMembers", "Persistence:OnMissingMembers")]
+    public void Key_ThatIsALikelySlip_IsOnlyAWarningAndNamesTheRightOne(string key, string meant) =>
+        Assert.That(WarningsAbout(key, "1").Single().Message, Does.Contain($"DistCache:{key} (Did you mean DistCache:{meant}?)"));
+
+    [Test]
+    public void Key_ThatResemblesNothing_IsAWarningWithTheKeysOfItsSection() =>
+        Assert.That(
+            WarningsAbout("Near:Colour", "1").Single().Message,
+            Does.Contain("The keys of DistCache:Near are Enabled, SizeLimit, Expiration")
+        );
+
+    [TestCase(
+        "Persistence:Enabled",
+        "Did you mean DistCache:Persistence:Folder? The keys of DistCache:Persistence are Folder, OnMissingMembers."
+    )]
+    [TestCase("Cluster:Tls:Enabled", "Did you mean DistCache:Cluster:Tls:CertificatePath?")]
+    [TestCase("Cluster:Password", "Did you mean DistCache:Cluster:SharedSecret?")]
+    [TestCase("Hybrid:Enabled", "has no effect. The keys of DistCache:Hybrid are Expiration, ")]
+    public void Key_WithTheNameOfAnOptionElsewhere_IsRefusedWithAdviceForItsOwnSection(string key, string advice) =>
+        Assert.That(() => Read("{}", (key, "true")), Throws.TypeOf<OptionsValidationException>().With.Message.Contains(advice));
+
+    [Test]
+    public void Suggestions_ForSections_AreOptions()
+    {
+        var options = OptionKeys.Sections.SelectMany(static section =>
+            section.Value.Select(option => OptionKeys.Join(section.Key, option.Name))
+        );
+        Assert.That(OptionKeys.Sections.Keys.Select(KeySuggestions.FindMainOption).OfType<string>(), Is.SubsetOf(options));
+    }
+}
