@@ -1,7 +1,7 @@
 using DistCache;
 using DistCache.Caches;
-using DistCache.Protocol;
 using DistCache.Redis;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Hosting;
 
 namespace Microsoft.Extensions.DependencyInjection;
@@ -14,7 +14,10 @@ public static class DistCacheRedisExtensions
     /// and go straight to the leader of a key. For other clients, each node serves all keys.
     /// </summary>
     /// <param name="services">The services of the application, which also call <c>AddDistCache</c>.</param>
-    /// <param name="listen">The address to listen on, such as <c>127.0.0.1:6379</c>. Port 0 lets the system choose.</param>
+    /// <param name="listen">
+    /// The address to listen on, such as <c>127.0.0.1:6379</c>. Port 0 lets the system choose. From a range such as
+    /// <c>127.0.0.1:6379-6388</c> the node takes the first free port.
+    /// </param>
     /// <param name="configure">Sets password, certificate and limits.</param>
     /// <exception cref="ArgumentException">The address or an option is wrong.</exception>
     public static IServiceCollection AddDistCacheRedisPort(
@@ -25,27 +28,31 @@ public static class DistCacheRedisExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(listen);
-        if (!PeerAddress.TryParse(listen, out var address))
-        {
-            throw new ArgumentException(
-                $"\"{listen}\" is no address to listen on. Use a host and a port, such as 127.0.0.1:6379.",
-                nameof(listen)
-            );
-        }
+        var settings = RedisPortSettings.FromCode(listen, configure);
+        return AddPort(services, () => settings);
+    }
 
-        var options = new RedisPortOptions();
-        configure?.Invoke(options);
-        ArgumentOutOfRangeException.ThrowIfLessThan(options.MaximumConnections, 1, nameof(RedisPortOptions.MaximumConnections));
-        ArgumentOutOfRangeException.ThrowIfEqual(options.Password, "", nameof(RedisPortOptions.Password));
-        if (options.Advertise is { } advertised && (!PeerAddress.TryParse(advertised, out var told) || told.Port == 0))
-        {
-            throw new ArgumentException(
-                $"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). "
-                    + $"Use a host and a port, such as 10.0.0.5:6379.",
-                nameof(configure)
-            );
-        }
+    /// <inheritdoc cref="AddDistCacheRedisPort(IServiceCollection, string, Action{RedisPortOptions}?)" path="/summary"/>
+    /// <param name="services">The services of the application, which also call <c>AddDistCache</c>.</param>
+    /// <param name="configuration">
+    /// A section, usually <c>DistCache:Redis</c>, with the key <c>Listen</c> and those of <see cref="RedisPortOptions"/>. It is read when
+    /// the host starts, and a wrong key or value stops the start. If <c>Listen</c> is empty, no port is opened.
+    /// </param>
+    /// <param name="configure">Changes the options after they have been read.</param>
+    public static IServiceCollection AddDistCacheRedisPort(
+        this IServiceCollection services,
+        IConfigurationSection configuration,
+        Action<RedisPortOptions>? configure = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        ArgumentNullException.ThrowIfNull(configuration);
+        services.Configure<DistCacheOptions>(options => options.SectionsOfPackages.Add(configuration.Path));
+        return AddPort(services, () => RedisPortSettings.FromConfiguration(configuration, configure));
+    }
 
+    private static IServiceCollection AddPort(IServiceCollection services, Func<RedisPortSettings?> read)
+    {
         // Register the node first, so that it stops last: a host stops its services in reverse order.
         if (!services.Any(static service => service.ServiceType == typeof(NodeEntrance)))
         {
@@ -55,8 +62,7 @@ public static class DistCacheRedisExtensions
         return services.AddSingleton<IHostedService>(provider => new RedisPortService(
             provider.GetRequiredService<NodeEntrance>(),
             provider.GetRequiredService<TimeProvider>(),
-            address,
-            options
+            read()
         ));
     }
 }

@@ -1,12 +1,15 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Net.Security;
 using DistCache.Caches;
+using DistCache.Transport;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Redis;
@@ -24,7 +27,13 @@ internal sealed class RedisPort : IAsyncDisposable
     private ListenOptions? _listener;
     private long _lastId;
 
-    private RedisPort(NodeEntrance node, IPEndPoint endPoint, RedisPortOptions options, TimeProvider applicationTime)
+    private RedisPort(
+        NodeEntrance node,
+        IPEndPoint endPoint,
+        RedisPortOptions options,
+        ServerCertificate? fromFiles,
+        TimeProvider applicationTime
+    )
     {
         Options = options;
         Store = new NodeStore(node, applicationTime);
@@ -47,6 +56,15 @@ internal sealed class RedisPort : IAsyncDisposable
                 if (options.Certificate is { } certificate)
                 {
                     listener.UseHttps(certificate);
+                }
+                else if (fromFiles is not null)
+                {
+                    listener.UseHttps(
+                        new TlsHandshakeCallbackOptions
+                        {
+                            OnConnection = _ => new(new SslServerAuthenticationOptions { ServerCertificateContext = fromFiles.Current }),
+                        }
+                    );
                 }
 
                 listener.Run(ServeAsync);
@@ -71,14 +89,24 @@ internal sealed class RedisPort : IAsyncDisposable
     public static async Task<RedisPort> StartAsync(
         NodeEntrance node,
         IPEndPoint endPoint,
-        RedisPortOptions options,
+        RedisPortSettings settings,
+        ServerCertificate? certificate,
         TimeProvider applicationTime,
         CancellationToken cancellationToken
     )
     {
-        var port = await CreateAsync(node, endPoint, options, applicationTime).ConfigureAwait(false);
-        await port._server.StartAsync(new NoHttp(), cancellationToken).ConfigureAwait(false);
-        port.Map.Start(options.Advertise, endPoint.Address, port.Port);
+        var port = await CreateAsync(node, endPoint, settings.Options, certificate, applicationTime).ConfigureAwait(false);
+        try
+        {
+            await port._server.StartAsync(new NoHttp(), cancellationToken).ConfigureAwait(false);
+        }
+        catch
+        {
+            await port._application.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+
+        port.Map.Start(settings.AdvertiseFor(port.Port), endPoint.Address, port.Port);
         return port;
     }
 
@@ -101,12 +129,13 @@ internal sealed class RedisPort : IAsyncDisposable
         NodeEntrance node,
         IPEndPoint endPoint,
         RedisPortOptions options,
+        ServerCertificate? certificate,
         TimeProvider applicationTime
     )
     {
         using (ExecutionContext.SuppressFlow())
         {
-            return Task.Run(() => new RedisPort(node, endPoint, options, applicationTime), CancellationToken.None);
+            return Task.Run(() => new RedisPort(node, endPoint, options, certificate, applicationTime), CancellationToken.None);
         }
     }
 

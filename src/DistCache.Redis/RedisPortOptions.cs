@@ -10,8 +10,20 @@ public sealed class RedisPortOptions
     /// </summary>
     public string? Password { get; set; }
 
-    /// <summary>The certificate for TLS; null for plain text.</summary>
+    /// <summary>The certificate for TLS, instead of <see cref="CertificatePath"/>. With neither, the port speaks plain text.</summary>
     public X509Certificate2? Certificate { get; set; }
+
+    /// <summary>
+    /// The file with the certificate for TLS: PEM, followed by its intermediate certificates, or PKCS #12 (<c>.pfx</c>). When the file
+    /// changes, new connections use the renewed certificate.
+    /// </summary>
+    public string? CertificatePath { get; set; }
+
+    /// <summary>The PEM file with the certificate's private key. Not needed if <see cref="CertificatePath"/> contains the key.</summary>
+    public string? KeyPath { get; set; }
+
+    /// <summary>The password of the PKCS #12 file or of the encrypted PEM key. Default: none.</summary>
+    public string? CertificatePassword { get; set; }
 
     /// <summary>
     /// How many clients may be connected at the same time, at least 1; the default is 10,000. Further connections are closed at once.
@@ -20,7 +32,8 @@ public sealed class RedisPortOptions
 
     /// <summary>
     /// The address that cluster-aware clients get for this node, such as <c>10.0.0.5:6379</c>. Unless set, it is the address that the port
-    /// listens on, with the host that the node advertises to the others in place of <c>0.0.0.0</c> or <c>[::]</c>.
+    /// listens on, with the host that the node advertises to the others in place of <c>0.0.0.0</c> or <c>[::]</c>. If the port listens on a
+    /// range of ports, this must be a range of the same length.
     /// </summary>
     public string? Advertise { get; set; }
 

@@ -1,12 +1,13 @@
 using System.Net;
+using System.Net.Sockets;
 using DistCache.Caches;
-using DistCache.Protocol;
+using DistCache.Transport;
 using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Redis;
 
-/// <summary>Opens the port when the node has joined, and closes it before the node leaves.</summary>
-internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicationTime, PeerAddress listen, RedisPortOptions options)
+/// <summary>Opens the port when the node has joined, and closes it before the node leaves. Without settings it does nothing.</summary>
+internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicationTime, RedisPortSettings? settings)
     : IHostedLifecycleService,
         IAsyncDisposable
 {
@@ -19,14 +20,16 @@ internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicati
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        if (settings is not var (listen, options))
+        {
+            return;
+        }
+
         node.MarkUsed();
-        var endPoint = new IPEndPoint(
-            IPAddress.TryParse(listen.Host, out var address)
-                ? address
-                : (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[0],
-            listen.Port
-        );
-        if (!IPAddress.IsLoopback(endPoint.Address) && options.Password is null)
+        var address = IPAddress.TryParse(listen.Host, out var parsed)
+            ? parsed
+            : (await Dns.GetHostAddressesAsync(listen.Host, cancellationToken).ConfigureAwait(false))[0];
+        if (!IPAddress.IsLoopback(address) && options.Password is null)
         {
             throw new InvalidOperationException(
                 $"The Redis port {listen} accepts connections from other machines, and no password is set. "
@@ -34,13 +37,24 @@ internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicati
             );
         }
 
-        try
+        var certificate = LoadCertificate(options);
+        var last = listen.FirstPort + listen.Count - 1;
+        for (var port = listen.FirstPort; _port is null; port++)
         {
-            _port = await RedisPort.StartAsync(node, endPoint, options, applicationTime, cancellationToken).ConfigureAwait(false);
-        }
-        catch (IOException exception)
-        {
-            throw new IOException($"DistCache cannot listen on {listen} (AddDistCacheRedisPort): {exception.Message}", exception);
+            try
+            {
+                _port = await RedisPort
+                    .StartAsync(node, new IPEndPoint(address, port), settings, certificate, applicationTime, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            catch (Exception exception) when (exception is IOException or SocketException)
+            {
+                // Another instance has the port, or Windows has reserved it. The next one may be free.
+                if (port == last)
+                {
+                    throw new IOException($"DistCache cannot listen on {listen} (AddDistCacheRedisPort): {exception.Message}", exception);
+                }
+            }
         }
     }
 
@@ -58,5 +72,18 @@ internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicati
         {
             await port.DisposeAsync().ConfigureAwait(false);
         }
+    }
+
+    private ServerCertificate? LoadCertificate(RedisPortOptions options)
+    {
+        var files = new TlsOptions
+        {
+            CertificatePath = options.CertificatePath,
+            KeyPath = options.KeyPath,
+            Password = options.CertificatePassword,
+            NameOf = static name =>
+                $"RedisPortOptions.{(name == nameof(TlsOptions.Password) ? nameof(options.CertificatePassword) : name)}",
+        };
+        return files.CertificatePath is null ? null : new ServerCertificate(files, TimeProvider.System, node.Logger);
     }
 }

@@ -46,6 +46,9 @@ public sealed class TlsOptions
 
     internal Func<X509Certificate2>? Provider { get; private set; }
 
+    // The name by which messages call a property. The Redis port loads its certificate with these options, and has other names for them.
+    internal Func<string, string> NameOf { get; init; } = static property => $"Cluster.Tls.{property}";
+
     // There is a certificate, so TLS is on.
     internal bool IsOn => Provider is not null || CertificatePath is not null;
 

@@ -113,7 +113,9 @@ internal static class LayerMap
             "Sources",
         ],
         ["Dashboard"] = [.. Entrance, "Caches.NodeEntrance"],
-        [Redis] = [.. Entrance, "Caches.NodeEntrance"],
+
+        // Beyond the entrance, the port reads certificate files as the peer port does.
+        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Transport.ServerCertificate"],
     };
 
     private static readonly string[] PublicNamespaces =

@@ -9,9 +9,9 @@ internal sealed record TlsFiles(byte[]? Certificate, byte[]? Key, byte[]? Author
     /// <exception cref="TlsMaterialException">A file cannot be read.</exception>
     public static TlsFiles Read(TlsOptions options) =>
         new(
-            options.Provider is null ? Read(nameof(TlsOptions.CertificatePath), options.CertificatePath) : null,
-            Read(nameof(TlsOptions.KeyPath), options.KeyPath),
-            Read(nameof(TlsOptions.AuthorityPath), options.AuthorityPath)
+            options.Provider is null ? Read(options.NameOf(nameof(TlsOptions.CertificatePath)), options.CertificatePath) : null,
+            Read(options.NameOf(nameof(TlsOptions.KeyPath)), options.KeyPath),
+            Read(options.NameOf(nameof(TlsOptions.AuthorityPath)), options.AuthorityPath)
         );
 
     public bool Equals(TlsFiles? other) =>
@@ -41,4 +41,4 @@ internal sealed record TlsFiles(byte[]? Certificate, byte[]? Key, byte[]? Author
 
 /// <summary>The certificates of the options cannot be used.</summary>
 internal sealed class TlsMaterialException(string property, string? value, string problem)
-    : Exception(value is null ? $"Cluster.Tls.{property}: {problem}" : $"Cluster.Tls.{property} is \"{value}\": {problem}");
+    : Exception(value is null ? $"{property}: {problem}" : $"{property} is \"{value}\": {problem}");

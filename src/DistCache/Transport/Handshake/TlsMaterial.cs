@@ -57,11 +57,15 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         if (options.Provider is not null)
         {
             return given is null
-                ? throw new TlsMaterialException("UseCertificate", null, "the provider gave null. Give a certificate with its private key.")
-                : Check("UseCertificate", given.Subject, given, []);
+                ? throw new TlsMaterialException(
+                    options.NameOf("UseCertificate"),
+                    null,
+                    "the provider gave null. Give a certificate with its private key."
+                )
+                : Check(options.NameOf("UseCertificate"), given.Subject, given, []);
         }
 
-        const string Property = nameof(TlsOptions.CertificatePath);
+        var property = options.NameOf(nameof(TlsOptions.CertificatePath));
         try
         {
             var chain = IsPem(files.Certificate)
@@ -69,21 +73,21 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
                 : X509CertificateLoader.LoadPkcs12Collection(files.Certificate!, options.Password);
             var leaf = chain.FirstOrDefault(certificate => certificate.HasPrivateKey)
                 ?? throw new TlsMaterialException(
-                    Property,
+                    property,
                     options.CertificatePath,
-                    "it holds no private key. Put it in the same file, or set Cluster.Tls.KeyPath."
+                    $"it holds no private key. Put it in the same file, or set {options.NameOf(nameof(options.KeyPath))}."
                 );
             chain.Remove(leaf);
-            return Check(Property, options.CertificatePath, leaf, chain);
+            return Check(property, options.CertificatePath, leaf, chain);
         }
         catch (Exception exception) when (exception is CryptographicException or ArgumentException)
         {
             // An ArgumentException means that the key belongs to another certificate.
             throw new TlsMaterialException(
-                Property,
+                property,
                 options.CertificatePath,
                 $"the certificate or its key cannot be read ({exception.Message}). "
-                    + $"Give PEM or PKCS #12, its own key, and its Cluster.Tls.Password if it has one."
+                    + $"Give PEM or PKCS #12, its own key, and its {options.NameOf(nameof(options.Password))} if it has one."
             );
         }
     }
@@ -96,12 +100,12 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         {
             throw files.Key is null
                 ? new TlsMaterialException(
-                    nameof(options.CertificatePath),
+                    options.NameOf(nameof(options.CertificatePath)),
                     options.CertificatePath,
-                    "it holds no private key. Put it in the same file, or set Cluster.Tls.KeyPath."
+                    $"it holds no private key. Put it in the same file, or set {options.NameOf(nameof(options.KeyPath))}."
                 )
                 : new TlsMaterialException(
-                    nameof(options.KeyPath),
+                    options.NameOf(nameof(options.KeyPath)),
                     options.KeyPath,
                     "it holds no private key in PEM. Give the one of the certificate."
                 );
@@ -184,7 +188,7 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
         catch (CryptographicException exception)
         {
             throw new TlsMaterialException(
-                nameof(options.AuthorityPath),
+                options.NameOf(nameof(options.AuthorityPath)),
                 options.AuthorityPath,
                 $"no authority can be read from it ({exception.Message}). Give a PEM file of certificates."
             );

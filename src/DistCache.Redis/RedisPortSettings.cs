@@ -1,0 +1,137 @@
+using System.Globalization;
+using DistCache.Protocol;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Redis;
+
+/// <summary>Where a Redis port listens and how, from code or from a configuration section. Both are checked when they are read.</summary>
+/// <param name="Listen">The ports, of which the first free one is taken.</param>
+/// <param name="Options">The other settings.</param>
+internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptions Options)
+{
+    /// <summary>The keys of the configuration section.</summary>
+    public static readonly string[] Keys =
+    [
+        nameof(Listen),
+        nameof(RedisPortOptions.Advertise),
+        nameof(RedisPortOptions.Password),
+        nameof(RedisPortOptions.CertificatePath),
+        nameof(RedisPortOptions.KeyPath),
+        nameof(RedisPortOptions.CertificatePassword),
+        nameof(RedisPortOptions.MaximumConnections),
+    ];
+
+    /// <exception cref="ArgumentException">The address or an option is wrong.</exception>
+    public static RedisPortSettings FromCode(string listen, Action<RedisPortOptions>? configure)
+    {
+        if (!PeerAddressRange.TryParse(listen, out var range))
+        {
+            throw new ArgumentException(
+                $"\"{listen}\" is no address to listen on. Use a host and a port, such as 127.0.0.1:6379, "
+                    + $"or a range of at most {PeerAddressRange.MaximumCount} ports, such as 127.0.0.1:6379-6388.",
+                nameof(listen)
+            );
+        }
+
+        var options = new RedisPortOptions();
+        configure?.Invoke(options);
+        ArgumentOutOfRangeException.ThrowIfLessThan(options.MaximumConnections, 1, nameof(RedisPortOptions.MaximumConnections));
+        ArgumentOutOfRangeException.ThrowIfEqual(options.Password, "", nameof(RedisPortOptions.Password));
+        return (FindProblemOfAdvertise(range, options.Advertise) ?? FindProblemOfCertificate(options)) is { } problem
+            ? throw new ArgumentException(problem, nameof(configure))
+            : new RedisPortSettings(range, options);
+    }
+
+    /// <summary>Reads a section, and then lets the code change the options. Null if the section turns the port off.</summary>
+    /// <exception cref="OptionsValidationException">A key or a value is wrong.</exception>
+    public static RedisPortSettings? FromConfiguration(IConfigurationSection section, Action<RedisPortOptions>? configure)
+    {
+        try
+        {
+            CheckKeys(section);
+            return Read(section, nameof(Listen)) is { } listen ? FromCode(listen, options =>
+                {
+                    Bind(section, options);
+                    configure?.Invoke(options);
+                }) : null;
+        }
+        catch (ArgumentException exception)
+        {
+            throw new OptionsValidationException(section.Path, typeof(RedisPortOptions), [$"{section.Path}: {exception.Message}"]);
+        }
+    }
+
+    /// <summary>The address that clients get for the port that was taken; null unless the application has set one.</summary>
+    public string? AdvertiseFor(int port) =>
+        Options.Advertise is { } advertised && Listen.Count > 1
+            ? PeerAddressRange.Parse(advertised).Addresses.ElementAt(port - Listen.FirstPort).ToString()
+            : Options.Advertise;
+
+    /// <summary>Refuses every key without effect, because a misspelt password or certificate would leave the port unprotected.</summary>
+    private static void CheckKeys(IConfigurationSection section)
+    {
+        IConfigurationSection[] given = [.. section.GetChildren()];
+        var allowed = $"The keys of the section are {string.Join(", ", Keys)}, each with a single value.";
+        if (!string.IsNullOrWhiteSpace(section.Value))
+        {
+            throw new ArgumentException($"A value of the section itself has no effect. {allowed}");
+        }
+
+        if (
+            given.FirstOrDefault(static key => !Keys.Contains(key.Key, StringComparer.OrdinalIgnoreCase) || key.GetChildren().Any()) is
+            { } wrong
+        )
+        {
+            throw new ArgumentException($"The key {wrong.Path} has no effect. {allowed}");
+        }
+
+        if (!given.Any(static key => key.Key.Equals(nameof(Listen), StringComparison.OrdinalIgnoreCase)))
+        {
+            throw new ArgumentException(
+                $"{section.Path}:Listen is not set. Set it to an address such as 127.0.0.1:6379, or to an empty text for no Redis port."
+            );
+        }
+    }
+
+    private static void Bind(IConfigurationSection section, RedisPortOptions options)
+    {
+        options.Advertise = Read(section, nameof(options.Advertise));
+        options.CertificatePath = Read(section, nameof(options.CertificatePath));
+        options.KeyPath = Read(section, nameof(options.KeyPath));
+
+        // An empty password is kept, and refused later: it is usually a variable that was not set.
+        options.Password = section[nameof(options.Password)];
+        options.CertificatePassword = section[nameof(options.CertificatePassword)] is { Length: > 0 } password ? password : null;
+        if (Read(section, nameof(options.MaximumConnections)) is { } text)
+        {
+            options.MaximumConnections =
+                int.TryParse(text, CultureInfo.InvariantCulture, out var count) && count > 0
+                    ? count
+                    : throw new ArgumentException($"MaximumConnections is \"{text}\"; it must be a whole number of at least 1.");
+        }
+    }
+
+    private static string? Read(IConfigurationSection section, string key) => section[key]?.Trim() is { Length: > 0 } text ? text : null;
+
+    private static string? FindProblemOfAdvertise(PeerAddressRange listen, string? advertised) =>
+        advertised is null ? null
+        : !PeerAddressRange.TryParse(advertised, out var range) || range.FirstPort == 0
+            ? $"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). "
+                + "Use a host and a port, such as 10.0.0.5:6379."
+        : range.Count != listen.Count
+            ? $"RedisPortOptions.Advertise is \"{range}\" and the port listens on \"{listen}\"; they must have equally many ports, "
+                + "because the first port of one belongs to the first of the other, and so on."
+        : null;
+
+    private static string? FindProblemOfCertificate(RedisPortOptions options) =>
+        options switch
+        {
+            { Certificate: not null, CertificatePath: not null } =>
+                "RedisPortOptions.Certificate and RedisPortOptions.CertificatePath are both set. Remove one of the two.",
+            { CertificatePath: null } and ({ KeyPath: not null } or { CertificatePassword: not null }) =>
+                "RedisPortOptions.KeyPath and RedisPortOptions.CertificatePassword have no effect without "
+                    + "RedisPortOptions.CertificatePath. Set that option, or remove them.",
+            _ => null,
+        };
+}
