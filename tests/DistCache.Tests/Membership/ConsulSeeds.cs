@@ -2,16 +2,18 @@ using System.Net.Http.Json;
 
 namespace DistCache.Tests.Membership;
 
-/// <summary>Finds the healthy instances that are registered in Consul.</summary>
+/// <summary>Finds all instances that are registered in Consul, whatever their health.</summary>
 internal sealed class ConsulSeeds(HttpClient consul)
 {
     public async ValueTask<IEnumerable<string>> FindAsync(CancellationToken token)
     {
-        var instances = await consul.GetFromJsonAsync<Instance[]>("/v1/health/service/shop-cache?passing", token) ?? [];
-
-        // A service without an address of its own has that of its node.
-        return instances.Select(found => $"{(found.Service.Address is { Length: > 0 } own ? own : found.Node.Address)}:{found.Service.Port}");
+        // Do not add "?passing": a node is not healthy until it has joined, so starting nodes would not see each other.
+        var instances = await consul.GetFromJsonAsync<Instance[]>("/v1/health/service/shop-cache", token) ?? [];
+        return instances.Select(instance => $"{HostOf(instance)}:{instance.Service.Port}");
     }
+
+    // A service without an address of its own has the address of its Consul node.
+    private static string HostOf(Instance instance) => instance.Service.Address is { Length: > 0 } own ? own : instance.Node.Address;
 
     private sealed record Instance(Place Node, Place Service);
 
