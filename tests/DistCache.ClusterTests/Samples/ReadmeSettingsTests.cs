@@ -1,6 +1,7 @@
 using System.Text;
-using DistCache.Hosting;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 
 namespace DistCache.ClusterTests;
 
@@ -11,15 +12,13 @@ internal sealed class ReadmeSettingsTests
     public void Settings_BesideTheSample_AreValidOptionsOfTwoNodes()
     {
         using var json = new MemoryStream(Encoding.UTF8.GetBytes(ReadmeSample.BlockOf("jsonc", "\"DistCache\"")));
-        var options = new DistCacheOptions();
+        using var services = new ServiceCollection()
+            .AddDistCache(new ConfigurationBuilder().AddJsonStream(json).Build().GetSection("DistCache"))
+            .Services.BuildServiceProvider();
 
-        new ConfigurationBuilder()
-            .AddJsonStream(json)
-            .Build()
-            .GetSection("DistCache")
-            .Bind(options, binder => binder.ErrorOnUnknownConfiguration = true);
+        var options = services.GetRequiredService<IOptions<DistCacheOptions>>().Value;
 
-        Assert.That(new DistCacheOptionsValidator().Validate(name: null, options).FailureMessage, Is.Null);
+        Assert.That(options.Memory.SizeLimit, Is.EqualTo(512 << 20));
         Assert.That(options.Cluster.Seeds, Has.Count.EqualTo(2));
     }
 }
