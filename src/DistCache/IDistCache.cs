@@ -15,7 +15,7 @@ namespace DistCache;
 /// </para>
 /// <para>
 /// In a network partition both sides update their copies of a key, and one side's updates are lost when the partition heals.
-/// <see cref="ReplicationOptions.MinimumMembers"/> above half of the nodes stops the smaller side after some seconds.
+/// <see cref="ReplicationOptions.MinimumMembers"/> above half of the nodes stops the smaller side within about 0.2 s.
 /// </para>
 /// <para><see cref="DistCacheExtensions"/> reads, stores and updates objects instead of bytes.</para>
 /// <para>Further members will have a default implementation, so that a class that implements this interface keeps compiling.</para>

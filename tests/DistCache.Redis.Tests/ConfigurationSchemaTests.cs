@@ -25,6 +25,21 @@ internal sealed class ConfigurationSchemaTests
             )
         );
 
+    [Test]
+    public async Task Settings_InTheManual_AreValid()
+    {
+        var schema = await JsonSchema.FromFileAsync(SchemaFile);
+        var examples = (
+            from page in Directory.GetFiles(RepositoryRoot.Combine("docs"), "*.md").Append(RepositoryRoot.Combine("README.md"))
+            from block in File.ReadAllText(page).Split("```")
+            where block.StartsWith("json", StringComparison.Ordinal) && block.Contains("\"DistCache\":", StringComparison.Ordinal)
+            let json = block[block.IndexOf('\n')..].Trim()
+            select (Page: Path.GetFileName(page), Json: json[0] == '{' ? json : $"{{{json}}}")
+        ).ToArray();
+        Assert.That(examples, Is.Not.Empty);
+        Assert.That(examples.SelectMany(example => schema.Validate(example.Json).Select(error => $"{example.Page}: {error}")), Is.Empty);
+    }
+
     [TestCase("""{ "Cluster": { "Listen": null, "Seeds": "a:7600, b:7600", "Tls": { "CertificatePath": "a.pem" } } }""", true)]
     [TestCase(
         """{ "Memory": { "SizeLimit": "1.5 GB", "MaximumKeyBytes": 100, "DefaultExpiration": "1.00:00:00", "Eviction": "Lfu" } }""",

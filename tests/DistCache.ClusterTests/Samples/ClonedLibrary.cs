@@ -1,4 +1,5 @@
 using System.IO.Compression;
+using System.Text.Json.Nodes;
 using System.Xml.Linq;
 
 namespace DistCache.ClusterTests;
@@ -60,6 +61,17 @@ internal sealed class ClonedLibrary : IDisposable
                     )
                 ),
         ];
+    }
+
+    /// <summary>The files that an application which uses the package offers to editors as schemas of appsettings.json.</summary>
+    public async Task<string[]> ReadSchemasAsync()
+    {
+        var unpacked = Path.Combine(_folder.FullName, "unpacked");
+        await ZipFile.ExtractToDirectoryAsync(Path.Combine(Feed, $"DistCache.{_version}.nupkg"), unpacked, overwriteFiles: true);
+        var targets = Path.Combine(unpacked, "buildTransitive", "net10.0", "DistCache.targets");
+        var result = await ChildProcess.RunAsync(Programs.DotNet, ["msbuild", targets, "-getItem:JsonSchemaSegment", "-nodeReuse:false"]);
+        var items = JsonNode.Parse(result.EnsureSuccess().Output)!["Items"]!["JsonSchemaSegment"]!.AsArray();
+        return [.. items.Select(static item => (string)item!["FullPath"]!)];
     }
 
     /// <summary>An application that refers to the project in the clone.</summary>

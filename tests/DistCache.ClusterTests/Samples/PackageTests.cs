@@ -49,6 +49,10 @@ internal sealed class PackageTests
             )
         );
 
+    [Test]
+    public async Task Package_OffersItsSchemaToEditors() =>
+        Assert.That(await File.ReadAllTextAsync((await _library.ReadSchemasAsync()).Single()), Does.Contain("SharedSecret"));
+
     /// <summary>It uses internal types of the core, which may differ in any other version.</summary>
     [Test]
     public async Task RedisPackage_DependsOnExactlyItsOwnVersionOfTheCore()

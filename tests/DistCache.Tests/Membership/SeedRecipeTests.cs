@@ -91,9 +91,8 @@ internal sealed class SeedRecipeTests
                 var address = PeerAddress.Parse(first.Services.Address());
                 await RegisterAsync(consul, address, "passing", token);
 
-                using var second = NodeRegistration.BuildHost(
-                    seed: null,
-                    configure: options => options.Cluster.FindSeeds(new ConsulSeeds(consul).FindAsync)
+                using var second = NodeRegistration.BuildHost(seed: null, configure: options =>
+                    options.Cluster.FindSeeds(new ConsulSeeds(consul).FindAsync)
                 );
                 await second.StartAsync(token);
                 Assert.That(second.Services.View().Members, Has.Length.EqualTo(2));
