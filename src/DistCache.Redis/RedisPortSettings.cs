@@ -1,4 +1,5 @@
 using System.Globalization;
+using DistCache.Diagnostics;
 using DistCache.Protocol;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Options;
@@ -28,7 +29,7 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
         if (!PeerAddressRange.TryParse(listen, out var range))
         {
             throw new ArgumentException(
-                $"\"{listen}\" is no address to listen on. Use a host and a port, such as 127.0.0.1:6379, "
+                $"\"{SettingText.Quote(listen)}\" is no address to listen on. Use a host and a port, such as 127.0.0.1:6379, "
                     + $"or a range of at most {PeerAddressRange.MaximumCount} ports, such as 127.0.0.1:6379-6388.",
                 nameof(listen)
             );
@@ -64,9 +65,9 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
 
     /// <summary>The address that clients get for the port that was taken; null unless the application has set one.</summary>
     public string? AdvertiseFor(int port) =>
-        Options.Advertise is { } advertised && Listen.Count > 1
-            ? PeerAddressRange.Parse(advertised).Addresses.ElementAt(port - Listen.FirstPort).ToString()
-            : Options.Advertise;
+        Options.Advertise is { } advertised
+            ? PeerAddressRange.Parse(advertised).Addresses.ElementAt(Listen.Count > 1 ? port - Listen.FirstPort : 0).ToString()
+            : null;
 
     /// <summary>Refuses every key without effect, because a misspelt password or certificate would leave the port unprotected.</summary>
     private static void CheckKeys(IConfigurationSection section)
@@ -97,10 +98,11 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
     private static void Bind(IConfigurationSection section, RedisPortOptions options)
     {
         options.Advertise = Read(section, nameof(options.Advertise));
-        options.CertificatePath = Read(section, nameof(options.CertificatePath));
+
         options.KeyPath = Read(section, nameof(options.KeyPath));
 
-        // An empty password is kept, and refused later: it is usually a variable that was not set.
+        // An empty password or certificate is kept, and refused later: it is usually a variable that was not set.
+        options.CertificatePath = section[nameof(options.CertificatePath)]?.Trim();
         options.Password = section[nameof(options.Password)];
         options.CertificatePassword = section[nameof(options.CertificatePassword)] is { Length: > 0 } password ? password : null;
         if (Read(section, nameof(options.MaximumConnections)) is { } text)
@@ -108,7 +110,9 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
             options.MaximumConnections =
                 int.TryParse(text, CultureInfo.InvariantCulture, out var count) && count > 0
                     ? count
-                    : throw new ArgumentException($"MaximumConnections is \"{text}\"; it must be a whole number of at least 1.");
+                    : throw new ArgumentException(
+                        $"MaximumConnections is \"{SettingText.Quote(text)}\"; it must be a whole number of at least 1."
+                    );
         }
     }
 
@@ -117,7 +121,7 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
     private static string? FindProblemOfAdvertise(PeerAddressRange listen, string? advertised) =>
         advertised is null ? null
         : !PeerAddressRange.TryParse(advertised, out var range) || range.FirstPort == 0
-            ? $"\"{advertised}\" is no address that clients could connect to (RedisPortOptions.Advertise). "
+            ? $"\"{SettingText.Quote(advertised)}\" is no address that clients could connect to (RedisPortOptions.Advertise). "
                 + "Use a host and a port, such as 10.0.0.5:6379."
         : range.Count != listen.Count
             ? $"RedisPortOptions.Advertise is \"{range}\" and the port listens on \"{listen}\"; they must have equally many ports, "
@@ -127,6 +131,8 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
     private static string? FindProblemOfCertificate(RedisPortOptions options) =>
         options switch
         {
+            { CertificatePath: "" } =>
+                "RedisPortOptions.CertificatePath is empty. Give the path of a file, or remove the option for plain text.",
             { Certificate: not null, CertificatePath: not null } =>
                 "RedisPortOptions.Certificate and RedisPortOptions.CertificatePath are both set. Remove one of the two.",
             { CertificatePath: null } and ({ KeyPath: not null } or { CertificatePassword: not null }) =>

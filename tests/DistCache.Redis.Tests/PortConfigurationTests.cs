@@ -53,7 +53,9 @@ internal sealed class PortConfigurationTests : IDisposable
     [TestCase("DistCache:Redis:Listen has no effect", "Listen:0=127.0.0.1:0")]
     [TestCase("\"6379\" is no address", "Listen=6379")]
     [TestCase("MaximumConnections is \"many\"", "Listen=127.0.0.1:0", "MaximumConnections=many")]
-    [TestCase("Password", "Listen=127.0.0.1:0", "Password=")]
+    [TestCase("CertificatePath is empty", "Listen=127.0.0.1:0", "CertificatePath=")]
+    [TestCase("\"localhost:6379,password=…\" is no address", "Listen=localhost:6379,password=hunter2")]
+    [TestCase("(Parameter 'Password')", "Listen=127.0.0.1:0", "Password=")]
     [TestCase("no effect without RedisPortOptions.CertificatePath", "Listen=127.0.0.1:0", "KeyPath=port.key")]
     [TestCase("equally many ports", "Listen=127.0.0.1:6379-6380", "Advertise=cache:6379")]
     public void Section_WithAMistake_StopsTheStartAndNamesIt(string message, params string[] settings) =>
@@ -101,6 +103,17 @@ internal sealed class PortConfigurationTests : IDisposable
     }
 
     [Test]
+    public void Certificate_ThatHasExpired_StopsTheStart()
+    {
+        using var certificate = Create("CN=old", daysLeft: -1);
+        File.WriteAllBytes(CertificateFile, certificate.Export(X509ContentType.Pfx));
+        Assert.That(
+            () => StartAsync("Listen=127.0.0.1:0", $"CertificatePath={CertificateFile}"),
+            Throws.InvalidOperationException.With.Message.Contains("Renew it")
+        );
+    }
+
+    [Test]
     public void Certificate_InAMissingFile_StopsTheStart() =>
         Assert.That(
             () => StartAsync("Listen=127.0.0.1:0", $"CertificatePath={CertificateFile}"),
@@ -120,12 +133,12 @@ internal sealed class PortConfigurationTests : IDisposable
         });
     }
 
-    private static X509Certificate2 Create(string subject)
+    private static X509Certificate2 Create(string subject, int daysLeft = 1)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         return new CertificateRequest(subject, key, HashAlgorithmName.SHA256).CreateSelfSigned(
-            DateTimeOffset.UtcNow.AddDays(-1),
-            DateTimeOffset.UtcNow.AddDays(1)
+            DateTimeOffset.UtcNow.AddDays(-2),
+            DateTimeOffset.UtcNow.AddDays(daysLeft)
         );
     }
 

@@ -1,8 +1,8 @@
 namespace DistCache;
 
 /// <summary>
-/// Options for the near cache. A near copy is this node's local copy of an entry that other nodes own. A write invalidates the near copies of
-/// its key before it is acknowledged.
+/// Options for the near cache. A near copy is this node's local copy of an entry that other nodes own. A write invalidates the near copies
+/// of its key before it is acknowledged.
 /// </summary>
 public sealed class NearOptions
 {

@@ -12,7 +12,9 @@ namespace DistCache.Hosting;
 internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> sections, ILoggerFactory? loggers = null)
     : IValidateOptions<DistCacheOptions>
 {
-    private static readonly string[] WordsForOff = ["false", "0", "no", "off", "disabled", "none"];
+    private const string PassTheSection = "Did you mean the section itself: AddDistCache(configuration.GetSection(\"DistCache\"))?";
+
+    private static readonly string[] WordsForOff = ["false", "0", "n", "no", "off", "disable", "disabled", "none"];
 
     private bool _hasWarned;
 
@@ -27,7 +29,7 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         var settings = sections
             .SelectMany(static section => section.ReadSettings(), static (section, setting) => (Section: section, Setting: setting))
             .Where(found => !options.SectionsOfPackages.Contains(found.Setting.Source.Path))
-            .DistinctBy(static found => found.Setting.Source.Path, StringComparer.OrdinalIgnoreCase)
+            .DistinctBy(static found => (found.Setting.Source.Path, found.Setting.Source.Value))
             .Select(found => (found.Section, found.Setting, Failure: FindFailure(found.Section, found.Setting, options.Cluster)))
             .ToArray();
         if (loggers is not null && !Interlocked.Exchange(ref _hasWarned, true))
@@ -39,12 +41,9 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         }
 
         List<string> failures = [.. settings.Select(static found => found.Failure).OfType<string>()];
-        if (sections.Any(static section => section.IsRootInPlaceOfSection))
+        if (sections.Any(static section => section.IsRootInPlaceOfSection && !section.HasKnownKey))
         {
-            failures.Add(
-                "The configuration key DistCache has no effect. "
-                    + "Did you mean the section itself: AddDistCache(configuration.GetSection(\"DistCache\"))?"
-            );
+            failures.Add($"The configuration key DistCache has no effect. {PassTheSection}");
         }
 
         return failures.Count > 0 ? ValidateOptionsResult.Fail(failures) : ValidateOptionsResult.Success;
@@ -71,14 +70,20 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         };
     }
 
-    private static void Warn(SafeLogger logger, IEnumerable<(ConfiguredSection, Setting)> settings)
+    private void Warn(SafeLogger logger, IEnumerable<(ConfiguredSection, Setting)> settings)
     {
-        List<string> unknown = [];
+        List<string> unknown = sections.Any(static section => section.IsRootInPlaceOfSection && section.HasKnownKey)
+            ? [$"DistCache ({PassTheSection})"]
+            : [];
         foreach (var (section, setting) in settings)
         {
             var (key, value) = (setting.Source.Path, setting.Source.Value ?? "");
             switch (setting.Kind)
             {
+                case SettingKind.Unknown
+                    when setting.Path.Length == 0 && setting.Source.Key.Equals("Redis", StringComparison.OrdinalIgnoreCase):
+                    unknown.Add($"{key} (Pass this section to AddDistCacheRedisPort of the package DistCache.Redis)");
+                    break;
                 case SettingKind.Unknown:
                     unknown.Add($"{key} ({(Suggest(section, setting) is { } meant ? meant.TrimEnd() : ListKeys(section, setting.Path))})");
                     break;
@@ -88,6 +93,9 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
                 case SettingKind.Section when !string.IsNullOrWhiteSpace(value):
                     var main = KeySuggestions.FindMainOption(setting.Path) is { } option ? $"Did you mean {section.KeyOf(option)}? " : "";
                     Log.ValueOnSection(logger, key, main + ListKeys(section, setting.Path));
+                    break;
+                case SettingKind.Option when setting.Source.Value is "" && OptionKeys.NeedsValue(setting.Option!):
+                    unknown.Add($"{key} (The value is empty; it must be {OptionValues.DescribeAllowed(setting.Option!)})");
                     break;
                 case SettingKind.Option when OptionValues.FindSurprisingDays(setting.Option!, value) is { } days:
                     Log.TimeInDays(logger, key, value.Trim(), days);
@@ -102,7 +110,9 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
     }
 
     private static string? Suggest(ConfiguredSection section, Setting unknown) =>
-        KeySuggestions.FindMeant(unknown.Path, unknown.Source.Key) is { } meant ? $"Did you mean {section.KeyOf(meant)}? " : null;
+        KeySuggestions.FindMeant(unknown.Path, unknown.Source.Key) is [_, ..] meant
+            ? $"Did you mean {string.Join(" or ", meant.Select(section.KeyOf))}? "
+            : null;
 
     private static string ListKeys(ConfiguredSection section, string path) =>
         $"The keys of {section.KeyOf(path)} are {OptionKeys.List(path)}";

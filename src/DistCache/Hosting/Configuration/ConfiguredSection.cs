@@ -37,50 +37,50 @@ internal sealed class ConfiguredSection(IConfiguration configuration)
     /// <summary>The section has no keys. Its name may be misspelt, or a file may be missing.</summary>
     public bool IsEmpty => !configuration.GetChildren().Any();
 
-    /// <summary>The application has passed its whole configuration, although the options are in the section "DistCache".</summary>
-    public bool IsRootInPlaceOfSection =>
-        Path.Length == 0 && !ReadSettings().Any() && configuration.GetSection("DistCache").GetChildren().Any();
+    /// <summary>The application has passed its whole configuration, although there is a section "DistCache".</summary>
+    public bool IsRootInPlaceOfSection => Path.Length == 0 && configuration.GetSection("DistCache").GetChildren().Any();
 
-    /// <summary>Reads all keys, each section before the keys in it.</summary>
+    /// <summary>One of the keys at the top is named like a section of options.</summary>
+    public bool HasKnownKey => configuration.GetChildren().Any(static child => OptionKeys.Find("", child.Key) is not null);
+
+    /// <summary>Reads all sections, the options that are set, and the unknown keys.</summary>
     public IEnumerable<Setting> ReadSettings() =>
+        // The root of the configuration also contains unrelated keys, such as environment variables.
         configuration is IConfigurationSection { Path.Length: > 0 } section
             ? ReadSection(section, "")
-            // The root of the configuration also contains unrelated keys, such as environment variables.
-            : configuration
-                .GetChildren()
-                .Where(static child => OptionKeys.Find("", child.Key) is not null)
-                .SelectMany(child => Read(child, ""));
+            : ReadKnown(configuration, "");
 
     /// <summary>The key in the application's configuration for a path in <see cref="OptionKeys"/>.</summary>
     public string KeyOf(string path) => OptionKeys.Join(Path, path);
 
     private static IEnumerable<Setting> ReadSection(IConfigurationSection section, string path) =>
-        section.GetChildren().SelectMany(child => Read(child, path)).Prepend(new Setting(SettingKind.Section, section, path));
+        [
+            new Setting(SettingKind.Section, section, path),
+            .. ReadKnown(section, path),
+            .. from child in section.GetChildren()
+            where OptionKeys.Find(path, child.Key) is null
+            select new Setting(SettingKind.Unknown, child, path),
+        ];
 
-    private static IEnumerable<Setting> Read(IConfigurationSection key, string section)
-    {
-        if (OptionKeys.Find(section, key.Key) is not { } option)
-        {
-            return [new Setting(SettingKind.Unknown, key, section)];
-        }
-
-        var path = OptionKeys.Join(section, option.Name);
-        return OptionKeys.Sections.ContainsKey(path)
+    /// <summary>Asks for each option by its name, as the binder does: a provider of secrets may answer without listing its keys.</summary>
+    private static IEnumerable<Setting> ReadKnown(IConfiguration section, string sectionPath) =>
+        from option in OptionKeys.Sections[sectionPath]
+        let key = section.GetSection(option.Name)
+        let path = OptionKeys.Join(sectionPath, option.Name)
+        from setting in OptionKeys.Sections.ContainsKey(path)
             ? ReadSection(key, path)
-            : ReadOption(key, path, option, isList: option.PropertyType == typeof(IList<string>));
-    }
+            : ReadOption(key, path, option, isList: option.PropertyType == typeof(IList<string>))
+        select setting;
 
     private static IEnumerable<Setting> ReadOption(IConfigurationSection key, string path, PropertyInfo option, bool isList)
     {
-        IConfigurationSection[] children = [.. key.GetChildren()];
-
-        // A key without value and children is an explicit null, which takes back what an earlier source has set.
-        if (key.Value is not null || children.Length == 0)
+        // An explicit null counts, because it takes back what an earlier call of AddDistCache has set. A key that is only listed does not.
+        if (key.Value is not null || (key is ConfigurationSection plain && plain.TryGetValue(null, out _)))
         {
             yield return new Setting(SettingKind.Option, key, path, option);
         }
 
-        foreach (var child in children)
+        foreach (var child in key.GetChildren())
         {
             foreach (
                 var setting in isList ? ReadOption(child, path, option, isList: false) : [new(SettingKind.BelowOption, child, path, option)]

@@ -1,4 +1,5 @@
 using System.Globalization;
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Membership;
@@ -250,7 +251,7 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         else
         {
             failures.Add(
-                $"{property} is \"{WithoutSecret(value)}\"; it must be host:port, with an IPv6 address in brackets, "
+                $"{property} is \"{SettingText.Quote(value)}\"; it must be host:port, with an IPv6 address in brackets, "
                     + $"for example \"10.0.0.5:7600\"."
             );
         }
@@ -271,15 +272,6 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
             );
         }
     }
-
-    /// <summary>
-    /// Removes what may be a password, because the message appears in logs. The value may be a Redis connection string that was pasted here
-    /// by mistake.
-    /// </summary>
-    private static string WithoutSecret(string value) =>
-        value.IndexOf('=', StringComparison.Ordinal) is > 0 and var name ? $"{value[..name]}=…"
-        : value.LastIndexOf('@') is >= 0 and var user ? $"…{value[user..]}"
-        : value;
 
     private static void CheckRange<T>(string property, T value, T minimum, T maximum, List<string> failures)
         where T : IComparable<T>

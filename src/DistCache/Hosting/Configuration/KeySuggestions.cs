@@ -16,7 +16,7 @@ internal static class KeySuggestions
         ("Cluster", "Advertise", "AdvertiseAddress AdvertisedAddress PublicAddress"),
         ("Cluster", "Seeds", "Peers Nodes Members Hosts Servers Endpoints SeedNodes SeedList"),
         ("Cluster", "SharedSecret", "Secret Password Key Token SharedKey SecretKey"),
-        ("Cluster", "Tls", "Ssl UseTls UseSsl Https"),
+        ("Cluster", "Tls:CertificatePath", "Ssl UseTls UseSsl Https"),
         ("Cluster:Tls", "CertificatePath", "Enabled Certificate Cert CertPath CertFile CertificateFile Path"),
         ("Cluster:Tls", "KeyPath", "Key KeyFile PrivateKey"),
         ("Cluster:Tls", "AuthorityPath", "Authority Ca CaPath CaFile CaCertificate"),
@@ -48,22 +48,22 @@ internal static class KeySuggestions
     /// <summary>The key is so near to an option's name that it is a mistake, and not an option of a newer release.</summary>
     public static bool IsCertainMistake(string key) => NamesOfRelease02.Any(name => IsSlipOf(key, name));
 
-    /// <summary>The path of the option that a key in a section probably stands for, or null.</summary>
-    public static string? FindMeant(string section, string key)
+    /// <summary>The paths of the options that a key in a section probably stands for.</summary>
+    public static string[] FindMeant(string section, string key)
     {
         if (FindIn(section, key, withSynonyms: true) is { } near)
         {
-            return near;
+            return [near];
         }
 
         // Any section could have a switch, so this word does not tell that the key is in the wrong section.
         if (IsSlipOf(key, nameof(NearOptions.Enabled)))
         {
-            return null;
+            return [];
         }
 
         // A key at the top has no section that tells its subject, so there the synonyms of all sections count.
-        return FindAnywhere(key, withSynonyms: false) ?? (section.Length == 0 ? FindAnywhere(key, withSynonyms: true) : null);
+        return [.. OptionKeys.Sections.Keys.Select(other => FindIn(other, key, withSynonyms: section.Length == 0)).OfType<string>()];
     }
 
     /// <summary>The path of the option that somebody means who gives a value to a whole section, or null.</summary>
@@ -78,9 +78,6 @@ internal static class KeySuggestions
             "Replication" => "Replication:ReplicaCount",
             _ => null,
         };
-
-    private static string? FindAnywhere(string key, bool withSynonyms) =>
-        OptionKeys.Sections.Keys.Select(section => FindIn(section, key, withSynonyms)).FirstOrDefault(static found => found is not null);
 
     private static string? FindIn(string section, string key, bool withSynonyms)
     {

@@ -28,6 +28,9 @@ internal static class OptionKeys
     public static bool IsSize(PropertyInfo option) =>
         option.Name is nameof(MemoryOptions.SizeLimit) or nameof(MemoryOptions.MaximumKeyBytes) or nameof(MemoryOptions.MaximumValueBytes);
 
+    /// <summary>The option has no way to say "none", so the binder ignores an empty text.</summary>
+    public static bool NeedsValue(PropertyInfo option) => option.PropertyType.IsValueType && TypeOf(option) == option.PropertyType;
+
     /// <summary>The type of an option's value, without <see cref="Nullable{T}"/>.</summary>
     public static Type TypeOf(PropertyInfo option) => Nullable.GetUnderlyingType(option.PropertyType) ?? option.PropertyType;
 

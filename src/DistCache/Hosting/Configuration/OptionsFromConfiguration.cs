@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -42,7 +43,9 @@ internal static class OptionsFromConfiguration
             var text = source.Value;
             if (text is not null && !OptionValues.TryTranslate(option!, text, out text))
             {
-                failures.Add($"{source.Path} is \"{Printable(source.Value!)}\"; it must be {OptionValues.DescribeAllowed(option!)}.");
+                failures.Add(
+                    $"{source.Path} is \"{SettingText.Quote(source.Value!)}\"; it must be {OptionValues.DescribeAllowed(option!)}."
+                );
             }
 
             values[source.Path] = text;
@@ -56,9 +59,6 @@ internal static class OptionsFromConfiguration
         var copy = new ConfigurationBuilder().AddInMemoryCollection(values).Build();
         return section.Path.Length == 0 ? copy : copy.GetSection(section.Path);
     }
-
-    /// <summary>Keeps a value on one line of the log.</summary>
-    private static string Printable(string value) => string.Concat(value.Select(static letter => char.IsControl(letter) ? ' ' : letter));
 
     /// <summary>
     /// Reads what the configuration binder ignores: a list that is written as one string, and an address that a later configuration source

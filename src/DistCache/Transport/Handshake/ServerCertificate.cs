@@ -11,15 +11,14 @@ internal sealed class ServerCertificate
     /// <exception cref="InvalidOperationException">The files cannot be used. The message names the option and the remedy.</exception>
     public ServerCertificate(TlsOptions files, TimeProvider time, ILogger logger)
     {
+        if (TlsMaterial.FindProblem(files) is { } problem)
+        {
+            throw new InvalidOperationException(problem);
+        }
+
+        // Load it now, so that there is a certificate to keep if the files are being replaced at the first handshake.
         _credentials = new TlsCredentials(files, time, logger);
-        try
-        {
-            _credentials.Current();
-        }
-        catch (TlsMaterialException exception)
-        {
-            throw new InvalidOperationException(exception.Message, exception);
-        }
+        _credentials.Current();
     }
 
     /// <summary>The certificate for the next handshake.</summary>

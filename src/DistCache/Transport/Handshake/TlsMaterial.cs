@@ -29,7 +29,8 @@ internal sealed record TlsMaterial(SslStreamCertificateContext Certificate, X509
             var certificate = Load(options, TlsFiles.Read(options), options.Provider?.Invoke()).Certificate.TargetCertificate;
             return DateTime.Now is var now && now >= certificate.NotBefore && now <= certificate.NotAfter
                 ? null
-                : $"Cluster.Tls: the certificate \"{certificate.Subject}\" is valid from {certificate.NotBefore:u} to "
+                : $"{options.NameOf(options.Provider is null ? nameof(options.CertificatePath) : "UseCertificate")}: "
+                    + $"the certificate \"{certificate.Subject}\" is valid from {certificate.NotBefore:u} to "
                     + $"{certificate.NotAfter:u} only; no peer would take it. Renew it.";
         }
         catch (TlsMaterialException exception)

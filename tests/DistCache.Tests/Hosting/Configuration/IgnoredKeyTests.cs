@@ -50,6 +50,32 @@ internal sealed class IgnoredKeyTests
         );
 
     [Test]
+    public void Tls_TurnedOnInTheSecondOfTwoConfigurations_StopsTheStart()
+    {
+        using var provider = new ServiceCollection()
+            .AddDistCache(Section("""{ "Cluster": { "Tls": false } }"""))
+            .Services.AddDistCache(Section("""{ "Cluster": { "Tls": true } }"""))
+            .Services.BuildServiceProvider();
+        Assert.That(() => provider.GetRequiredService<IOptions<DistCacheOptions>>().Value, Throws.TypeOf<OptionsValidationException>());
+    }
+
+    /// <summary>Release 0.2 took the variable for our section Cluster, and started.</summary>
+    [Test]
+    public void WholeConfiguration_BesideAVariableNamedLikeASection_IsAWarningThatNamesGetSection()
+    {
+        var log = new FakeLogCollector();
+        Options(Json("""{ "CLUSTER": "prod", "DistCache": { "Cluster": { "Name": "shop" } } }"""), log);
+        Assert.That(WarningsOf(log), Has.One.Contains("GetSection"));
+    }
+
+    [Test]
+    public void RedisSection_ThatNothingReads_IsAWarningThatNamesTheCall() =>
+        Assert.That(
+            WarningsAbout("Redis:Password", Secret).Single().Message,
+            Does.Contain("AddDistCacheRedisPort").And.Not.Contain(Secret)
+        );
+
+    [Test]
     public void Secret_BesideSharedSecret_IsAWarning()
     {
         var log = new FakeLogCollector();
@@ -106,6 +132,7 @@ internal sealed class IgnoredKeyTests
     [TestCase("Near:max_size", "Near:SizeLimit")]
     [TestCase("Memory:MaxValueBytes", "Memory:MaximumValueBytes")]
     [TestCase("Replication:MinMembers", "Replication:MinimumMembers")]
+    [TestCase("Cluster:UseTls", "Cluster:Tls:CertificatePath")]
     [TestCase("Cluster:Port", "Cluster:Listen")]
     [TestCase("Secret", "Cluster:SharedSecret")]
     [TestCase("Persistence:OnMissingMember", "Persistence:OnMissingMembers")]
@@ -125,6 +152,7 @@ internal sealed class IgnoredKeyTests
         "Did you mean DistCache:Persistence:Folder? The keys of DistCache:Persistence are Folder, OnMissingMembers."
     )]
     [TestCase("Cluster:Tls:Enabled", "Did you mean DistCache:Cluster:Tls:CertificatePath?")]
+    [TestCase("Password", "Did you mean DistCache:Cluster:SharedSecret or DistCache:Cluster:Tls:Password?")]
     [TestCase("Cluster:Password", "Did you mean DistCache:Cluster:SharedSecret?")]
     [TestCase("Hybrid:Enabled", "has no effect. The keys of DistCache:Hybrid are Expiration, ")]
     public void Key_WithTheNameOfAnOptionElsewhere_IsRefusedWithAdviceForItsOwnSection(string key, string advice) =>

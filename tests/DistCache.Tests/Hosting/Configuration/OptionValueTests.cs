@@ -1,5 +1,7 @@
 using System.Globalization;
-using Microsoft.Extensions.Logging.Testing;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Configuration.Memory;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using static DistCache.Tests.Hosting.Settings;
 
@@ -74,17 +76,41 @@ internal sealed class OptionValueTests
     public void Units_InAWholeConfiguration_AreRead() =>
         Assert.That(Options(Json("""{ "Memory": { "SizeLimit": "64MB" }, "Other": "x" }"""), new()).Memory.SizeLimit, Is.EqualTo(64 << 20));
 
-    [TestCase("null")]
-    [TestCase("\"\"")]
-    public void Time_TakenAwayByALaterFile_IsNotSet(string value) =>
+    [Test]
+    public void Time_TakenAwayByALaterCall_IsNotSet() =>
         Assert.That(
-            Read(
-                """{ "Hybrid": { "FactoryTimeout": "1m" } }""",
-                new FakeLogCollector(),
-                $$"""{ "Hybrid": { "FactoryTimeout": {{value}} } }"""
+            ReadAfter(
+                static options => options.Hybrid.FactoryTimeout = TimeSpan.FromMinutes(1),
+                Section("""{ "Hybrid": { "FactoryTimeout": null } }""")
             ).Hybrid.FactoryTimeout,
             Is.Null
         );
+
+    /// <summary>A configuration inside another one lists its empty keys, but reports them as absent.</summary>
+    [Test]
+    public void EmptyKeys_OfAChainedConfiguration_HaveTheMeaningThatTheBinderGivesThem()
+    {
+        var section = new ConfigurationBuilder()
+            .AddConfiguration(Json("""{ "DistCache": { "Cluster": { "Name": "shop", "SharedSecret": "", "Zone": "" } } }"""))
+            .Build()
+            .GetSection("DistCache");
+        var cluster = ReadAfter(static options => options.Cluster.SharedSecret = "a secret of enough letters", section).Cluster;
+        Assert.That((cluster.SharedSecret, cluster.Zone), Is.EqualTo(("a secret of enough letters", "")));
+    }
+
+    [Test]
+    public void Secret_OfAProviderThatListsNoKeys_IsRead()
+    {
+        using var root = new ConfigurationRoot([
+            new MemoryConfigurationProvider(new() { InitialData = [new("DistCache:Cluster:Name", "shop")] }),
+            new Vault(),
+        ]);
+        Assert.That(Options(root.GetSection("DistCache"), new()).Cluster.SharedSecret, Is.EqualTo("a secret from the vault"));
+    }
+
+    [Test]
+    public void Size_ThatIsEmpty_IsAWarning() =>
+        Assert.That(WarningsAbout("Memory:SizeLimit", "").Single().Message, Does.Contain("DistCache:Memory:SizeLimit (The value is empty"));
 
     [TestCase("24:00:00", 24)]
     [TestCase("48:00:00", 48)]
@@ -121,4 +147,19 @@ internal sealed class OptionValueTests
                 .With.Message.Contains($"DistCache:{key} is \"{text}\"")
                 .And.Message.Contains(allowed)
         );
+
+    private static DistCacheOptions ReadAfter(Action<DistCacheOptions> earlier, IConfiguration later)
+    {
+        using var provider = new ServiceCollection().AddDistCache(earlier).Services.AddDistCache(later).Services.BuildServiceProvider();
+        return provider.GetRequiredService<IOptions<DistCacheOptions>>().Value;
+    }
+
+    private sealed class Vault : ConfigurationProvider
+    {
+        public override bool TryGet(string key, out string? value)
+        {
+            value = key == "DistCache:Cluster:SharedSecret" ? "a secret from the vault" : null;
+            return value is not null;
+        }
+    }
 }
