@@ -40,7 +40,11 @@ internal static class AtomicOperations
         if (held is not null)
         {
             var invoices = await MakeInvoicesAsync(held.Lost);
-            await database.ExecuteAsync("UPDATE billing SET invoices = @invoices, token = @token WHERE token < @token", new { invoices, token = held.Token });
+            var rows = await database.ExecuteAsync("UPDATE billing SET invoices = @invoices, token = @token WHERE token <= @token", new { invoices, token = held.Token });
+            if (rows == 0)
+            {
+                throw new InvalidOperationException("A later holder of the lock has already written the invoices.");
+            }
         }
     }
 

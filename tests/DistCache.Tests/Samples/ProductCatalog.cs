@@ -19,7 +19,7 @@ public sealed class ProductCatalog : IDisposable
 
     public async Task<Product?> GetAsync(string id)
     {
-        // The task is in the dictionary before it reads. If the entry changes meanwhile, the task goes, and the next caller reads again.
+        // Add the task before it starts to read. Then a write during the read removes the task, and the next caller reads again.
         var product = _products.GetOrAdd($"product:{id}", key => new(() => ReadAsync(key)));
         try
         {
