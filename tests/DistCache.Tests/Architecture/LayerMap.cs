@@ -114,6 +114,7 @@ internal static class LayerMap
         ],
         ["Dashboard"] = [.. Entrance, "Caches.NodeEntrance"],
         [Redis] = [.. Entrance, "Caches.NodeEntrance"],
+        ["DistCache.Testing"] = [PublicTypes],
     };
 
     private static readonly string[] PublicNamespaces =

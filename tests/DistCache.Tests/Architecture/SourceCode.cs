@@ -69,7 +69,7 @@ internal sealed class SourceCode
             new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary, allowUnsafe: true)
         );
 
-    /// <summary>Both projects in src. The analysis takes seconds, so all tests share it.</summary>
+    /// <summary>All projects in src. The analysis takes seconds, so all tests share it.</summary>
     public static SourceCode Library => LazyLibrary.Value;
 
     public CSharpCompilation Compilation { get; }

@@ -1,4 +1,3 @@
-using DistCache.Tests.Membership;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -8,28 +7,11 @@ namespace DistCache.Tests.Hosting;
 [CancelAfter(Patience.Milliseconds)]
 internal sealed class ChangeClusterTests
 {
-    private readonly List<IHost> _hosts = [];
-
-    [TearDown]
-    public async Task TearDown()
-    {
-        foreach (var host in _hosts)
-        {
-            using var limit = new CancellationTokenSource(Patience.Time);
-            await host.StopAsync(limit.Token);
-            host.Dispose();
-        }
-
-        _hosts.Clear();
-    }
-
     [Test]
     public async Task Changes_OfTwoNodes_AreMadeOneAfterAnother(CancellationToken token)
     {
-        var caches = new[] { await StartAsync(token), await StartAsync(token) };
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
+        await using var cluster = await TestCluster.StartAsync(2, cancellationToken: token);
+        var caches = CachesOf(cluster);
 
         var sums = await Task.WhenAll(
             Enumerable.Range(0, 400).Select(i => caches[i % 2].IncrementAsync("n", cancellationToken: token).AsTask())
@@ -56,10 +38,8 @@ internal sealed class ChangeClusterTests
     [Test]
     public async Task Locks_WhoseCallersCancel_AreFreeAgain(CancellationToken token)
     {
-        var caches = new[] { await StartAsync(token), await StartAsync(token) };
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
+        await using var cluster = await TestCluster.StartAsync(2, cancellationToken: token);
+        var caches = CachesOf(cluster);
         var cancelled = 0;
         for (var i = 0; i < 50; i++)
         {
@@ -87,11 +67,6 @@ internal sealed class ChangeClusterTests
         }
     }
 
-    private async Task<IDistCache> StartAsync(CancellationToken token)
-    {
-        var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger());
-        _hosts.Add(host);
-        await host.StartAsync(token);
-        return host.Services.GetRequiredService<IDistCache>();
-    }
+    private static IDistCache[] CachesOf(TestCluster<IHost> cluster) =>
+        [.. cluster.Nodes.Select(static node => node.Services.GetRequiredService<IDistCache>())];
 }

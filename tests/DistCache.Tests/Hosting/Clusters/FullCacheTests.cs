@@ -22,22 +22,16 @@ internal sealed class FullCacheTests(Eviction eviction)
 
     private static readonly byte[] Cold = new byte[60_000];
 
-    private readonly List<IHost> _hosts = [];
+    private TestCluster<IHost> _cluster = null!;
 
     [TearDown]
-    public async Task TearDown()
-    {
-        using var limit = new CancellationTokenSource(Patience.Time);
-        await Task.WhenAll(_hosts.Select(host => host.StopAsync(limit.Token)));
-        _hosts.ForEach(static host => host.Dispose());
-        _hosts.Clear();
-    }
+    public async Task TearDown() => await (_cluster?.DisposeAsync() ?? default);
 
     [Test]
     public async Task Sessions_ThatAreReadOrRefreshed_SurviveTheStopOfANode(CancellationToken token)
     {
         await StartAsync(nodes: 3, token);
-        var cache = _hosts[0].Services.Cache();
+        var cache = _cluster[0].Cache;
         var sliding = new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) };
         await ForHotKeysAsync(number => cache.SetAsync($"session{number}", new byte[1_000], sliding, token));
 
@@ -45,7 +39,7 @@ internal sealed class FullCacheTests(Eviction eviction)
             number => number % 2 == 0 ? cache.GetAsync($"session{number}", token) : cache.RefreshAsync($"session{number}", token),
             token
         );
-        await _hosts[1].StopAsync(token);
+        await _cluster[1].Application.StopAsync(token);
 
         var found = await Task.WhenAll(Enumerable.Range(0, HotKeys).Select(number => cache.GetAsync($"session{number}", token)));
         Assert.That(found.Count(static value => value is null), Is.Zero);
@@ -56,7 +50,7 @@ internal sealed class FullCacheTests(Eviction eviction)
     public async Task Entries_WhoseObjectsAreUsed_StayAtEveryOwner([Values(1, 2)] int nodes, CancellationToken token)
     {
         await StartAsync(nodes, token);
-        var cache = _hosts[0].Services.GetRequiredService<HybridCache>();
+        var cache = _cluster[0].Services.GetRequiredService<HybridCache>();
         var text = new string('x', 1_000);
 
         await FillAsync(
@@ -64,11 +58,11 @@ internal sealed class FullCacheTests(Eviction eviction)
             token
         );
 
-        var evicted = _hosts.Select(static host => Enumerable.Range(0, HotKeys).Count(number => !Holds(host, $"hybrid:{number}")));
+        var evicted = _cluster.Nodes.Select(static host => Enumerable.Range(0, HotKeys).Count(number => !Holds(host, $"hybrid:{number}")));
         Assert.That(evicted, Is.All.Zero);
     }
 
-    private static bool Holds(IHost host, string key) =>
+    private static bool Holds(TestNode<IHost> host, string key) =>
         host.Services.GetRequiredService<Node>().Engine.Reads.ReadLocal(NodeRegistration.Bytes(key), [], renew: false, out _, out _)
         == DistCache.Storage.LookupOutcome.TooSmall;
 
@@ -76,8 +70,8 @@ internal sealed class FullCacheTests(Eviction eviction)
 
     private async Task FillAsync(Func<int, Task> use, CancellationToken token)
     {
-        var cache = _hosts[0].Services.Cache();
-        var coldKeys = ColdKeysPerNodeAndStep * _hosts.Count / Math.Min(_hosts.Count, 2);
+        var cache = _cluster[0].Cache;
+        var coldKeys = ColdKeysPerNodeAndStep * _cluster.Nodes.Count / Math.Min(_cluster.Nodes.Count, 2);
         for (var step = 0; step < Steps; step++)
         {
             await ForHotKeysAsync(use);
@@ -87,25 +81,17 @@ internal sealed class FullCacheTests(Eviction eviction)
             }
         }
 
-        Assert.That(_hosts.Select(static host => Holds(host, "cold0:0")), Is.All.False, "each node has evicted");
+        Assert.That(_cluster.Nodes.Select(static host => Holds(host, "cold0:0")), Is.All.False, "each node has evicted");
     }
 
-    private async Task StartAsync(int nodes, CancellationToken token)
-    {
-        for (var i = 0; i < nodes; i++)
-        {
-            _hosts.Add(
-                NodeRegistration.BuildHost(
-                    i == 0 ? null : _hosts[0].Services.Address(),
-                    configure: options => (options.Memory.SizeLimit, options.Memory.Eviction) = (SizeLimit, eviction),
-                    add: static services => services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time)
-                )
-            );
-            await _hosts[i].StartAsync(token);
-        }
-
-        await Wait.UntilAsync(() => _hosts.TrueForAll(host => HasSettled(host.Services.GetRequiredService<Node>())));
-
-        bool HasSettled(Node node) => node.Engine.Routing.Current is { Import.IsComplete: true } routing && routing.Owners.Length == nodes;
-    }
+    private async Task StartAsync(int nodes, CancellationToken token) =>
+        _cluster = await TestCluster.StartAsync(
+            nodes,
+            services =>
+            {
+                services.AddDistCache(options => (options.Memory.SizeLimit, options.Memory.Eviction) = (SizeLimit, eviction));
+                services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time);
+            },
+            token
+        );
 }

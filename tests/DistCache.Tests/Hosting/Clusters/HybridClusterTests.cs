@@ -11,28 +11,15 @@ namespace DistCache.Tests.Hosting;
 [CancelAfter(Patience.Milliseconds)]
 internal sealed class HybridClusterTests
 {
-    private readonly List<IHost> _hosts = [];
+    private TestCluster<IHost> _cluster = null!;
 
     [TearDown]
-    public async Task TearDown()
-    {
-        foreach (var host in _hosts)
-        {
-            using var limit = new CancellationTokenSource(Patience.Time);
-            await host.StopAsync(limit.Token);
-            host.Dispose();
-        }
-
-        _hosts.Clear();
-    }
+    public async Task TearDown() => await (_cluster?.DisposeAsync() ?? default);
 
     [Test]
     public async Task TwoNodes_ShareFactoriesObjectsAndRemovals(CancellationToken token)
     {
-        HybridCache[] caches = [await StartAsync(token), await StartAsync(token)];
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
+        var caches = await StartTwoAsync(token);
         for (var i = 0; i < 10; i++)
         {
             var (key, runs) = ($"k{i}", 0);
@@ -76,10 +63,7 @@ internal sealed class HybridClusterTests
     [Test]
     public async Task KeptObjects_AreNeverOlderThanTheLastWrite(CancellationToken token)
     {
-        HybridCache[] caches = [await StartAsync(token), await StartAsync(token)];
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
+        var caches = await StartTwoAsync(token);
         for (var i = 0; i < 150; i++)
         {
             var key = $"k{i % 5}";
@@ -97,14 +81,18 @@ internal sealed class HybridClusterTests
     [Test]
     public async Task NodeThatJoins_KnowsTheRemovedTagsBeforeItAnswers(CancellationToken token)
     {
-        var first = await StartAsync(token);
+        var first = (await StartAsync(1, token))[0];
         for (var i = 0; i < 100; i++)
         {
             await first.SetAsync($"k{i}", "old", tags: ["t"], cancellationToken: token);
         }
 
         await first.RemoveByTagAsync(Enumerable.Range(0, 5_000).Select(static i => $"t{i}").Append("t"), token);
-        var second = await StartAsync(token);
+
+        // The new node is asked as soon as it has started, before the cluster has settled.
+        var adding = _cluster.AddNodeAsync(token);
+        await Wait.UntilAsync(() => _cluster.Nodes.Count == 2);
+        var second = _cluster[1].Services.GetRequiredService<HybridCache>();
         for (var i = 0; i < 100; i++)
         {
             Assert.That(
@@ -112,6 +100,8 @@ internal sealed class HybridClusterTests
                 Is.EqualTo("new")
             );
         }
+
+        await adding;
     }
 
     [Test]
@@ -134,7 +124,7 @@ internal sealed class HybridClusterTests
         {
             var theirTime = new ManualTime();
             using var microsoft = new MicrosoftCache(theirTime, options => CallSequence.Configure(seed, options));
-            var ours = _hosts[seed % 2].Services.GetRequiredKeyedService<HybridCache>($"{seed}");
+            var ours = _cluster[seed % 2].Services.GetRequiredKeyedService<HybridCache>($"{seed}");
             DifferentialTests.AssertEqual(
                 seed,
                 await new CallSequence(seed, theirTime)
@@ -274,24 +264,19 @@ internal sealed class HybridClusterTests
             caches[node].GetOrCreateAsync("k", _ => new ValueTask<string>(made), options, cancellationToken: token);
     }
 
-    private async Task<HybridCache[]> StartTwoAsync(CancellationToken token, Action<IServiceCollection>? add = null)
-    {
-        HybridCache[] caches = [await StartAsync(token, add), await StartAsync(token, add)];
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
-        return caches;
-    }
+    private Task<HybridCache[]> StartTwoAsync(CancellationToken token, Action<IServiceCollection>? add = null) => StartAsync(2, token, add);
 
-    private async Task<HybridCache> StartAsync(CancellationToken token, Action<IServiceCollection>? add = null)
+    private async Task<HybridCache[]> StartAsync(int nodes, CancellationToken token, Action<IServiceCollection>? add = null)
     {
-        var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), add: services =>
-        {
-            services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time);
-            add?.Invoke(services);
-        });
-        _hosts.Add(host);
-        await host.StartAsync(token);
-        return host.Services.GetRequiredService<HybridCache>();
+        _cluster = await TestCluster.StartAsync(
+            nodes,
+            services =>
+            {
+                services.AddDistCacheHybridCache(static hybrid => hybrid.MaximumWait = Patience.Time);
+                add?.Invoke(services);
+            },
+            token
+        );
+        return [.. _cluster.Nodes.Select(static node => node.Services.GetRequiredService<HybridCache>())];
     }
 }

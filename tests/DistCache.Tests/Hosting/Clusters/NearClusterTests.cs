@@ -14,26 +14,16 @@ internal sealed class NearClusterTests
 {
     private const int WantedHits = 300;
 
-    private readonly List<IHost> _hosts = [];
+    private TestCluster<IHost> _cluster = null!;
 
     [TearDown]
-    public async Task TearDown()
-    {
-        foreach (var host in _hosts)
-        {
-            using var limit = new CancellationTokenSource(Patience.Time);
-            await host.StopAsync(limit.Token);
-            host.Dispose();
-        }
-
-        _hosts.Clear();
-    }
+    public async Task TearDown() => await (_cluster?.DisposeAsync() ?? default);
 
     [Test]
     public async Task Reads_OfCopies_ShowEachAcknowledgedWrite(CancellationToken token)
     {
         var (writer, reader) = await StartAsync(token);
-        var node = _hosts[1].Services.GetRequiredService<Node>();
+        var node = _cluster[1].Services.GetRequiredService<Node>();
         var keys = KeysOfTheWriter();
 
         // Bounded by the test's patience: how soon there is a lease depends on the machine.
@@ -56,7 +46,7 @@ internal sealed class NearClusterTests
     public async Task WhatWasMadeFromEntries_WhileTheirTicketsAreCurrent_IsTheLastValue(CancellationToken token)
     {
         var (writer, _) = await StartAsync(token);
-        var entries = _hosts[1].Services.GetRequiredService<Node>().Engine.Entries;
+        var entries = _cluster[1].Services.GetRequiredService<Node>().Engine.Entries;
         var keys = KeysOfTheWriter();
         var made = new (int Value, EntryTicket Ticket)[keys.Length];
         for (var (value, hits) = (0, 0); hits < WantedHits; value++)
@@ -88,7 +78,7 @@ internal sealed class NearClusterTests
     {
         const int Limit = 2 << 20;
         var (writer, reader) = await StartAsync(token, static options => options.Near.SizeLimit = Limit);
-        var node = _hosts[1].Services.GetRequiredService<Node>();
+        var node = _cluster[1].Services.GetRequiredService<Node>();
         var keys = KeysOfTheWriter(2 * Limit / 4_000);
         await Task.WhenAll(keys.Select(key => writer.SetAsync(key, new byte[4_000], NodeRegistration.Forever, token)));
         while (node.Engine.NearStore!.Statistics.EvictedForSize == 0)
@@ -103,7 +93,7 @@ internal sealed class NearClusterTests
     public async Task Copy_OfAnEntryThatItsOwnersHaveEvicted_EndsWithItsExpiration(CancellationToken token)
     {
         var (writer, reader) = await StartAsync(token, static options => options.Near.Expiration = TimeSpan.FromMilliseconds(500));
-        var nodes = _hosts.ConvertAll(static host => host.Services.GetRequiredService<Node>());
+        var nodes = _cluster.Nodes.Select(static node => node.Services.GetRequiredService<Node>()).ToList();
         var key = KeysOfTheWriter()[0];
         await writer.SetAsync(key, [1], NodeRegistration.Forever, token);
         await Wait.UntilAsync(() => reader.Get(key) is not null && nodes[1].Engine.NearStore!.Statistics.Hits > 0);
@@ -126,7 +116,7 @@ internal sealed class NearClusterTests
     /// <summary>The names of the nodes are new each time, and so is who leads a key.</summary>
     private string[] KeysOfTheWriter(int count = 4)
     {
-        var view = _hosts[0].Services.View();
+        var view = _cluster[0].Services.View();
         var writer = view.Members.Single(static member => member.IsSelf).NodeName;
         return
         [
@@ -139,16 +129,7 @@ internal sealed class NearClusterTests
         Action<DistCacheOptions>? configure = null
     )
     {
-        for (var i = 0; i < 2; i++)
-        {
-            var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), configure);
-            _hosts.Add(host);
-            await host.StartAsync(token);
-        }
-
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
-        return (_hosts[0].Services.Cache(), _hosts[1].Services.Cache());
+        _cluster = await TestCluster.StartAsync(2, services => services.AddDistCache(options => configure?.Invoke(options)), token);
+        return (_cluster[0].Cache, _cluster[1].Cache);
     }
 }

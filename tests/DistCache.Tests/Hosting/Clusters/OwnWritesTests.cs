@@ -1,5 +1,6 @@
 using System.Buffers;
 using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using static DistCache.Tests.Hosting.NodeRegistration;
 
@@ -11,33 +12,22 @@ public sealed class OwnWritesTests
 {
     private const int Rounds = 100;
 
-    private IHost _host = null!;
-    private IHost _other = null!;
+    private TestCluster<IHost> _cluster = null!;
 
     [OneTimeSetUp]
-    public async Task StartTwoNodes()
-    {
-        _host = BuildHost(seed: null, configure: static options => options.Replication.ReplicaCount = 0);
-        await _host.StartAsync();
-        _other = BuildHost(_host.Services.Address(), configure: static options => options.Replication.ReplicaCount = 0);
-        await _other.StartAsync();
-        await Wait.UntilAsync(() => _host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2);
-    }
+    public async Task StartTwoNodes() =>
+        _cluster = await TestCluster.StartAsync(2, static services =>
+            services.AddDistCache(static options => options.Replication.ReplicaCount = 0)
+        );
 
     [OneTimeTearDown]
-    public async Task StopTwoNodes()
-    {
-        await _other.StopAsync();
-        await _host.StopAsync();
-        _other.Dispose();
-        _host.Dispose();
-    }
+    public async Task StopTwoNodes() => await _cluster.DisposeAsync();
 
     /// <summary>A removal that is under way, and the calls that block or write into a buffer.</summary>
     [Test]
     public async Task OtherReads_WhileALargeSetOfTheSameKeyIsUnderWay_SeeItToo(CancellationToken token)
     {
-        var cache = (IBufferDistributedCache)_host.Services.Cache();
+        var cache = (IBufferDistributedCache)_cluster[0].Cache;
         for (var i = 0; i < Rounds / 4; i++)
         {
             var key = $"other/{i}";
@@ -69,7 +59,7 @@ public sealed class OwnWritesTests
         CancellationToken token
     )
     {
-        var cache = _host.Services.Cache();
+        var cache = _cluster[0].Cache;
         var seen = 0;
         for (var i = 0; i < Rounds; i++)
         {

@@ -1,4 +1,3 @@
-using DistCache.Tests.Membership;
 using DistCache.Tests.Sources;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -11,28 +10,14 @@ namespace DistCache.Tests.Hosting;
 internal sealed class SourceClusterTests
 {
     private readonly TestDatabase _database = new();
-    private readonly List<IHost> _hosts = [];
-
-    [TearDown]
-    public async Task TearDown()
-    {
-        foreach (var host in _hosts)
-        {
-            using var limit = new CancellationTokenSource(Patience.Time);
-            await host.StopAsync(limit.Token);
-            host.Dispose();
-        }
-    }
 
     [TestCase(SourceWrite.Through)]
     [TestCase(SourceWrite.Around)]
     [TestCase(SourceWrite.Behind)]
     public async Task Set_OfOneKeyOnTwoNodesAtOnce_LeavesCacheAndDatabaseEqual(SourceWrite write, CancellationToken token)
     {
-        var caches = new[] { await StartAsync(write, token), await StartAsync(write, token) };
-        await Wait.UntilAsync(() =>
-            _hosts.TrueForAll(static host => host.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2)
-        );
+        await using var cluster = await StartAsync(2, write, token);
+        var caches = cluster.Nodes.Select(CacheOf).ToArray();
         await Task.WhenAll(Enumerable.Range(1, 40).Select(i => caches[i % 2].SetAsync(1, new Product("lamp", i), token).AsTask()));
 
         var read = await Task.WhenAll(caches.Select(cache => cache.GetAsync(1, token).AsTask()));
@@ -44,26 +29,23 @@ internal sealed class SourceClusterTests
     [Test]
     public async Task Stop_OfTheLastNode_SavesWhatWaits(CancellationToken token)
     {
-        var cache = await StartAsync(SourceWrite.Behind, token);
+        await using var cluster = await StartAsync(1, SourceWrite.Behind, token);
+        var cache = CacheOf(cluster[0]);
         var isOpen = false;
         _database.BeforeSave = (_, _) => Volatile.Read(ref isOpen) ? Task.CompletedTask : throw new TimeoutException();
         await cache.SetAsync(1, new Product("lamp", 1), token);
-        var health = await _hosts[0].Services.HealthAsync(token);
+        var health = await cluster[0].Services.HealthAsync(token);
         Assert.That(health.Description, Does.Contain("1 keys of products"));
 
-        var stopping = _hosts[0].StopAsync(token);
+        var stopping = cluster[0].Application.StopAsync(token);
         Volatile.Write(ref isOpen, true);
         await stopping;
         Assert.That(_database[1], Is.EqualTo(new Product("lamp", 1)));
     }
 
-    private async Task<SourcedCache<int, Product>> StartAsync(SourceWrite write, CancellationToken token)
-    {
-        var host = NodeRegistration.BuildHost(_hosts.Count == 0 ? null : _hosts[0].Services.Address(), new LineLogger(), add: services =>
-            _database.AddTo(services, write)
-        );
-        _hosts.Add(host);
-        await host.StartAsync(token);
-        return host.Services.GetRequiredService<SourcedCache<int, Product>>();
-    }
+    private static SourcedCache<int, Product> CacheOf(TestNode<IHost> node) =>
+        node.Services.GetRequiredService<SourcedCache<int, Product>>();
+
+    private Task<TestCluster<IHost>> StartAsync(int nodes, SourceWrite write, CancellationToken token) =>
+        TestCluster.StartAsync(nodes, services => _database.AddTo(services.AddHealthChecks().AddDistCache().Services, write), token);
 }

@@ -1,0 +1,67 @@
+using System.Diagnostics;
+
+namespace DistCache.Testing;
+
+/// <summary>
+/// Waits until a cluster has settled: each node sees exactly the running nodes, all of them own slots in the same slot map, and each entry
+/// has its copies.
+/// </summary>
+internal static class Settling
+{
+    /// <summary>Ends a test that hangs. A cluster normally settles in one or two seconds.</summary>
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(1);
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+
+    /// <param name="nodes">The running nodes by their names.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public static async Task WaitAsync(IReadOnlyDictionary<string, DistCacheCluster> nodes, CancellationToken cancellationToken)
+    {
+        var startedAt = Stopwatch.GetTimestamp();
+        while (await FindProblemAsync(nodes, cancellationToken).ConfigureAwait(false) is { } problem)
+        {
+            if (Stopwatch.GetElapsedTime(startedAt) > Limit)
+            {
+                throw new TimeoutException(
+                    $"The test cluster has not settled within {Limit.TotalSeconds} s: {problem}. The log category DistCache may say why."
+                );
+            }
+
+            await Task.Delay(PollInterval, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private static async Task<string?> FindProblemAsync(
+        IReadOnlyDictionary<string, DistCacheCluster> nodes,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (var (name, cluster) in nodes)
+        {
+            var view = cluster.View;
+            ClusterMember[] members =
+            [
+                .. view.Members.Where(static member =>
+                    member.State is not (MemberState.Left or MemberState.Dead) || member.ShareOfSlots > 0
+                ),
+            ];
+            if (members.Length != nodes.Count || !members.All(IsRunningOwner))
+            {
+                return $"{nodes.Count} nodes run, and {name} sees {string.Join(", ", members.Select(Describe))}";
+            }
+
+            // If each key has one owner, there are no copies to wait for, and a stop is never safe.
+            if (view.OwnersOf(name).Length > 1 && !await cluster.IsSafeToStopAsync(cancellationToken).ConfigureAwait(false))
+            {
+                return $"{name} still waits until all entries have their copies";
+            }
+        }
+
+        return null;
+
+        bool IsRunningOwner(ClusterMember member) =>
+            member is { State: MemberState.Alive, ShareOfSlots: > 0 } && nodes.ContainsKey(member.NodeName);
+    }
+
+    private static string Describe(ClusterMember member) => $"{member.NodeName} ({member.State}, {member.ShareOfSlots:P0} of the slots)";
+}
