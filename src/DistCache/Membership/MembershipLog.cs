@@ -9,12 +9,15 @@ internal sealed class MembershipLog(ILogger logger)
 {
     private string? _lastFailure;
 
-    public void Write(SwimActions actions, NodeName self)
+    /// <param name="actions">What was decided.</param>
+    /// <param name="self">This node.</param>
+    /// <param name="isJoining">This node still looks for its cluster. The line of its start sums up the members that it finds.</param>
+    public void Write(SwimActions actions, NodeName self, bool isJoining)
     {
         foreach (var change in actions.Changes)
         {
             Metrics.MemberChanged(change.To);
-            Write(change, self);
+            Write(change, self, isJoining);
         }
 
         foreach (var rejection in actions.Rejections)
@@ -37,7 +40,8 @@ internal sealed class MembershipLog(ILogger logger)
         }
     }
 
-    public void Moved(MemberRecord self) => Log.AddressFound(logger, self.Address, self.Identity);
+    public void Moved(MemberRecord self, bool isJoining) =>
+        Log.AddressFound(logger, isJoining ? LogLevel.Debug : LogLevel.Information, self.Address, self.Identity.Name);
 
     /// <summary>Logs repeated identical failures once, because each tick may fail in the same way.</summary>
     public void LoopFailed(Exception exception)
@@ -65,7 +69,7 @@ internal sealed class MembershipLog(ILogger logger)
         }
     }
 
-    private void Write(MemberChange change, NodeName self)
+    private void Write(MemberChange change, NodeName self, bool isJoining)
     {
         var from = change.From?.ToString() ?? "unknown";
         if (change.Member.Name == self)
@@ -74,11 +78,28 @@ internal sealed class MembershipLog(ILogger logger)
         }
         else if (change.To is MemberState.Suspect or MemberState.Dead)
         {
-            Log.MemberFailing(logger, change.Member, from, change.To, change.Why);
+            var what = change.To == MemberState.Dead ? "is declared dead" : "may have failed";
+            Log.MemberFailing(logger, change.Member.Name, what, from, change.To, change.Why);
         }
         else
         {
-            Log.MemberChanged(logger, change.Member, from, change.To, change.Why);
+            var (level, what) = Describe(change);
+            Log.MemberChanged(logger, isJoining ? LogLevel.Debug : level, change.Member.Name, what, from, change.To, change.Why);
         }
     }
+
+    /// <summary>The start of a member and its graceful stop are one line each at the level Information.</summary>
+    private static (LogLevel Level, string What) Describe(MemberChange change) =>
+        change switch
+        {
+            { To: MemberState.Leaving } => (LogLevel.Debug, "is leaving the cluster"),
+            { To: MemberState.Left } => (change.From == MemberState.Left ? LogLevel.Debug : LogLevel.Information, "has left the cluster"),
+            { From: null or MemberState.Left } or { From: MemberState.Dead, IsRestart: true } => (
+                LogLevel.Information,
+                "has joined the cluster"
+            ),
+            { IsRestart: true } => (LogLevel.Information, "has restarted"),
+            { From: MemberState.Suspect or MemberState.Dead } => (LogLevel.Information, "responds again"),
+            _ => (LogLevel.Debug, $"is still alive: {change.Why}"),
+        };
 }

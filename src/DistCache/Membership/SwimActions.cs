@@ -26,7 +26,7 @@ internal sealed record SwimRequest(
 );
 
 /// <summary>A state change of a member, for the log.</summary>
-internal readonly record struct MemberChange(NodeIdentity Member, MemberState? From, MemberState To, string Why);
+internal readonly record struct MemberChange(NodeIdentity Member, MemberState? From, MemberState To, string Why, bool IsRestart = false);
 
 /// <summary>Why a record, or a whole message, was rejected.</summary>
 internal enum RecordRejection

@@ -54,7 +54,7 @@ internal sealed class SlowRestartScenarios : DiskScenarios
         CheckFirstReads(cluster, TimeSpan.FromSeconds(3));
         cluster.Simulation.RunUntil(() => !node.Disk.Names.Intersect(before).Any(), StartLimit, "its files are gone");
         Assert.That(node.Disk.SetAside, Is.Empty, "The cluster has had all its entries.");
-        Assert.That(cluster.Simulation.Trace.Events.Keys, Has.None.EqualTo(("n2", 800)));
+        Assert.That(cluster.Simulation.Trace.Events.Keys, Has.None.EqualTo(("n2", 801)));
     }
 
     [Test]

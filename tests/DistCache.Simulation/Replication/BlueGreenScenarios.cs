@@ -54,7 +54,7 @@ public sealed class BlueGreenScenarios
         var left = cache.Engine.Lifecycle.LeaveAsync(TimeSpan.FromSeconds(1), new CancellationToken(canceled: true));
         simulation.RunUntil(() => left.IsCompleted, TimeSpan.FromSeconds(1), "the wait ends");
 
-        Assert.That(simulation.Trace.ToString(), Does.Not.Contain("were handed over: True"));
+        Assert.That(cache.Engine.Handoff.IsDone, Is.False, "under the old slot map the node seems to have nothing to hand over");
     }
 
     [Test]

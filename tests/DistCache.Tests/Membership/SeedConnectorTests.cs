@@ -42,6 +42,24 @@ public sealed class SeedConnectorTests
     }
 
     [Test]
+    public void Seed_ThatWasDownAndThenRejectsThisNode_IsAWarning_AndItsAnswerIsInformation()
+    {
+        var seed = new PeerAddress("10.0.0.1", 7_600);
+        var log = new LineLogger();
+        var connector = new SeedConnector(new StaticSeedSource([seed]), log);
+
+        connector.IsNobodyThere(seed, new PeerFault(FaultKind.NotListening, "Connection refused."));
+        connector.IsNobodyThere(seed, new PeerFault(FaultKind.Refused, "Another secret."));
+        connector.IsNobodyThere(seed, new PeerFault(FaultKind.Refused, "Another secret."));
+        connector.IsNobodyThere(seed, new ProbeReply([]));
+
+        Assert.That(
+            log.Collector.GetSnapshot().Select(static line => $"{line.Id.Id} {line.Level}"),
+            Is.EqualTo(["205 Debug", "206 Warning", "204 Information"])
+        );
+    }
+
+    [Test]
     public async Task Range_WithoutAnotherNode_IsLoggedOnceIfThisNodeIsNotInItEither([Values] bool isThisNodeInIt)
     {
         var range = PeerAddressRange.Parse("10.0.0.1:7600-7602");

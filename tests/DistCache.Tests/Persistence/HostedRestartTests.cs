@@ -151,7 +151,7 @@ internal sealed class HostedRestartTests
     [TestCase("newer", "format version 2", HealthStatus.Healthy)]
     [TestCase("cut snapshot", "snapshot is damaged", HealthStatus.Healthy)]
     [TestCase("flipped", "is damaged at byte", HealthStatus.Healthy)]
-    [TestCase("cut log", "Reading the entries", HealthStatus.Healthy)]
+    [TestCase("cut log", " entries from ", HealthStatus.Healthy)]
     public async Task Node_WithAFaultyFolder_StartsAndSaysWhy_AndServesNothingWrong(
         string fault,
         string message,

@@ -55,7 +55,9 @@ internal abstract class FolderTest
     )
     {
         var log = new LineLogger();
-        var host = NodeRegistration.BuildHost(seed?.Services.Address(), log, Configure, Add);
+        var host = NodeRegistration.BuildHost(seed?.Services.Address(), log, Configure, services =>
+            Add(services.AddLogging(static logging => logging.SetMinimumLevel(LogLevel.Debug)))
+        );
         _apps.Add(new App(host, log, FolderOf(name)));
         return _apps[^1];
 

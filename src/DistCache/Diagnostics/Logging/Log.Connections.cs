@@ -16,8 +16,8 @@ internal static partial class Log
     [LoggerMessage(502, LogLevel.Warning, "Closed the {Lane} connection to {Peer}, because the peer violated the protocol: {Reason}")]
     public static partial void PeerMisbehaved(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
-    [LoggerMessage(EventId = 503, Message = "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
-    public static partial void ConnectFailed(ILogger logger, LogLevel level, PeerAddress peer, PeerChannel lane, string reason);
+    [LoggerMessage(503, LogLevel.Debug, "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
+    public static partial void ConnectFailed(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
     [LoggerMessage(
         504,
@@ -27,7 +27,7 @@ internal static partial class Log
     )]
     public static partial void Connected(ILogger logger, PeerAddress peer, PeerChannel lane, NodeIdentity identity);
 
-    [LoggerMessage(505, LogLevel.Information, "Lost the {Lane} connection to {Peer}: {Reason}", EventName = "LaneBroken")]
+    [LoggerMessage(505, LogLevel.Debug, "The {Lane} connection to {Peer} has ended: {Reason}", EventName = "LaneBroken")]
     public static partial void ChannelBroken(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
     [LoggerMessage(506, LogLevel.Error, "Handling a request of kind {Kind} from {Peer} failed with an unexpected exception.")]

@@ -9,23 +9,22 @@ internal static partial class Log
     [LoggerMessage(
         100,
         LogLevel.Information,
-        "Node {Node} listens on {Address} and has joined the cluster {Cluster}. Seeds: {Seeds}. Members: {Members}."
+        "Node {Node} listens on {Address} and has joined the cluster {Cluster}. Seeds: {Seeds}. Members: {Members}.{Remarks}"
     )]
     public static partial void NodeStarted(
         ILogger logger,
-        NodeIdentity node,
+        NodeName node,
         PeerAddress address,
         string cluster,
         string seeds,
-        int members
+        int members,
+        string remarks
     );
 
-    [LoggerMessage(
-        101,
-        LogLevel.Information,
-        "Node {Node} is leaving the cluster. Its entries were handed over: {IsHandedOver}, after {Milliseconds:F0} ms."
-    )]
-    public static partial void NodeLeaves(ILogger logger, NodeIdentity node, bool isHandedOver, double milliseconds);
+#pragma warning disable SYSLIB1015 // Queries of structured logs use the released properties, also those that the text no longer shows.
+    [LoggerMessage(101, LogLevel.Information, "Node {Node} has stopped. {Outcome}")]
+    public static partial void NodeLeaves(ILogger logger, NodeName node, string outcome, bool isHandedOver, double milliseconds);
+#pragma warning restore SYSLIB1015
 
     [LoggerMessage(
         102,
@@ -72,7 +71,7 @@ internal static partial class Log
         "Node {Node} could not hand over {Count} entries within {Seconds:F1} s. They are lost unless another node has a copy. "
             + "Raise HostOptions.ShutdownTimeout, and Cluster.LeaveTimeout if it is set. Check that the other nodes respond and have room."
     )]
-    public static partial void EntriesNotHandedOver(ILogger logger, NodeIdentity node, long count, double seconds);
+    public static partial void EntriesNotHandedOver(ILogger logger, NodeName node, long count, double seconds);
 
     [LoggerMessage(
         109,
@@ -80,7 +79,7 @@ internal static partial class Log
         "Node {Node} could not hand over {Count} entries, because the members that were to take them were declared dead. "
             + "They are lost unless another node has a copy. Stop a node only while DistCacheCluster.IsSafeToStopAsync returns true."
     )]
-    public static partial void NoMemberTookEntries(ILogger logger, NodeIdentity node, long count);
+    public static partial void NoMemberTookEntries(ILogger logger, NodeName node, long count);
 
     [LoggerMessage(
         122,

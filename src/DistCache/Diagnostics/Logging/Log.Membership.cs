@@ -6,13 +6,23 @@ namespace DistCache.Diagnostics;
 // The events from 200 on: membership.
 internal static partial class Log
 {
-    [LoggerMessage(200, LogLevel.Information, "Member {Member}: {From} → {To}, because {Why}.")]
-    public static partial void MemberChanged(ILogger logger, NodeIdentity member, string from, MemberState to, string why);
+#pragma warning disable SYSLIB1015 // Queries of structured logs use the released properties, also those that the text no longer shows.
+    [LoggerMessage(EventId = 200, Message = "Member {Member} {What}.")]
+    public static partial void MemberChanged(
+        ILogger logger,
+        LogLevel level,
+        NodeName member,
+        string what,
+        string from,
+        MemberState to,
+        string why
+    );
 
-    [LoggerMessage(201, LogLevel.Warning, "Member {Member}: {From} → {To}, because {Why}.")]
-    public static partial void MemberFailing(ILogger logger, NodeIdentity member, string from, MemberState to, string why);
+    [LoggerMessage(201, LogLevel.Warning, "Member {Member} {What}, because {Why}.")]
+    public static partial void MemberFailing(ILogger logger, NodeName member, string what, string from, MemberState to, string why);
+#pragma warning restore SYSLIB1015
 
-    [LoggerMessage(202, LogLevel.Information, "This node is {Member}, {To}, because {Why}.")]
+    [LoggerMessage(202, LogLevel.Debug, "This node is {Member}, {To}, because {Why}.")]
     public static partial void SelfChanged(ILogger logger, NodeIdentity member, MemberState to, string why);
 
     [LoggerMessage(
@@ -23,10 +33,10 @@ internal static partial class Log
     )]
     public static partial void NameLost(ILogger logger, NodeName name, PeerAddress winner);
 
-    [LoggerMessage(204, LogLevel.Information, "Seed {Seed} responds.")]
-    public static partial void SeedAnswers(ILogger logger, PeerAddress seed);
+    [LoggerMessage(EventId = 204, Message = "Seed {Seed} responds.")]
+    public static partial void SeedAnswers(ILogger logger, LogLevel level, PeerAddress seed);
 
-    [LoggerMessage(205, LogLevel.Information, "Seed {Seed} does not respond ({Kind}). Will retry until it does. Reason: {Reason}")]
+    [LoggerMessage(205, LogLevel.Debug, "Seed {Seed} does not respond ({Kind}). Will retry until it does. Reason: {Reason}")]
     public static partial void SeedDoesNotAnswer(ILogger logger, PeerAddressRange seed, FaultKind kind, string reason);
 
     [LoggerMessage(206, LogLevel.Warning, "Seed {Seed} rejects this node: {Reason}", EventName = "SeedRefusesUs")]
@@ -72,9 +82,8 @@ internal static partial class Log
     public static partial void SelfUnreachable(ILogger logger, PeerAddress address);
 
     [LoggerMessage(
-        215,
-        LogLevel.Information,
-        "This node now advertises {Address} and is {Node}. It took the address from its connection to another node."
+        EventId = 215,
+        Message = "This node now advertises {Address} and is {Node}. It took the address from its connection to another node."
     )]
-    public static partial void AddressFound(ILogger logger, PeerAddress address, NodeIdentity node);
+    public static partial void AddressFound(ILogger logger, LogLevel level, PeerAddress address, NodeName node);
 }

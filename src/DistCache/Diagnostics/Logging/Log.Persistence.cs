@@ -6,7 +6,7 @@ namespace DistCache.Diagnostics;
 // The events from 800 on: persistence.
 internal static partial class Log
 {
-    [LoggerMessage(800, LogLevel.Information, "Reading the entries in {Folder}: {Bytes} bytes, written until {Age} ago.")]
+    [LoggerMessage(800, LogLevel.Debug, "Reading the entries in {Folder}: {Bytes} bytes, written until {Age} ago.")]
     public static partial void ReadingSavedEntries(ILogger logger, string folder, long bytes, TimeSpan age);
 
     [LoggerMessage(801, LogLevel.Information, "Read {Count} entries from {Folder} in {Milliseconds:F0} ms.")]

@@ -8,7 +8,7 @@ internal static partial class Log
 {
     [LoggerMessage(
         300,
-        LogLevel.Information,
+        LogLevel.Debug,
         "The slot map {Hash:x16} has {Nodes} nodes. This node must import {Slots} slots.",
         EventName = "TableChanged"
     )]
@@ -16,7 +16,7 @@ internal static partial class Log
 
     [LoggerMessage(
         301,
-        LogLevel.Information,
+        LogLevel.Debug,
         "This node has imported all its slots under the slot map {Hash:x16}, after {Milliseconds:F0} ms.",
         EventName = "TakeoverComplete"
     )]
@@ -77,6 +77,28 @@ internal static partial class Log
             + "Other nodes reject what it stamped in the future, so it dropped its {Count} entries and rejoins as {Identity}."
     )]
     public static partial void ClockCorrected(ILogger logger, long count, NodeIdentity identity);
+
+    [LoggerMessage(
+        310,
+        LogLevel.Information,
+        "After the failure of {Members}, all entries in the cluster have their {Copies} copies again."
+    )]
+    public static partial void CopiesRestored(ILogger logger, string members, int copies);
+
+    [LoggerMessage(
+        311,
+        LogLevel.Warning,
+        "After the failure of {Members}, too few nodes are left: each entry has {Copies} of its {Wanted} copies. Start another node."
+    )]
+    public static partial void TooFewNodesForCopies(ILogger logger, string members, int copies, int wanted);
+
+    [LoggerMessage(
+        312,
+        LogLevel.Warning,
+        "Some entries may have had all their copies on {Members}. These entries are missing unless such a member returns with them. "
+            + "To survive more failures at once, raise Replication.ReplicaCount and run more nodes than that number."
+    )]
+    public static partial void AllCopiesFailed(ILogger logger, string members);
 
     [LoggerMessage(
         320,

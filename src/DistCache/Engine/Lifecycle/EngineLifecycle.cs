@@ -129,7 +129,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
                 _isOpen
                 && _handOver is { IsComplete: true }
                 && engine.Routing.Current.Others.Any(static member => member.State == MemberState.Alive);
-            _handOver?.Report();
+            _handOver?.Report(engine.DiskLog);
             mayDeleteFiles = await engine.RosterExchange.SayGoodbyeAsync(isHandedOver).ConfigureAwait(false);
             if (_hasAnnouncedLeave)
             {

@@ -1,4 +1,6 @@
+using System.Globalization;
 using DistCache.Diagnostics;
+using DistCache.Persistence;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -34,7 +36,7 @@ internal sealed class HandOver(
     private bool _hasPeers;
     private long _progress;
     private long _progressAt = time.GetTimestamp();
-    private bool _isLogged;
+    private TimeSpan? _doneAfter;
 
     /// <summary>Other members have all entries of this node.</summary>
     public bool IsComplete => _hasPeers && handoff.IsDone;
@@ -62,15 +64,16 @@ internal sealed class HandOver(
 
         if (!_hasPeers || handoff.IsDone)
         {
-            LogLeaveOnce();
+            _doneAfter ??= Elapsed;
         }
     }
 
     /// <summary>Logs the result. Call it when no more entries can leave this node.</summary>
-    public void Report()
+    /// <param name="diskLog">Writes the entries to the persistence folder; null if this node has none.</param>
+    public void Report(DiskLog? diskLog)
     {
-        LogLeaveOnce();
         var routing = routingManager.Current;
+        LogStop(routing, diskLog);
         var entries = store.Statistics.Entries;
         if (!_hasPeers || entries == 0)
         {
@@ -79,12 +82,12 @@ internal sealed class HandOver(
 
         if (routing.SelfIndex < 0)
         {
-            Log.EntriesNotHandedOver(logger, routing.View.Self.Record.Identity, entries, Elapsed.TotalSeconds);
+            Log.EntriesNotHandedOver(logger, routing.View.Self.Name, entries, Elapsed.TotalSeconds);
         }
         else if (routing.View.Members.Any(member => member.State == MemberState.Dead && _staying.Contains(member.Record.Identity)))
         {
             // A leaving node owns slots only if no member stays. That is expected when all nodes stop, but not after a death.
-            Log.NoMemberTookEntries(logger, routing.View.Self.Record.Identity, entries);
+            Log.NoMemberTookEntries(logger, routing.View.Self.Name, entries);
         }
     }
 
@@ -106,12 +109,29 @@ internal sealed class HandOver(
         return time.GetElapsedTime(_progressAt) < ClusterOptions.DefaultLeaveTimeout && Elapsed < Longest;
     }
 
-    private void LogLeaveOnce()
+    private void LogStop(RoutingSnapshot routing, DiskLog? diskLog)
     {
-        if (!_isLogged)
+        // If no member stays, the leaving nodes own all slots. They have nothing to hand off then, but they still have the entries.
+        var hasHeirs = routing.SelfIndex < 0 && routing.Others.Any(static member => member.State != MemberState.Leaving);
+        var isHandedOver = hasHeirs && IsComplete;
+        var milliseconds = (_doneAfter ?? Elapsed).TotalMilliseconds;
+        var outcome = isHandedOver
+            ? string.Create(CultureInfo.InvariantCulture, $"It handed its entries over to the other nodes in {milliseconds:F0} ms.")
+            : (hasHeirs ? "" : "No other node stays in the cluster. ") + DescribeRemaining(hasHeirs, diskLog);
+        Log.NodeLeaves(logger, routing.View.Self.Name, outcome, isHandedOver, milliseconds);
+    }
+
+    private string DescribeRemaining(bool hasHeirs, DiskLog? diskLog)
+    {
+        var statistics = store.Statistics;
+        var count = statistics.Entries - statistics.Tombstones;
+        var fate = diskLog switch
         {
-            _isLogged = true;
-            Log.NodeLeaves(logger, routingManager.Current.View.Self.Record.Identity, handoff.IsDone, Elapsed.TotalMilliseconds);
-        }
+            { Problem: null, Stall: null } => "stay in Persistence.Folder for the next start",
+            _ when hasHeirs => "were not handed over",
+            null => "are lost, because Persistence.Folder is not set",
+            _ => "may be lost, because Persistence.Folder cannot be written",
+        };
+        return count == 0 ? "This node had no entries." : $"The entries of this node ({count}) {fate}.";
     }
 }

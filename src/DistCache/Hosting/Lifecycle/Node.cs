@@ -28,6 +28,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly OperationRecorder _operations = new();
     private readonly string? _folderPattern;
     private volatile string? _folder;
+    private Task _lastStop = Task.CompletedTask;
     private long? _stopBeganAt;
     private TimeSpan _timeBeforeLeave;
 
@@ -118,8 +119,8 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 
         await Engine.Lifecycle.StartAsync(CreateMembershipAsync, cancellationToken).ConfigureAwait(false);
         Imbalance.Start();
-        var seeds = cluster.Seeds.Count == 0 ? "none" : string.Join(", ", cluster.Seeds.Select(CombinedSeedSource.WithoutSecrets));
-        Log.NodeStarted(Logger, Engine.Membership.Identity, bound, cluster.Name, seeds, Engine.Topology.Current.Members.Length);
+        new RecoveryLog(Engine, Caches.Cluster, Logger).Start();
+        LogStart(bound);
 
         async Task<IMembership> CreateMembershipAsync() =>
             NameFolder(
@@ -148,13 +149,25 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     public Task FinishHandOverAsync(TimeSpan limit, CancellationToken cancellationToken) =>
         Engine.Lifecycle.FinishHandOverAsync(limit - _timeBeforeLeave, cancellationToken);
 
-    /// <summary>Stops the engine, and closes the port.</summary>
+    /// <summary>
+    /// Stops the engine, and closes the port. Calls run one after another. A <c>WebApplicationFactory</c> and the application's own
+    /// <c>Run</c> stop the same host at once, and the faster one would otherwise free the entries while the other still saves them.
+    /// </summary>
     /// <param name="limit">The longest time to wait for running operations.</param>
     public async Task StopAsync(TimeSpan limit)
     {
-        Imbalance.Stop();
-        await Engine.Lifecycle.StopAsync(limit).ConfigureAwait(false);
-        await _transport.DisposeAsync().ConfigureAwait(false);
+        var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await Interlocked.Exchange(ref _lastStop, stop.Task).ConfigureAwait(false);
+        try
+        {
+            Imbalance.Stop();
+            await Engine.Lifecycle.StopAsync(limit).ConfigureAwait(false);
+            await _transport.DisposeAsync().ConfigureAwait(false);
+        }
+        finally
+        {
+            stop.SetResult();
+        }
     }
 
     /// <summary>Makes a stopped node an empty local cache.</summary>
@@ -180,6 +193,27 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     internal static bool IsOpen(ClusterOptions cluster, PeerAddress bound) =>
         !AdvertisedAddress.IsLoopback(bound)
         && cluster is { SharedSecret: null } and not { Tls: { IsOn: true, RequireClientCertificate: true } };
+
+    /// <summary>The one line of a normal start. It has all that an operator needs if the node has not found the other nodes.</summary>
+    private void LogStart(PeerAddress bound)
+    {
+        var (cluster, routing) = (Options.Cluster, Engine.Routing.Current);
+        List<string> seeds = [.. cluster.Seeds.Select(CombinedSeedSource.WithoutSecrets)];
+        if (cluster.SeedFinder is not null)
+        {
+            seeds.Add("Cluster.FindSeeds");
+        }
+
+        var self = routing.View.Self;
+        var remarks = self.Address == bound ? "" : $" It advertises {self.Address}.";
+        if (routing.Others.IsEmpty && seeds.Count > 0 && Engine.Membership.Current?.SeedProblem is { } problem)
+        {
+            remarks += $" It has found no other node yet and keeps looking: {problem}";
+        }
+
+        var seedList = seeds.Count == 0 ? "none" : string.Join(", ", seeds);
+        Log.NodeStarted(Logger, self.Name, bound, cluster.Name, seedList, routing.LiveMembers.Length, remarks);
+    }
 
     private Task StartLocalAsync(CancellationToken cancellationToken)
     {

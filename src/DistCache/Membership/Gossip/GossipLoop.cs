@@ -33,6 +33,7 @@ internal sealed class GossipLoop : IMembership
     private readonly ITimer _timer;
     private bool _isStarted;
     private bool _isStopped;
+    private bool _isJoining = true;
 
     public GossipLoop(
         MembershipSettings settings,
@@ -109,7 +110,11 @@ internal sealed class GossipLoop : IMembership
             cancellationToken.ThrowIfCancellationRequested();
         } while (!over.IsCompleted);
 
-        Step(_swim.EndJoin);
+        Step(now =>
+        {
+            _swim.EndJoin(now);
+            _isJoining = false;
+        });
     }
 
     /// <summary>Tells every member directly that this node is about to leave. Completes when each has replied or timed out.</summary>
@@ -232,7 +237,7 @@ internal sealed class GossipLoop : IMembership
         {
             if (_settings.OwnAddress.Decide(local, isDialled) is { } address && _swim.TryMove(address))
             {
-                _log.Moved(_swim.Self);
+                _log.Moved(_swim.Self, _isJoining);
             }
         });
     }
@@ -246,6 +251,7 @@ internal sealed class GossipLoop : IMembership
         NodeName self;
         bool hasMet;
         bool hasJoined;
+        bool isJoining;
         lock (_lock)
         {
             if (_isStopped)
@@ -263,6 +269,7 @@ internal sealed class GossipLoop : IMembership
                 _views.Enqueue(_swim.BuildView(now));
             }
 
+            isJoining = _isJoining;
             hasMet = _swim.HasMet;
             hasJoined = _swim.HasJoined || !_swim.IsTakingPart;
             var due = _isStarted ? _swim.NextDue(now) : long.MaxValue;
@@ -272,7 +279,7 @@ internal sealed class GossipLoop : IMembership
             );
         }
 
-        _log.Write(actions, self);
+        _log.Write(actions, self, isJoining);
         _views.Raise();
         foreach (var send in actions.Sends)
         {

@@ -18,7 +18,7 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
     private readonly ConcurrentDictionary<PeerAddress, PeerFault> _faults = new();
 
     /// <summary>
-    /// The seeds that were logged as failing: a whole range that does not respond, or a single address that rejects this node.
+    /// The seeds that were logged as failing: a whole range that does not respond, or a single address that rejects this node (true).
     /// </summary>
     private readonly ConcurrentDictionary<PeerAddressRange, bool> _reported = new();
 
@@ -54,9 +54,9 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
         if (reply is not PeerFault fault)
         {
             _faults.TryRemove(address, out _);
-            if (_reported.TryRemove(address, out _) | _reported.TryRemove(range, out _))
+            if (_reported.TryRemove(address, out var hadRejected) | _reported.TryRemove(range, out _))
             {
-                Log.SeedAnswers(logger, address);
+                Log.SeedAnswers(logger, hadRejected ? LogLevel.Information : LogLevel.Debug, address);
             }
 
             return false;
@@ -65,12 +65,12 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
         _faults[address] = fault;
         if (fault.Kind is FaultKind.Refused or FaultKind.Unsupported)
         {
-            if (_reported.TryAdd(address, true))
+            if (_reported.TryAdd(address, true) || _reported.TryUpdate(address, true, comparisonValue: false))
             {
                 Log.SeedRejectsNode(logger, address, fault.Reason);
             }
         }
-        else if (range.Addresses.All(HasFailed) && _reported.TryAdd(range, true))
+        else if (range.Addresses.All(HasFailed) && _reported.TryAdd(range, false))
         {
             Log.SeedDoesNotAnswer(logger, range, fault.Kind, fault.Reason);
         }

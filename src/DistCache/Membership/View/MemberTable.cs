@@ -387,7 +387,7 @@ internal sealed class MemberTable
 
     private void Become(MemberEntry entry, MemberRecord record, string why, long now)
     {
-        var from = entry.State;
+        var (from, isRestart) = (entry.State, record.Identity != entry.Record.Identity);
         if (record.Address != entry.Record.Address)
         {
             (entry.HasAnswered, entry.Misses, entry.HeldBackAt, entry.IsReported) = (false, 0, long.MinValue, false);
@@ -401,7 +401,7 @@ internal sealed class MemberTable
             entry.Since = now;
         }
 
-        _actions.Changes.Add(new MemberChange(entry.Record.Identity, from, entry.State, why));
+        _actions.Changes.Add(new MemberChange(entry.Record.Identity, from, entry.State, why, isRestart));
         if (entry.State != MemberState.Suspect)
         {
             entry.Suspicion = null;

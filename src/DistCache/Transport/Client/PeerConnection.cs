@@ -1,6 +1,5 @@
 using DistCache.Diagnostics;
 using DistCache.Protocol;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Transport;
 
@@ -220,14 +219,16 @@ internal sealed class PeerConnection(
 
         if (hasStood)
         {
-            Log.ChannelBroken(context.Logger, address, channel, fault.Reason);
+            // A server that stops ends its streams with the HTTP/2 code NO_ERROR, which the HTTP client reports as an error.
+            var isClosed = fault.Reason.Contains("NO_ERROR", StringComparison.Ordinal);
+            Log.ChannelBroken(context.Logger, address, channel, isClosed ? "The peer closed it." : fault.Reason);
         }
         else if (_logged != fault.Kind)
         {
-            // Log once when an address starts to fail, and again when the kind of fault changes. An address that has never answered, such
-            // as an unused port in a range of seeds, is logged at Debug level: the membership logs what matters about it.
+            // Log once when an address starts to fail, and again when the kind of fault changes. These lines are details: the membership
+            // tells the operator whether a node has left, has died or rejects this node.
             _logged = fault.Kind;
-            Log.ConnectFailed(context.Logger, Peer is null ? LogLevel.Debug : LogLevel.Information, address, channel, fault.Reason);
+            Log.ConnectFailed(context.Logger, address, channel, fault.Reason);
         }
 
         // Do not report a dial that timed out: the resulting probe would dial again at once, and wait for another 5 s.

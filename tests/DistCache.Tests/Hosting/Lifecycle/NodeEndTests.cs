@@ -4,6 +4,8 @@ using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Testing;
 using static DistCache.Tests.Hosting.NodeRegistration;
 
 namespace DistCache.Tests.Hosting;
@@ -32,6 +34,39 @@ public sealed class NodeEndTests
         var lost = Enumerable.Range(0, 50).Where(i => other.Services.Cache().Get($"key{i}") is not [var value] || value != i);
         Assert.That(lost, Is.Empty);
         await other.StopAsync(token);
+    }
+
+    /// <summary>A WebApplicationFactory and the application's Run stop one host at once, and whichever returns first disposes it.</summary>
+    [Test]
+    public async Task Stop_WhileAnotherStopIsUnderWay_WaitsForIt(CancellationToken token)
+    {
+        var (isUnderWay, mayEnd) = (
+            new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
+            new TaskCompletionSource()
+        );
+        var log = FakeLogCollector.Create(new() { OutputSink = HoldTheFirstStop });
+        using var host = BuildHost(seed: null, add: services =>
+            services.AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
+        );
+        await host.StartAsync(token);
+        var first = Task.Run(() => host.StopAsync(token), token);
+        await isUnderWay.Task.WaitAsync(token);
+
+        var second = host.StopAsync(token);
+        var hasOvertaken = await Task.WhenAny(second, Task.Delay(300, token)) == second;
+        mayEnd.SetResult();
+
+        await Task.WhenAll(first, second);
+        Assert.That(hasOvertaken, Is.False);
+
+        void HoldTheFirstStop(string line)
+        {
+            if (line.Contains("has stopped", StringComparison.Ordinal))
+            {
+                isUnderWay.SetResult();
+                mayEnd.Task.Wait(token);
+            }
+        }
     }
 
     /// <summary>

@@ -1,0 +1,119 @@
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Tells the operator how the failure of a member has ended: all entries have their copies again, or too few nodes are left for that. A
+/// member has failed if it owned slots and is dead, or has restarted without a hand-over.
+/// </summary>
+internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, ILogger logger)
+{
+    /// <summary>How often the other members are asked after a failure, once this node has imported its own slots.</summary>
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+
+    /// <summary>The members that have failed since the last line.</summary>
+    private readonly HashSet<NodeIdentity> _failed = [];
+
+    private RoutingSnapshot _seen = engine.Routing.Current;
+
+    /// <summary>How many copies each entry had before the first member of <see cref="_failed"/> failed.</summary>
+    private int _copiesBefore;
+
+    /// <summary>The failed members of the last line, while too few nodes are left; otherwise null.</summary>
+    private string? _unreplaced;
+
+    /// <summary>Call it when the node has joined. The work ends with the node's other background tasks.</summary>
+    public void Start()
+    {
+        engine.Routing.RoutingChanged += NoteFailures;
+        _ = engine.Tasks.RepeatAsync(nameof(RecoveryLog), Interval, CheckAsync);
+    }
+
+    private void NoteFailures()
+    {
+        lock (_lock)
+        {
+            var (before, now) = (_seen, engine.Routing.Current);
+            _seen = now;
+            foreach (var owner in before.Owners.Where(owner => !before.IsSelf(owner) && HasFailed(owner, now)))
+            {
+                _copiesBefore = _failed.Count == 0 ? CopiesOf(before) : _copiesBefore;
+                _failed.Add(owner.Record.Identity);
+            }
+        }
+    }
+
+    private static bool HasFailed(Member before, RoutingSnapshot now) =>
+        before.State is MemberState.Alive or MemberState.Suspect
+        && now.View.Find(before.Name) is { } member
+        && (member.State == MemberState.Dead || member.Record.Identity != before.Record.Identity);
+
+    private async Task CheckAsync()
+    {
+        RoutingSnapshot routing;
+        lock (_lock)
+        {
+            routing = _seen;
+            if (_failed.Count == 0 && (_unreplaced is null || routing.MissingOwners > 0))
+            {
+                return;
+            }
+        }
+
+        if (!engine.Lifecycle.IsServing || routing.HasDeadOwners || !routing.Waiting.IsEmpty)
+        {
+            return;
+        }
+
+        // With one owner for each slot there is nothing to copy, and a stop is never safe.
+        if (CopiesOf(routing) == 1 || await cluster.IsSafeToStopAsync(engine.Tasks.Stopping).ConfigureAwait(false))
+        {
+            Report(routing);
+        }
+    }
+
+    private void Report(RoutingSnapshot routing)
+    {
+        string members;
+        bool mayLackEntries;
+        lock (_lock)
+        {
+            // Another member may have failed during the check.
+            if (_seen != routing)
+            {
+                return;
+            }
+
+            members =
+                _failed.Count == 0 ? _unreplaced! : string.Join(", ", _failed.Select(static failed => failed.Name).Distinct().Order());
+            mayLackEntries = _failed.Count(failed => !routing.Knows(failed)) >= _copiesBefore;
+            _unreplaced = routing.MissingOwners > 0 ? members : null;
+            _failed.Clear();
+        }
+
+        if (mayLackEntries)
+        {
+            Log.AllCopiesFailed(logger, members);
+        }
+
+        var copies = CopiesOf(routing);
+        if (routing.MissingOwners > 0)
+        {
+            Log.TooFewNodesForCopies(logger, members, copies, copies + routing.MissingOwners);
+        }
+        else if (copies > 1)
+        {
+            Log.CopiesRestored(logger, members, copies);
+        }
+    }
+
+    /// <summary>All keys have the same number of owners.</summary>
+    private static int CopiesOf(RoutingSnapshot routing) => new ClusterView(routing).OwnersOf("key").Length;
+}
