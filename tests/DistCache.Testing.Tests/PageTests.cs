@@ -19,7 +19,7 @@ internal sealed class PageTests
         Assert.That(examples, Is.Not.Empty);
         Assert.That(examples.Select(static example => example.Groups[1].Value).Where(code => !tests.Contains(Compact(code))), Is.Empty);
 
-        static string Compact(string code) => Regex.Replace(code, @"(?m)^using [\w.]+;|\s", "");
+        static string Compact(string code) => Regex.Replace(code, @"\s", "");
     }
 
     [Test]
@@ -62,6 +62,7 @@ internal sealed class PageTests
     }
 
     [Test]
+    [Category("Slow")]
     public async Task Session_OfAnInstanceThatStops_IsReadOnAnother()
     {
         await using var factory = new WebApplicationFactory<Program>();

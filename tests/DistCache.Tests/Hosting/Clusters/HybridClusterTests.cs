@@ -1,6 +1,5 @@
 using DistCache.Hybrid;
 using DistCache.Tests.Hybrid.Differential;
-using DistCache.Tests.Membership;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
