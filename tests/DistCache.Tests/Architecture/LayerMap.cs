@@ -116,6 +116,7 @@ internal static class LayerMap
 
         // Beyond the entrance, the port reads certificate files as the peer port does.
         [Redis] = [.. Entrance, "Caches.NodeEntrance", "Transport.ServerCertificate"],
+        ["DistCache.Testing"] = [PublicTypes],
     };
 
     private static readonly string[] PublicNamespaces =
