@@ -52,15 +52,11 @@ internal static partial class Log
     [LoggerMessage(
         520,
         LogLevel.Information,
-        "The certificate for peer connections was renewed. New connections use {Thumbprint}, valid until {NotAfter:u}."
+        "A TLS certificate of this node was renewed. New connections use {Thumbprint}, valid until {NotAfter:u}."
     )]
     public static partial void CertificateRenewed(ILogger logger, string thumbprint, DateTime notAfter);
 
-    [LoggerMessage(
-        521,
-        LogLevel.Warning,
-        "The certificate for peer connections cannot be renewed. The previous one stays in use. {Problem}"
-    )]
+    [LoggerMessage(521, LogLevel.Warning, "A TLS certificate of this node cannot be renewed. The previous one stays in use. {Problem}")]
     public static partial void CertificateNotRenewed(ILogger logger, string problem);
 
     [LoggerMessage(
