@@ -34,6 +34,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     private bool _hasFailed;
     private volatile PortTakenException? _portTaken;
     private bool _isEnding;
+    private Task? _leave;
     private volatile bool _isGivenUp;
     private bool _hasLoggedLocal;
 
@@ -93,23 +94,37 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Announces that this node leaves, and hands over its entries. Cancels a running start; a node that has not started cannot start any
-    /// more.
+    /// more. A second caller waits for the first. Otherwise it would go on to stop the node before the hand-over has begun.
     /// </summary>
     public async Task LeaveAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
+        var left = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task? earlier;
         lock (_lock)
         {
-            if (_isEnding || !_node.HasStart)
+            earlier = _isEnding || !_node.HasStart ? _leave ?? Task.CompletedTask : null;
+            if (earlier is null)
             {
-                return;
+                (_isEnding, _phase, _leave) = (true, NodePhase.Leaving, left.Task);
             }
-
-            (_isEnding, _phase) = (true, NodePhase.Leaving);
         }
 
-        await _ending.CancelAsync().ConfigureAwait(false);
-        await EndOf(_step).ConfigureAwait(false);
-        await _node.LeaveAsync(limit, cancellationToken).ConfigureAwait(false);
+        if (earlier is not null)
+        {
+            await earlier.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return;
+        }
+
+        try
+        {
+            await _ending.CancelAsync().ConfigureAwait(false);
+            await EndOf(_step).ConfigureAwait(false);
+            await _node.LeaveAsync(limit, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            left.SetResult();
+        }
     }
 
     /// <inheritdoc cref="Node.FinishHandOverAsync"/>

@@ -37,8 +37,9 @@ public sealed class NodeEndTests
     }
 
     /// <summary>A WebApplicationFactory and the application's Run stop one host at once, and whichever returns first disposes it.</summary>
-    [Test]
-    public async Task Stop_WhileAnotherStopIsUnderWay_WaitsForIt(CancellationToken token)
+    [TestCase(", Leaving, ", Description = "before the hand-over begins")]
+    [TestCase("has stopped", Description = "after the hand-over")]
+    public async Task Stop_WhileAnotherStopIsUnderWay_WaitsForIt(string heldAt, CancellationToken token)
     {
         var (isUnderWay, mayEnd) = (
             new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
@@ -46,7 +47,7 @@ public sealed class NodeEndTests
         );
         var log = FakeLogCollector.Create(new() { OutputSink = HoldTheFirstStop });
         using var host = BuildHost(seed: null, add: services =>
-            services.AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
+            services.AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)).AddFilter("DistCache", LogLevel.Debug))
         );
         await host.StartAsync(token);
         var first = Task.Run(() => host.StopAsync(token), token);
@@ -61,7 +62,7 @@ public sealed class NodeEndTests
 
         void HoldTheFirstStop(string line)
         {
-            if (line.Contains("has stopped", StringComparison.Ordinal))
+            if (line.Contains(heldAt, StringComparison.Ordinal))
             {
                 isUnderWay.SetResult();
                 mayEnd.Task.Wait(token);

@@ -187,13 +187,14 @@ internal sealed class OperatorLogTests
 
     /// <summary>
     /// The lines with their event ids. A star replaces what differs between runs: ports, cluster names, times, and which node noticed a
-    /// death first. Suspicions are left out, because a busy machine causes them at any time.
+    /// death first. Suspicions are left out, because a busy machine causes them at any time, and so are refusals by
+    /// a node of another test that has got the port of a dead node.
     /// </summary>
     private string[] Lines(TestNode<IHost> node) =>
         [
             .. from line in _logs[node.Name[^1] - '0'].GetSnapshot()
             where line is { Category: "DistCache", Level: >= LogLevel.Information }
-            where !Regex.IsMatch(line.Message, "may have failed|responds again")
+            where line.Id.Id != 503 && !Regex.IsMatch(line.Message, "may have failed|responds again")
             select Regex.Replace($"{line.Id.Id} {line.Message}", @"127\.0\.0\.1:\d+|test-\w+|\d+(?= ms)|(?<=dead, because ).*(?=\.)", "*"),
         ];
 }
