@@ -1,13 +1,15 @@
 using System.Net;
 using System.Net.Sockets;
 using DistCache.Caches;
+using DistCache.Protocol;
 using DistCache.Transport;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache.Redis;
 
 /// <summary>Opens the port when the node has joined, and closes it before the node leaves. Without settings it does nothing.</summary>
-internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicationTime, RedisPortSettings? settings)
+internal sealed partial class RedisPortService(NodeEntrance node, TimeProvider applicationTime, RedisPortSettings? settings)
     : IHostedLifecycleService,
         IAsyncDisposable
 {
@@ -56,6 +58,9 @@ internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicati
                 }
             }
         }
+
+        var isEncrypted = certificate is not null || options.Certificate is not null;
+        LogOpen(node.Logger, new PeerAddress(listen.Host, _port.Port), isEncrypted ? "with TLS" : "without TLS");
     }
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -86,4 +91,7 @@ internal sealed class RedisPortService(NodeEntrance node, TimeProvider applicati
         };
         return files.CertificatePath is null ? null : new ServerCertificate(files, TimeProvider.System, node.Logger);
     }
+
+    [LoggerMessage(901, LogLevel.Information, "The Redis port listens on {Address}, {Encryption}.")]
+    private static partial void LogOpen(ILogger logger, PeerAddress address, string encryption);
 }

@@ -90,7 +90,7 @@ internal sealed record RedisPortSettings(PeerAddressRange Listen, RedisPortOptio
         if (!given.Any(static key => key.Key.Equals(nameof(Listen), StringComparison.OrdinalIgnoreCase)))
         {
             throw new ArgumentException(
-                $"{section.Path}:Listen is not set. Set it to an address such as 127.0.0.1:6379, or to an empty text for no Redis port."
+                "Listen is not set. Set it to an address such as 127.0.0.1:6379, or to an empty text for no Redis port."
             );
         }
     }

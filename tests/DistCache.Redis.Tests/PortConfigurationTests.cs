@@ -32,7 +32,7 @@ internal sealed class PortConfigurationTests : IDisposable
         Assert.That(await client.AskAsync("AUTH", "secret"), Does.Contain("OK"));
         Assert.That(
             nodes.Hosts[0].Services.GetFakeLogCollector().GetSnapshot().Select(static record => record.Id.Id),
-            Has.None.EqualTo(113)
+            Has.None.EqualTo(113).And.One.EqualTo(901)
         );
     }
 
@@ -43,7 +43,7 @@ internal sealed class PortConfigurationTests : IDisposable
         Assert.That(nodes.PortOf(0), Is.Zero);
     }
 
-    [TestCase("DistCache:Redis:Listen is not set")]
+    [TestCase("DistCache:Redis: Listen is not set")]
     [TestCase(
         "DistCache:Redis:Pasword has no effect. The keys of the section are Listen, Advertise, Password",
         "Listen=127.0.0.1:0",

@@ -5,7 +5,7 @@ namespace DistCache.Diagnostics;
 // The events from 113 to 121: settings that may not do what their author meant.
 internal static partial class Log
 {
-    [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect in this release: {Keys}.")]
+    [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect: {Keys}.")]
     public static partial void UnknownKeys(ILogger logger, string keys);
 
     [LoggerMessage(

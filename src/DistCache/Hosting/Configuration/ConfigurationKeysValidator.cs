@@ -109,10 +109,15 @@ internal sealed class ConfigurationKeysValidator(IEnumerable<ConfiguredSection> 
         }
     }
 
-    private static string? Suggest(ConfiguredSection section, Setting unknown) =>
-        KeySuggestions.FindMeant(unknown.Path, unknown.Source.Key) is [_, ..] meant
-            ? $"Did you mean {string.Join(" or ", meant.Select(section.KeyOf))}? "
-            : null;
+    private static string? Suggest(ConfiguredSection section, Setting unknown)
+    {
+        // A key with a value cannot stand for a whole section.
+        var meant = KeySuggestions
+            .FindMeant(unknown.Path, unknown.Source.Key)
+            .Select(path => section.KeyOf(unknown.Source.Value is null ? path : KeySuggestions.FindMainOption(path) ?? path))
+            .ToArray();
+        return meant.Length > 0 ? $"Did you mean {string.Join(" or ", meant)}? " : null;
+    }
 
     private static string ListKeys(ConfiguredSection section, string path) =>
         $"The keys of {section.KeyOf(path)} are {OptionKeys.List(path)}";

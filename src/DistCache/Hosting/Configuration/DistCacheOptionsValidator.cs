@@ -278,7 +278,15 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
     {
         if (value.CompareTo(minimum) < 0 || value.CompareTo(maximum) > 0)
         {
-            failures.Add(string.Create(CultureInfo.InvariantCulture, $"{property} is {value}; it must be from {minimum} to {maximum}."));
+            var unit = value switch
+            {
+                TimeSpan => " The format is days.hours:minutes:seconds. In the configuration, write a unit, such as 500ms, 5s or 1h.",
+                long => " These are bytes. In the configuration, write a unit, such as 512MB.",
+                _ => "",
+            };
+            failures.Add(
+                string.Create(CultureInfo.InvariantCulture, $"{property} is {value}; it must be from {minimum} to {maximum}.{unit}")
+            );
         }
     }
 

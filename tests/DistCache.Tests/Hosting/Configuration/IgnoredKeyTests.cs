@@ -153,6 +153,7 @@ internal sealed class IgnoredKeyTests
     )]
     [TestCase("Cluster:Tls:Enabled", "Did you mean DistCache:Cluster:Tls:CertificatePath?")]
     [TestCase("Password", "Did you mean DistCache:Cluster:SharedSecret or DistCache:Cluster:Tls:Password?")]
+    [TestCase("Tls", "Did you mean DistCache:Cluster:Tls:CertificatePath?")]
     [TestCase("Cluster:Password", "Did you mean DistCache:Cluster:SharedSecret?")]
     [TestCase("Hybrid:Enabled", "has no effect. The keys of DistCache:Hybrid are Expiration, ")]
     public void Key_WithTheNameOfAnOptionElsewhere_IsRefusedWithAdviceForItsOwnSection(string key, string advice) =>
