@@ -26,7 +26,11 @@ internal sealed record SwimRequest(
 );
 
 /// <summary>A state change of a member, for the log.</summary>
-internal readonly record struct MemberChange(NodeIdentity Member, MemberState? From, MemberState To, string Why, bool IsRestart = false);
+internal readonly record struct MemberChange(NodeIdentity Member, MemberState? From, MemberState To, string Why, bool IsRestart = false)
+{
+    /// <summary>Begins <see cref="Why"/> if a leaving member has ended without announcing that it has left.</summary>
+    public const string EndedWhileLeaving = "it was leaving, and ";
+}
 
 /// <summary>Why a record, or a whole message, was rejected.</summary>
 internal enum RecordRejection

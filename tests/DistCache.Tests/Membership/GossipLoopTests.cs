@@ -138,7 +138,8 @@ public sealed class GossipLoopTests
         Assert.That(node.StateOf(other), Is.EqualTo(MemberState.Dead));
         Assert.That(
             log.Lines.Where(line => line.StartsWith("Seed", StringComparison.Ordinal)),
-            Has.One.Items.And.All.StartsWith("Seed s:1 does not respond")
+            Has.Exactly(2).Items.And.All.StartsWith("Seed s:1 does not respond"),
+            "at the first failure, and after a minute"
         );
     }
 

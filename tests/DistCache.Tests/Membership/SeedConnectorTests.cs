@@ -11,7 +11,7 @@ public sealed class SeedConnectorTests
     {
         // The virtual address of a service leads to any of its nodes, now to this one and then to another.
         var virtualAddress = new PeerAddress("10.96.0.10", 7_600);
-        var dialer = new SeedConnector(new StaticSeedSource([virtualAddress]), NullLogger.Instance);
+        var dialer = new SeedConnector(new StaticSeedSource([virtualAddress]), new ManualTime(), NullLogger.Instance);
         dialer.IsNobodyThere(virtualAddress, new PeerFault(FaultKind.Self, "this node itself"));
         var dials = new List<int>();
         for (var i = 0; i < 6; i++)
@@ -27,7 +27,7 @@ public sealed class SeedConnectorTests
     {
         var seed = new PeerAddress("10.0.0.1", 7_600);
         var log = new LineLogger();
-        var dialer = new SeedConnector(new StaticSeedSource([seed]), log);
+        var dialer = new SeedConnector(new StaticSeedSource([seed]), new ManualTime(), log);
         for (var dial = 0; dial < 4; dial++)
         {
             dialer.IsNobodyThere(seed, new PeerFault(dial % 2 == 0 ? FaultKind.NotListening : FaultKind.TimedOut, $"Reason {dial}."));
@@ -42,11 +42,33 @@ public sealed class SeedConnectorTests
     }
 
     [Test]
+    public void Seed_ThatStaysSilentForAMinute_IsOneLineOfInformation_AndSoIsItsAnswer()
+    {
+        var (seed, time, log) = (new PeerAddress("10.0.0.1", 7_600), new ManualTime(), new LineLogger());
+        var connector = new SeedConnector(new StaticSeedSource([seed]), time, log);
+        List<int> lines = [];
+        for (var dial = 0; dial < 5; dial++)
+        {
+            connector.IsNobodyThere(seed, PeerFault.TimedOut);
+            lines.Add(log.Collector.Count);
+            time.Advance(TimeSpan.FromSeconds(25));
+        }
+
+        connector.IsNobodyThere(seed, new ProbeReply([]));
+
+        Assert.That(lines, Is.EqualTo([1, 1, 1, 2, 2]));
+        Assert.That(
+            log.Collector.GetSnapshot().Select(static line => $"{line.Id.Id} {line.Level}"),
+            Is.EqualTo(["205 Debug", "205 Information", "204 Information"])
+        );
+    }
+
+    [Test]
     public void Seed_ThatWasDownAndThenRejectsThisNode_IsAWarning_AndItsAnswerIsInformation()
     {
         var seed = new PeerAddress("10.0.0.1", 7_600);
         var log = new LineLogger();
-        var connector = new SeedConnector(new StaticSeedSource([seed]), log);
+        var connector = new SeedConnector(new StaticSeedSource([seed]), new ManualTime(), log);
 
         connector.IsNobodyThere(seed, new PeerFault(FaultKind.NotListening, "Connection refused."));
         connector.IsNobodyThere(seed, new PeerFault(FaultKind.Refused, "Another secret."));
@@ -64,7 +86,7 @@ public sealed class SeedConnectorTests
     {
         var range = PeerAddressRange.Parse("10.0.0.1:7600-7602");
         var log = new LineLogger();
-        var connector = new SeedConnector(new StaticSeedSource([range]), log);
+        var connector = new SeedConnector(new StaticSeedSource([range]), new ManualTime(), log);
         for (var dial = 0; dial < 2; dial++)
         {
             foreach (var address in (await connector.ResolveAsync(default)).Addresses)
@@ -95,7 +117,7 @@ public sealed class SeedConnectorTests
     {
         var self = PeerAddress.Parse("10.0.0.1:7600");
         var ranges = seeds.Split(',', StringSplitOptions.RemoveEmptyEntries).Select(PeerAddressRange.Parse);
-        var connector = new SeedConnector(new StaticSeedSource(ranges), NullLogger.Instance);
+        var connector = new SeedConnector(new StaticSeedSource(ranges), new ManualTime(), NullLogger.Instance);
         Assert.That(connector.FindProblem(self), Is.EqualTo("Not all seeds could be read."), "before the first attempt");
 
         foreach (
@@ -120,7 +142,7 @@ public sealed class SeedConnectorTests
         var own = new PeerAddress("10.0.0.2", 7_600);
         var source = new ChangingSeeds { List = new SeedList([seed, own], IsComplete: true) };
         var log = new LineLogger();
-        var dialer = new SeedConnector(source, log);
+        var dialer = new SeedConnector(source, new ManualTime(), log);
         await dialer.ResolveAsync(default);
         Fail();
         Assert.That(log.Lines, Has.Length.EqualTo(1));

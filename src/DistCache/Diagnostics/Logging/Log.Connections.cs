@@ -16,8 +16,8 @@ internal static partial class Log
     [LoggerMessage(502, LogLevel.Warning, "Closed the {Lane} connection to {Peer}, because the peer violated the protocol: {Reason}")]
     public static partial void PeerMisbehaved(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
-    [LoggerMessage(503, LogLevel.Debug, "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
-    public static partial void ConnectFailed(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
+    [LoggerMessage(EventId = 503, Message = "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
+    public static partial void ConnectFailed(ILogger logger, LogLevel level, PeerAddress peer, PeerChannel lane, string reason);
 
     [LoggerMessage(
         504,

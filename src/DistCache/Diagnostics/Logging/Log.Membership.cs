@@ -36,8 +36,8 @@ internal static partial class Log
     [LoggerMessage(EventId = 204, Message = "Seed {Seed} responds.")]
     public static partial void SeedAnswers(ILogger logger, LogLevel level, PeerAddress seed);
 
-    [LoggerMessage(205, LogLevel.Debug, "Seed {Seed} does not respond ({Kind}). Will retry until it does. Reason: {Reason}")]
-    public static partial void SeedDoesNotAnswer(ILogger logger, PeerAddressRange seed, FaultKind kind, string reason);
+    [LoggerMessage(EventId = 205, Message = "Seed {Seed} does not respond ({Kind}). Will retry until it does. Reason: {Reason}")]
+    public static partial void SeedDoesNotAnswer(ILogger logger, LogLevel level, PeerAddressRange seed, FaultKind kind, string reason);
 
     [LoggerMessage(206, LogLevel.Warning, "Seed {Seed} rejects this node: {Reason}", EventName = "SeedRefusesUs")]
     public static partial void SeedRejectsNode(ILogger logger, PeerAddress seed, string reason);

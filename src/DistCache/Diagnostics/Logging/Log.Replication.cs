@@ -78,12 +78,8 @@ internal static partial class Log
     )]
     public static partial void ClockCorrected(ILogger logger, long count, NodeIdentity identity);
 
-    [LoggerMessage(
-        310,
-        LogLevel.Information,
-        "After the failure of {Members}, all entries in the cluster have their {Copies} copies again."
-    )]
-    public static partial void CopiesRestored(ILogger logger, string members, int copies);
+    [LoggerMessage(310, LogLevel.Information, "After the failure of {Members}, {Entries} have their {Copies} copies again.")]
+    public static partial void CopiesRestored(ILogger logger, string members, string entries, int copies);
 
     [LoggerMessage(
         311,

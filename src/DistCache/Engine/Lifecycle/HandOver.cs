@@ -11,7 +11,8 @@ namespace DistCache.Engine;
 
 /// <summary>
 /// Decides how long a leaving node waits for the new owners of its entries, and reports the entries that stay behind.
-/// <see cref="SlotHandoff"/> and <see cref="SlotRebalancer"/> move the entries. One caller at a time may use it.
+/// <see cref="SlotHandoff"/> and <see cref="SlotRebalancer"/> move the entries. Two stops of one host may wait at once: they share
+/// only the time of the last progress, and write the same values.
 /// </summary>
 internal sealed class HandOver(
     RoutingManager routingManager,
@@ -37,6 +38,7 @@ internal sealed class HandOver(
     private long _progress;
     private long _progressAt = time.GetTimestamp();
     private TimeSpan? _doneAfter;
+    private bool _hasHandedOver;
 
     /// <summary>Other members have all entries of this node.</summary>
     public bool IsComplete => _hasPeers && handoff.IsDone;
@@ -65,6 +67,7 @@ internal sealed class HandOver(
         if (!_hasPeers || handoff.IsDone)
         {
             _doneAfter ??= Elapsed;
+            _hasHandedOver |= IsComplete && HasHeirs(routingManager.Current);
         }
     }
 
@@ -109,11 +112,17 @@ internal sealed class HandOver(
         return time.GetElapsedTime(_progressAt) < ClusterOptions.DefaultLeaveTimeout && Elapsed < Longest;
     }
 
+    /// <summary>
+    /// If no member stays, the leaving nodes own all slots. They have nothing to hand off then, but they keep the entries.
+    /// </summary>
+    private static bool HasHeirs(RoutingSnapshot routing) =>
+        routing.SelfIndex < 0 && routing.Others.Any(static member => member.State != MemberState.Leaving);
+
     private void LogStop(RoutingSnapshot routing, DiskLog? diskLog)
     {
-        // If no member stays, the leaving nodes own all slots. They have nothing to hand off then, but they still have the entries.
-        var hasHeirs = routing.SelfIndex < 0 && routing.Others.Any(static member => member.State != MemberState.Leaving);
-        var isHandedOver = hasHeirs && IsComplete;
+        // The members that took the entries may have begun to leave since then.
+        var hasHeirs = HasHeirs(routing);
+        var isHandedOver = hasHeirs ? IsComplete : _hasHandedOver && store.Statistics.Entries == 0;
         var milliseconds = (_doneAfter ?? Elapsed).TotalMilliseconds;
         var outcome = isHandedOver
             ? string.Create(CultureInfo.InvariantCulture, $"It handed its entries over to the other nodes in {milliseconds:F0} ms.")

@@ -93,7 +93,8 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
 
             members =
                 _failed.Count == 0 ? _unreplaced! : string.Join(", ", _failed.Select(static failed => failed.Name).Distinct().Order());
-            mayLackEntries = _failed.Count(failed => !routing.Knows(failed)) >= _copiesBefore;
+            mayLackEntries =
+                _failed.Where(failed => !routing.Knows(failed)).DistinctBy(static failed => failed.Name).Count() >= _copiesBefore;
             _unreplaced = routing.MissingOwners > 0 ? members : null;
             _failed.Clear();
         }
@@ -110,7 +111,7 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
         }
         else if (copies > 1)
         {
-            Log.CopiesRestored(logger, members, copies);
+            Log.CopiesRestored(logger, members, mayLackEntries ? "all remaining entries" : "all entries in the cluster", copies);
         }
     }
 

@@ -52,7 +52,7 @@ internal sealed class GossipLoop : IMembership
         _swim = new Swim(settings, time.GetUtcNow().ToUnixTimeMilliseconds(), random, Now());
         _log = new MembershipLog(logger);
         _views = new ViewPublisher(_swim.BuildView(Now()), logger);
-        _seedConnector = new SeedConnector(seeds, logger);
+        _seedConnector = new SeedConnector(seeds, time, logger);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
         using (ExecutionContext.SuppressFlow())
         {

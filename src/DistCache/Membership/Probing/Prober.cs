@@ -317,7 +317,7 @@ internal sealed class Prober(
     {
         if (entry.State == MemberState.Leaving)
         {
-            memberTable.Mark(entry, MemberState.Left, $"it was leaving, and {why}", now);
+            memberTable.Mark(entry, MemberState.Left, MemberChange.EndedWhileLeaving + why, now);
         }
         else if (entry.IsLive)
         {

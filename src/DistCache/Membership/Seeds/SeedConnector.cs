@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace DistCache.Membership;
 
 /// <summary>Remembers which seeds fail, so that each is logged once when it starts to fail and once when it responds again.</summary>
-internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
+internal sealed class SeedConnector(ISeedSource seeds, TimeProvider time, ILogger logger)
 {
     /// <summary>
     /// Every third attempt includes addresses that led to this node itself. They may lead to another node later: behind a load balancer, or
@@ -14,13 +14,14 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
     /// </summary>
     private const int RecheckOwnEvery = 3;
 
+    /// <summary>Seeds that start a little later are normal. A seed that stays silent for this long may be behind a firewall.</summary>
+    private static readonly TimeSpan LongSilence = TimeSpan.FromMinutes(1);
+
     /// <summary>The last fault of each address that did not lead to another member.</summary>
     private readonly ConcurrentDictionary<PeerAddress, PeerFault> _faults = new();
 
-    /// <summary>
-    /// The seeds that were logged as failing: a whole range that does not respond, or a single address that rejects this node (true).
-    /// </summary>
-    private readonly ConcurrentDictionary<PeerAddressRange, bool> _reported = new();
+    /// <summary>Seeds that were logged as failing: a whole range that does not respond, or one address that rejects this node.</summary>
+    private readonly ConcurrentDictionary<PeerAddressRange, Report> _reported = new();
 
     private volatile IReadOnlyList<PeerAddressRange> _ranges = [];
     private volatile bool _isComplete;
@@ -54,9 +55,13 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
         if (reply is not PeerFault fault)
         {
             _faults.TryRemove(address, out _);
-            if (_reported.TryRemove(address, out var hadRejected) | _reported.TryRemove(range, out _))
+            if (_reported.TryRemove(address, out var ofAddress) | _reported.TryRemove(range, out var ofRange))
             {
-                Log.SeedAnswers(logger, hadRejected ? LogLevel.Information : LogLevel.Debug, address);
+                Log.SeedAnswers(
+                    logger,
+                    ofAddress?.Level > LogLevel.Debug || ofRange?.Level > LogLevel.Debug ? LogLevel.Information : LogLevel.Debug,
+                    address
+                );
             }
 
             return false;
@@ -65,14 +70,19 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
         _faults[address] = fault;
         if (fault.Kind is FaultKind.Refused or FaultKind.Unsupported)
         {
-            if (_reported.TryAdd(address, true) || _reported.TryUpdate(address, true, comparisonValue: false))
+            if (TryReport(address, LogLevel.Warning))
             {
                 Log.SeedRejectsNode(logger, address, fault.Reason);
             }
         }
-        else if (range.Addresses.All(HasFailed) && _reported.TryAdd(range, false))
+        else if (range.Addresses.All(HasFailed))
         {
-            Log.SeedDoesNotAnswer(logger, range, fault.Kind, fault.Reason);
+            var isLong = _reported.TryGetValue(range, out var first) && time.GetElapsedTime(first.At) >= LongSilence;
+            var level = isLong ? LogLevel.Information : LogLevel.Debug;
+            if (TryReport(range, level))
+            {
+                Log.SeedDoesNotAnswer(logger, level, range, fault.Kind, fault.Reason);
+            }
         }
 
         return fault.Kind is FaultKind.NotListening or FaultKind.Refused or FaultKind.Self;
@@ -107,6 +117,15 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
         return null;
     }
 
+    /// <summary>True if the seed's failure has not been logged at this level or a higher one.</summary>
+    private bool TryReport(PeerAddressRange seed, LogLevel level)
+    {
+        var report = new Report(level, time.GetTimestamp());
+        return _reported.TryGetValue(seed, out var last)
+            ? last.Level < level && _reported.TryUpdate(seed, report, last)
+            : _reported.TryAdd(seed, report);
+    }
+
     private bool IsOwn(PeerAddress address) => _faults.TryGetValue(address, out var fault) && fault.Kind == FaultKind.Self;
 
     private bool HasFailed(PeerAddress address) => _faults.TryGetValue(address, out var fault) && fault.Kind != FaultKind.Self;
@@ -124,4 +143,6 @@ internal sealed class SeedConnector(ISeedSource seeds, ILogger logger)
             _reported.TryRemove(range, out _);
         }
     }
+
+    private sealed record Report(LogLevel Level, long At);
 }

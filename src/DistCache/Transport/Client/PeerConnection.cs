@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
 
 namespace DistCache.Transport;
 
@@ -225,10 +226,11 @@ internal sealed class PeerConnection(
         }
         else if (_logged != fault.Kind)
         {
-            // Log once when an address starts to fail, and again when the kind of fault changes. These lines are details: the membership
-            // tells the operator whether a node has left, has died or rejects this node.
+            // Log once when an address starts to fail, and again when the kind of fault changes. The membership tells the
+            // operator whether a node has left or died, but not why a known peer is refused, for example for an expired certificate.
             _logged = fault.Kind;
-            Log.ConnectFailed(context.Logger, address, channel, fault.Reason);
+            var level = Peer is not null && fault.Kind == FaultKind.Refused ? LogLevel.Information : LogLevel.Debug;
+            Log.ConnectFailed(context.Logger, level, address, channel, fault.Reason);
         }
 
         // Do not report a dial that timed out: the resulting probe would dial again at once, and wait for another 5 s.
