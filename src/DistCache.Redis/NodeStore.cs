@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Collections.Concurrent;
 using DistCache.Caches;
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
@@ -28,6 +29,7 @@ internal sealed class NodeStore(
     /// <summary>Room for four values of the maximum length.</summary>
     private const long MaximumUnsentBytes = 256 << 20;
 
+    private readonly OperationObserver _observer = new(CacheUse.RedisPort, node.Entries.HotKeys);
     private long _unsentBytes;
     private Action<int>? _countUnsent;
 
@@ -96,6 +98,7 @@ internal sealed class NodeStore(
             throw new RedisException("ERR string exceeds maximum allowed size (Memory.MaximumValueBytes)");
         }
 
+        using var operation = _observer.Observe(NameOf(condition, isRemoval: value is null), key.Span);
         if (
             condition == ChangeCondition.Always
             && value is not null
@@ -103,6 +106,7 @@ internal sealed class NodeStore(
             && TryWriteAlone(key.Span, bytes, lifetime)
         )
         {
+            operation?.Succeeded();
             return true;
         }
 
@@ -117,6 +121,7 @@ internal sealed class NodeStore(
             0
         );
         var isWritten = (await ChangeAsync(request).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed;
+        operation?.Succeeded();
         if (isWatched)
         {
             watched!.TryRemove(key, out _);
@@ -135,7 +140,9 @@ internal sealed class NodeStore(
             return await base.IncrementAsync(key, by).ConfigureAwait(false);
         }
 
+        using var operation = _observer.Observe(Operation.Increment, key.Span);
         var reply = await ChangeAsync(new IncrementRequest(key, by, RemainingTime.Unlimited, 0)).ConfigureAwait(false);
+        operation?.Succeeded();
         return reply.Outcome == ChangeOutcome.Changed ? reply.Number : null;
     }
 
@@ -163,6 +170,15 @@ internal sealed class NodeStore(
         version = default;
         return watched?.TryGetValue(key, out version) == true;
     }
+
+    private static string NameOf(ChangeCondition condition, bool isRemoval) =>
+        (condition, isRemoval) switch
+        {
+            (ChangeCondition.Always, false) => Operation.Set,
+            (ChangeCondition.Always, true) => Operation.Remove,
+            (_, false) => Operation.TrySet,
+            (_, true) => Operation.TryRemove,
+        };
 
     private static void Check(ReadOnlySpan<byte> key)
     {
@@ -216,6 +232,9 @@ internal sealed class NodeStore(
             WithValue = withValue,
             Admit = isForChange ? null : _countUnsent ??= CountUnsent,
         };
+
+        // A command that changes a value reads it first. That read is no hit or miss of the client.
+        using var operation = isForChange ? null : _observer.Observe(Operation.Get, key.Span);
         var read = await node.Entries.ReadAsync(key, mode, CancellationToken.None).ConfigureAwait(false);
         node.Entries.ReadFailures.Apply(read.Failure);
         if (read.Failure is not null && isForChange)
@@ -223,6 +242,7 @@ internal sealed class NodeStore(
             throw Unanswered;
         }
 
+        operation?.Found(read.IsHit);
         return read.IsHit ? new RedisEntry(withValue ? RedisValue.Read(read.Value) : null, read.Version, read.Remaining) : default;
     }
 

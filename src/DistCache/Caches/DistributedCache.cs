@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Runtime.CompilerServices;
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
@@ -26,6 +27,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     private readonly TimeProvider _time = engine.Seams.LifetimeTime;
     private readonly BlockingWait _blockingWait = new(engine.Options.Replication.Timeout, engine.Seams.LifetimeTime, engine.Seams.Logger);
     private volatile bool _disposed;
+
+    public HotKeys HotKeys => engine.Entries.HotKeys;
 
     public byte[]? Get(string key)
     {

@@ -13,10 +13,16 @@ namespace DistCache.Caches;
 /// <param name="gate">Knows whether the node has joined.</param>
 /// <param name="ignored">Logs the failures of sets and refreshes; null if failures throw.</param>
 /// <param name="prefix">The key prefix of a keyed cache.</param>
-internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, IgnoredWrites? ignored = null, string? prefix = null)
-    : IBufferDistributedCache,
-        IDisposable
+/// <param name="use">The kind of use under which the operations are counted.</param>
+internal sealed class InstrumentedCache(
+    DistributedCache inner,
+    StartGate gate,
+    IgnoredWrites? ignored = null,
+    string? prefix = null,
+    CacheUse use = CacheUse.DistributedCache
+) : IBufferDistributedCache, IDisposable
 {
+    private readonly OperationObserver _observer = new(use, inner.HotKeys);
     private int _heldLocks;
 
     /// <summary>The locks that callers on this node hold.</summary>
@@ -26,12 +32,19 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     private bool IsDirect => gate.IsOpen && !Operation.IsObserved;
 
     /// <summary>The part of this cache whose keys begin with a prefix.</summary>
-    public InstrumentedCache WithPrefix(string added) => new(inner, gate, ignored, added);
+    public InstrumentedCache WithPrefix(string added) => new(inner, gate, ignored, added, use);
+
+    /// <summary>The same cache for another feature of the library, whose operations are counted separately.</summary>
+    public InstrumentedCache For(CacheUse other) => new(inner, gate, ignored, prefix, other);
+
+    /// <summary>A get for a caller that records the operation itself, because not every entry is a hit for that caller.</summary>
+    public async Task<byte[]?> GetUnrecordedAsync(string key, CancellationToken token) =>
+        await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(FullKey(key), token).ConfigureAwait(false) : null;
 
     public byte[]? Get(string key)
     {
         key = FullKey(key);
-        using var operation = Observe(Operation.Get);
+        using var operation = _observer.Observe(Operation.Get, key);
         var value = gate.WaitToRead() ? inner.Get(key) : null;
         operation?.Found(value);
         return value;
@@ -43,7 +56,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     public bool TryGet(string key, IBufferWriter<byte> destination)
     {
         key = FullKey(key);
-        using var operation = Observe(Operation.Get);
+        using var operation = _observer.Observe(Operation.Get, key);
         var isHit = gate.WaitToRead() && inner.TryGet(key, destination);
         operation?.Found(isHit);
         return isHit;
@@ -61,7 +74,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options)
     {
         key = FullKey(key);
-        using var operation = Observe(Operation.Set);
+        using var operation = _observer.Observe(Operation.Set, key);
         try
         {
             gate.WaitToWrite();
@@ -93,7 +106,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     public void Refresh(string key)
     {
         key = FullKey(key);
-        using var operation = Observe(Operation.Refresh);
+        using var operation = _observer.Observe(Operation.Refresh, key);
         try
         {
             if (gate.WaitToRead())
@@ -115,7 +128,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
     public void Remove(string key)
     {
         key = FullKey(key);
-        using var operation = Observe(Operation.Remove);
+        using var operation = _observer.Observe(Operation.Remove, key);
         gate.WaitToWrite();
         inner.Remove(key);
         operation?.Succeeded();
@@ -140,26 +153,24 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     public void CountLocks(int change) => Interlocked.Add(ref _heldLocks, change);
 
-    /// <summary>Begins to record an operation; null if there is no listener.</summary>
-    public static Operation? Observe(string name) => Operation.IsObserved ? Operation.Begin(name) : null;
-
     private string FullKey(string key) => prefix is null ? key : prefix + (key ?? throw new ArgumentNullException(nameof(key)));
 
     private async Task<byte[]?> ObserveGetAsync(string key, CancellationToken token)
     {
-        using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(
-            await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null
-        );
+        using var operation = _observer.Observe(Operation.Get, key);
+        var value = await gate.WaitToReadAsync(token).ConfigureAwait(false) ? await inner.GetAsync(key, token).ConfigureAwait(false) : null;
+        operation?.Found(value);
+        return value;
     }
 
     private async ValueTask<bool> ObserveTryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token)
     {
-        using var operation = Operation.Begin(Operation.Get);
-        return operation.Found(
+        using var operation = _observer.Observe(Operation.Get, key);
+        var isHit =
             await gate.WaitToReadAsync(token).ConfigureAwait(false)
-                && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false)
-        );
+            && await inner.TryGetAsync(key, destination, token).ConfigureAwait(false);
+        operation?.Found(isHit);
+        return isHit;
     }
 
     private async ValueTask ObserveSetAsync(
@@ -169,7 +180,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
         CancellationToken token
     )
     {
-        using var operation = Observe(Operation.Set);
+        using var operation = _observer.Observe(Operation.Set, key);
         try
         {
             await gate.WaitToWriteAsync(token).ConfigureAwait(false);
@@ -184,7 +195,7 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     private async Task ObserveRefreshAsync(string key, CancellationToken token)
     {
-        using var operation = Observe(Operation.Refresh);
+        using var operation = _observer.Observe(Operation.Refresh, key);
         try
         {
             if (await gate.WaitToReadAsync(token).ConfigureAwait(false))
@@ -202,9 +213,9 @@ internal sealed class InstrumentedCache(DistributedCache inner, StartGate gate, 
 
     private async Task ObserveRemoveAsync(string key, CancellationToken token)
     {
-        using var operation = Operation.Begin(Operation.Remove);
+        using var operation = _observer.Observe(Operation.Remove, key);
         await gate.WaitToWriteAsync(token).ConfigureAwait(false);
         await inner.RemoveAsync(key, token).ConfigureAwait(false);
-        operation.Succeeded();
+        operation?.Succeeded();
     }
 }

@@ -39,6 +39,7 @@ internal sealed class VersionedCache(
 
     private readonly IEntries _entries = engine.Entries;
     private readonly TimeProvider _time = engine.Seams.LifetimeTime;
+    private readonly OperationObserver _observer = new(mark is null ? CacheUse.Atomic : CacheUse.Internal, engine.Entries.HotKeys);
 
     /// <summary>How the typed methods store objects.</summary>
     public TypedValues Values { get; private init; } = TypedValues.Default;
@@ -60,7 +61,7 @@ internal sealed class VersionedCache(
             return null;
         }
 
-        using var operation = InstrumentedCache.Observe(Operation.Get);
+        using var operation = _observer.Observe(Operation.Get, bytes);
         var item = await ReadAsync(bytes, ReadMode.Get, cancellationToken).ConfigureAwait(false);
         if (
             item is null
@@ -185,6 +186,7 @@ internal sealed class VersionedCache(
             var (startedAt, startedOn) = (_time.GetTimestamp(), _time.GetUtcNow());
             var reply = await ChangeAsync(
                     Operation.Lock,
+                    request.Key,
                     () => LockAsync(() => engine.Locks.AcquireAsync(request, cancellationToken), cancellationToken),
                     valueLength: 0
                 )
@@ -242,23 +244,25 @@ internal sealed class VersionedCache(
     )
     {
         ArgumentNullException.ThrowIfNull(entries);
+        var writer = plain.For(_observer.Use);
         return WriteManyAsync(
             entries,
             static entry => entry.Key,
-            entry => plain.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken)
+            entry => writer.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken)
         );
     }
 
     public ValueTask RemoveManyAsync(IEnumerable<string> keys, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(keys);
-        return WriteManyAsync(keys, static key => key, key => new ValueTask(plain.RemoveAsync(FullKey(key), cancellationToken)));
+        var writer = plain.For(_observer.Use);
+        return WriteManyAsync(keys, static key => key, key => new ValueTask(writer.RemoveAsync(FullKey(key), cancellationToken)));
     }
 
     public async ValueTask ClearAsync(string prefix, CancellationToken cancellationToken = default)
     {
         var bytes = Encode(prefix);
-        using var operation = InstrumentedCache.Observe(Operation.Clear);
+        using var operation = _observer.Observe(Operation.Clear);
         await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         if (engine.Changes.FindOutdatedMember() is not null)
         {
@@ -363,6 +367,7 @@ internal sealed class VersionedCache(
         {
             await ChangeAsync(
                     Operation.Unlock,
+                    acquire.Key,
                     () => LockAsync(() => engine.Locks.ReleaseAsync(acquire, version), CancellationToken.None),
                     valueLength: 0
                 )
@@ -375,7 +380,7 @@ internal sealed class VersionedCache(
     }
 
     private ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken) =>
-        ChangeAsync(name, () => _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken), valueLength);
+        ChangeAsync(name, request.Key, () => _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken), valueLength);
 
     /// <summary>Acquires or releases a lock, and waits as <see cref="IEntries.ChangeAsync"/> does.</summary>
     private async ValueTask<ChangeReply> LockAsync(Func<Task<ChangeReply>> begin, CancellationToken cancellationToken)
@@ -385,9 +390,14 @@ internal sealed class VersionedCache(
     }
 
     /// <summary>Runs a change. Returns the reply if the change was applied or its condition was not met, and throws otherwise.</summary>
-    private async ValueTask<ChangeReply> ChangeAsync(string name, Func<ValueTask<ChangeReply>> begin, long valueLength)
+    private async ValueTask<ChangeReply> ChangeAsync(
+        string name,
+        ReadOnlyMemory<byte> key,
+        Func<ValueTask<ChangeReply>> begin,
+        long valueLength
+    )
     {
-        using var operation = InstrumentedCache.Observe(name);
+        using var operation = _observer.Observe(name, key.Span);
         var reply = await begin().ConfigureAwait(false);
         if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
         {

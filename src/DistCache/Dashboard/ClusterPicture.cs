@@ -8,7 +8,14 @@ namespace DistCache.Dashboard;
 /// <param name="Copies">How many members hold each entry.</param>
 /// <param name="Members">All members.</param>
 /// <param name="Events">The members' latest log lines, newest first.</param>
-internal sealed record ClusterPicture(string Cluster, string Node, int Copies, MemberPicture[] Members, IReadOnlyList<ClusterEvent> Events);
+internal sealed record ClusterPicture(string Cluster, string Node, int Copies, MemberPicture[] Members, IReadOnlyList<ClusterEvent> Events)
+{
+    /// <summary>When the snapshot was taken, in milliseconds since 1970. A proxy may delay it, so rates do not use its arrival.</summary>
+    public long At { get; init; }
+
+    /// <summary>The keys with the most operations on all members together, the hottest first.</summary>
+    public ShownKey[] HotKeys { get; init; } = [];
+}
 
 /// <summary>A member. Its status is null if the member is gone, does not answer, or runs release 0.1.</summary>
 internal sealed record MemberPicture(

@@ -1,3 +1,4 @@
+using System.Buffers.Text;
 using System.Reflection;
 using System.Security.Cryptography;
 using System.Text;
@@ -5,22 +6,23 @@ using DistCache.Caches;
 using DistCache.Engine;
 using DistCache.Entries;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace DistCache.Dashboard;
 
-/// <summary>The read-only endpoints of the dashboard: the page, its stream of pictures, and the lookup of a key.</summary>
+/// <summary>The read-only endpoints of the dashboard: the page, its stream of pictures, the search, and the lookup of a key.</summary>
 internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, DashboardOptions options)
 {
-    private const int LongestValueShown = 1_000;
-
     private static readonly byte[] Page = ReadPage();
 
     /// <summary>The Content-Security-Policy: only the page's own script and style run, whatever text is injected into the page.</summary>
     private static readonly string Policy =
         $"default-src 'none'; script-src '{HashOf("script")}'; style-src '{HashOf("style")}'; connect-src 'self'; "
         + $"base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+    private readonly ClusterSearch _search = new(node, TimeProvider.System);
 
     public static async Task ShowPageAsync(HttpContext context)
     {
@@ -47,6 +49,10 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
         {
             context.Response.ContentType = "text/event-stream";
             context.Response.Headers.CacheControl = "no-cache";
+
+            // By default nginx holds a response back until a buffer is full, and so does ASP.NET Core's response compression.
+            context.Response.Headers["X-Accel-Buffering"] = "no";
+            context.Features.Get<IHttpResponseBodyFeature>()?.DisableBuffering();
             while (true)
             {
                 var picture = await feed.NextAsync(end.Token).ConfigureAwait(false);
@@ -66,37 +72,92 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
         }
     }
 
-    /// <summary>Returns the owners and the expiration of a key. Looking up a key does not renew its sliding expiration.</summary>
+    /// <summary>Returns the keys whose names begin with a prefix. It returns no values.</summary>
+    public async Task SearchAsync(HttpContext context)
+    {
+        context.Response.Headers.CacheControl = "no-store";
+        if (await ReadKeyAsync(context, static query => Encode(query["prefix"].ToString())).ConfigureAwait(false) is not { } prefix)
+        {
+            return;
+        }
+
+        if (await _search.TrySearchAsync(prefix).ConfigureAwait(false) is not { } result)
+        {
+            await RefuseAsync(context, StatusCodes.Status429TooManyRequests, "Another search is running. Try again in a few seconds.")
+                .ConfigureAwait(false);
+            return;
+        }
+
+        await context
+            .Response.WriteAsJsonAsync(result, DashboardJson.Default.SearchResult, cancellationToken: context.RequestAborted)
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Returns the owners and the expiration of a key, which is given as text or as <see cref="ShownKey.Id"/>. Looking up a key does not
+    /// renew its sliding expiration.
+    /// </summary>
     public async Task FindAsync(HttpContext context)
     {
-        var key = context.Request.Query["name"].ToString();
-        byte[] bytes;
-        try
+        context.Response.Headers.CacheControl = "no-store";
+        if (await ReadKeyAsync(context, KeyIn).ConfigureAwait(false) is not { } key)
         {
-            bytes = EntryKey.Encode(key, stackalloc byte[EntryKey.MaximumBytes], EntryKey.MaximumBytes).ToArray();
-        }
-        catch (ArgumentException exception)
-        {
-            context.Response.StatusCode = StatusCodes.Status400BadRequest;
-            await context.Response.WriteAsync(exception.Message, context.RequestAborted).ConfigureAwait(false);
             return;
         }
 
         var mode = new ReadMode { WithValue = true, IsPassive = true };
-        var read = await node.Entries.ReadAsync(bytes, mode, CancellationToken.None).ConfigureAwait(false);
+        var read = await node.Entries.ReadAsync(key, mode, CancellationToken.None).ConfigureAwait(false);
         node.Entries.ReadFailures.Apply(read.Failure);
-        var shown = read.Value[..Math.Min(read.Value.Length, LongestValueShown)];
+        var slot = Slot.Of(key);
         var entry = new FoundEntry(
-            [.. node.Cluster.View.OwnersOf(key)],
-            Slot.Of(bytes).Number,
+            [.. node.Topology.Current.OwnersOf(slot).Select(static member => member.Name.ToString())],
+            slot.Number,
             read.IsHit ? new CacheVersion(read.Version).ToString() : null,
             read.IsHit ? read.Remaining.Left : null,
-            read.IsHit ? read.Value.Length : null,
-            read.IsHit && options.ShowValues ? Encoding.UTF8.GetString(shown.Span) : null
+            Bytes: null,
+            Value: null
         );
+        entry = read.IsHit ? entry.WithValue(new KeyName(key).Kind, read.Value, options.ShowValues) : entry;
         await context
             .Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted)
             .ConfigureAwait(false);
+    }
+
+    private static byte[] KeyIn(IQueryCollection query)
+    {
+        if (!query.TryGetValue("id", out var id))
+        {
+            return Encode(query["name"].ToString());
+        }
+
+        var key = Base64Url.DecodeFromChars(id.ToString());
+        return key.Length <= EntryKey.MaximumBytes && new KeyName(key).Kind != KeyKind.Internal
+            ? key
+            : throw new FormatException("The id is not that of a key of the application.");
+    }
+
+    private static byte[] Encode(string key) =>
+        EntryKey.Encode(key, stackalloc byte[EntryKey.MaximumBytes], EntryKey.MaximumBytes).ToArray();
+
+    /// <summary>Null if the query has no valid key. The request is then answered.</summary>
+    private static async Task<byte[]?> ReadKeyAsync(HttpContext context, Func<IQueryCollection, byte[]> read)
+    {
+        try
+        {
+            return read(context.Request.Query);
+        }
+        catch (Exception exception) when (exception is ArgumentException or FormatException)
+        {
+            await RefuseAsync(context, StatusCodes.Status400BadRequest, exception.Message).ConfigureAwait(false);
+            return null;
+        }
+    }
+
+    private static Task RefuseAsync(HttpContext context, int status, string reason)
+    {
+        context.Response.StatusCode = status;
+        context.Response.ContentType = "text/plain; charset=utf-8";
+        return context.Response.WriteAsync(reason, context.RequestAborted);
     }
 
     private static byte[] ReadPage()

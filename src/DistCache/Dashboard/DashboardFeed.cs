@@ -100,6 +100,17 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
         }
     }
 
+    private static ShownKey[] HottestOf(NodeStatus?[] statuses) =>
+        [
+            .. statuses
+                .SelectMany(static status => status?.Counts?.HotKeys ?? [])
+                .GroupBy(static hot => ShownKey.Of(hot.Key, hot.IsCut), static hot => hot.PerSecond)
+                .Select(static rates => rates.Key with { PerSecond = Math.Round(rates.Sum(), 1) })
+                .OrderByDescending(static key => key.PerSecond)
+                .ThenBy(static key => key.Name, StringComparer.Ordinal)
+                .Take(HotKeys.Reported),
+        ];
+
     /// <summary>The cluster as this node sees it, and what each member says of itself.</summary>
     private async Task<byte[]> DrawAsync()
     {
@@ -128,7 +139,11 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
             view.OwnersPerSlot,
             [.. members.Zip(statuses, Draw)],
             _events
-        );
+        )
+        {
+            At = time.GetUtcNow().ToUnixTimeMilliseconds(),
+            HotKeys = HottestOf(statuses),
+        };
         return JsonSerializer.SerializeToUtf8Bytes(picture, DashboardJson.Default.ClusterPicture);
 
         async Task<NodeStatus?> AskAsync(Member member)
@@ -149,7 +164,13 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
                 member.State.ToString(),
                 member.Record.Identity.Incarnation,
                 share,
-                status is null ? null : status with { Events = null }
+                status is null
+                    ? null
+                    : status with
+                    {
+                        Events = null,
+                        Counts = status.Counts is { } counts ? counts with { HotKeys = null } : null,
+                    }
             );
         }
     }

@@ -12,7 +12,7 @@ namespace Microsoft.AspNetCore.Builder;
 public static class DistCacheDashboardExtensions
 {
     /// <summary>
-    /// Shows the whole cluster on one read-only page: members, memory, hit ratio, latencies, recent events, and the owners of a key.
+    /// Shows the whole cluster on one read-only page: members, charts, hit ratios, hot keys, recent events, and a search for keys.
     /// Outside the Development environment the page answers 404 unless an authorization policy applies: call <c>RequireAuthorization()</c>
     /// on the result.
     /// </summary>
@@ -38,6 +38,7 @@ public static class DistCacheDashboardExtensions
         group.MapGet("", DashboardEndpoints.ShowPageAsync);
         group.MapGet("live", dashboard.StreamAsync);
         group.MapGet("key", dashboard.FindAsync);
+        group.MapGet("search", dashboard.SearchAsync);
         group.ExcludeFromDescription();
         return group;
     }

@@ -123,7 +123,7 @@ internal static class Metrics
     private static readonly Counter<long> Operations = Meter.CreateCounter<long>(
         "distcache.operations",
         "{operation}",
-        "Operations of the application, by operation and result. The result of a get is hit, miss or failed."
+        "Operations of the application, by operation, result and kind of use. The result of a get is hit, miss or failed."
     );
 
     /// <summary>
@@ -159,7 +159,7 @@ internal static class Metrics
     private static readonly Histogram<double> OperationDurations = Meter.CreateHistogram(
         "distcache.operation.duration",
         "s",
-        "Duration of the application's operations, by operation.",
+        "Duration of the application's operations, by operation and kind of use.",
         advice: OperationBuckets
     );
 
@@ -178,11 +178,11 @@ internal static class Metrics
 
     public static bool AreOperationsObserved => Operations.Enabled || OperationDurations.Enabled;
 
-    public static void OperationEnded(string operation, string result, TimeSpan duration)
+    public static void OperationEnded(string operation, string result, CacheUse use, TimeSpan duration)
     {
-        var name = Tag("operation", operation);
-        Count(Operations, 1, name, Tag("result", result));
-        Record(OperationDurations, duration.TotalSeconds, name);
+        var (name, kind) = (Tag("operation", operation), Tag("use", use.ToTag()));
+        Count(Operations, 1, name, Tag("result", result), kind);
+        Record(OperationDurations, duration.TotalSeconds, name, kind);
     }
 
     public static bool ArePeersObserved => PeerDurations.Enabled;
@@ -280,11 +280,11 @@ internal static class Metrics
         catch (Exception) { }
     }
 
-    private static void Record(Histogram<double> histogram, double value, KeyValuePair<string, object?> tag)
+    private static void Record(Histogram<double> histogram, double value, params ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {
         try
         {
-            histogram.Record(value, tag);
+            histogram.Record(value, tags);
         }
         catch (Exception) { }
     }

@@ -38,6 +38,12 @@ internal sealed record NodeStatus(
     LoggedEvent[]? Events
 )
 {
+    /// <summary>The entries that it has evicted for lack of memory since its start; null from a node of release 0.2.</summary>
+    public long? Evictions { get; init; }
+
+    /// <summary>The result of the search that was asked for; null from a node of release 0.2.</summary>
+    public FoundKeys? Found { get; init; }
+
     /// <summary>Reads the status in a reply. Null if it has another form: another release may use the same names differently.</summary>
     public static NodeStatus? Parse(ReadOnlySpan<byte> json)
     {
@@ -53,6 +59,12 @@ internal sealed record NodeStatus(
 
     public StatusReply ToReply() => new(JsonSerializer.SerializeToUtf8Bytes(this, StatusJson.Default.NodeStatus));
 }
+
+/// <summary>What a search has found among the entries of which one member is the primary.</summary>
+/// <param name="Keys">The first keys that match.</param>
+/// <param name="HasMore">More keys match.</param>
+/// <param name="IsComplete">The search has seen all those entries.</param>
+internal sealed record FoundKeys(byte[][] Keys, bool HasMore, bool IsComplete);
 
 /// <summary>The load of a node: the data that it holds and the reads that it answers.</summary>
 /// <param name="Entries">Entries, tombstones included.</param>

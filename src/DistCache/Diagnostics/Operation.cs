@@ -16,40 +16,44 @@ internal sealed class Operation : IDisposable
     public const string Lock = "lock";
     public const string Unlock = "unlock";
 
-    private readonly string _name;
-    private readonly long _startedAt = Stopwatch.GetTimestamp();
-    private readonly Activity? _activity;
-    private string _result = "failed";
+    /// <summary>The last operation that ended on this thread. It is used again, so that a recorded hit allocates nothing.</summary>
+    [ThreadStatic]
+    private static Operation? _spare;
 
-    private Operation(string name)
-    {
-        _name = name;
-        _activity = Tracing.Begin(name);
-    }
+    private string _name = "";
+    private string _result = "";
+    private CacheUse _use;
+    private long _startedAt;
+    private Activity? _activity;
+
+    private Operation() { }
 
     /// <summary>True if a listener for metrics or traces exists. Without one, an operation costs no more than this check.</summary>
     public static bool IsObserved => Metrics.AreOperationsObserved || Tracing.IsListenedTo;
 
-    public static Operation Begin(string name) => new(name);
+    /// <summary>Dispose of the result once, and do not use it afterwards.</summary>
+    public static Operation Begin(string name, CacheUse use)
+    {
+        var operation = _spare ?? new Operation();
+        _spare = null;
+        (operation._name, operation._use, operation._result) = (name, use, "failed");
+        operation._startedAt = Stopwatch.GetTimestamp();
+
+        // A Redis command carries no trace context, so each one would begin a trace of its own.
+        operation._activity = use == CacheUse.RedisPort ? null : Tracing.Begin(name);
+        return operation;
+    }
 
     /// <summary>Marks the operation as successful. Otherwise it is recorded as failed.</summary>
     public void Succeeded() => _result = "ok";
 
-    public bool Found(bool isHit)
-    {
-        _result = isHit ? "hit" : "miss";
-        return isHit;
-    }
+    public void Found(bool isHit) => _result = isHit ? "hit" : "miss";
 
-    public byte[]? Found(byte[]? value)
-    {
-        Found(value is not null);
-        return value;
-    }
+    public void Found(byte[]? value) => Found(value is not null);
 
     public void Dispose()
     {
-        Metrics.OperationEnded(_name, _result, Stopwatch.GetElapsedTime(_startedAt));
+        Metrics.OperationEnded(_name, _result, _use, Stopwatch.GetElapsedTime(_startedAt));
         if (_result == "failed")
         {
             _activity?.SetStatus(ActivityStatusCode.Error);
@@ -57,5 +61,7 @@ internal sealed class Operation : IDisposable
 
         _activity?.SetTag("distcache.result", _result);
         _activity?.Dispose();
+        _activity = null;
+        _spare = this;
     }
 }

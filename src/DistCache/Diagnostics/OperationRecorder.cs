@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Numerics;
 
@@ -8,7 +7,9 @@ namespace DistCache.Diagnostics;
 /// Counts the operations of this process and their durations, for as long as a dashboard keeps asking for them. The recorder listens to the
 /// library's own instruments, so that operations cost nothing extra while no dashboard is open.
 /// </summary>
-internal sealed class OperationRecorder : IDisposable
+/// <param name="hotKeys">The node's sampler, which runs for as long as the counting.</param>
+/// <param name="time">The clock of the lease.</param>
+internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : IDisposable
 {
     /// <summary>
     /// The number of histogram buckets. Each is twice as wide as the previous bucket, from a microsecond to half a minute.
@@ -19,37 +20,41 @@ internal sealed class OperationRecorder : IDisposable
 
     private readonly Lock _lock = new();
     private readonly long[] _times = new long[Buckets];
+    private readonly Results[] _results = new Results[(int)CacheUse.Internal];
     private MeterListener? _listener;
-    private Timer? _end;
+    private ITimer? _end;
     private bool _isDisposed;
     private long _askedAt;
-    private long _hits;
-    private long _misses;
-    private long _failures;
-    private long _operations;
 
     /// <summary>Returns the counts so far. Starts counting, or keeps it going for at least another 15 s.</summary>
     public OperationCounts Read()
     {
+        HotKey[] hottest;
         lock (_lock)
         {
-            _askedAt = Stopwatch.GetTimestamp();
+            var now = time.GetTimestamp();
+            hottest = _isDisposed ? [] : hotKeys.Read(time.GetElapsedTime(_askedAt, now));
+            _askedAt = now;
             if (_listener is null && !_isDisposed)
             {
                 _listener = new MeterListener { InstrumentPublished = Listen };
                 _listener.SetMeasurementEventCallback<long>((_, count, tags, _) => Count(count, tags));
-                _listener.SetMeasurementEventCallback<double>((_, seconds, _, _) => Interlocked.Increment(ref _times[BucketOf(seconds)]));
+                _listener.SetMeasurementEventCallback<double>((_, seconds, tags, _) => Time(seconds, tags));
                 _listener.Start();
-                _end = new Timer(_ => EndIfIdle(), null, Lease, Lease);
+                _end = time.CreateTimer(_ => EndIfIdle(), null, Lease, Lease);
             }
         }
 
+        Results[] all = [.. _results];
+        var uses = all.Select(static (use, i) => new UseCounts(CacheUses.Tags[i], use.Operations, use.Hits, use.Misses));
         return new OperationCounts(
-            Interlocked.Read(ref _operations),
-            Interlocked.Read(ref _hits),
-            Interlocked.Read(ref _misses),
-            Interlocked.Read(ref _failures),
-            [.. _times]
+            all.Sum(static use => use.Operations),
+            all.Sum(static use => use.Hits),
+            all.Sum(static use => use.Misses),
+            all.Sum(static use => use.Failures),
+            [.. _times],
+            [.. uses.Where(static use => use.Operations > 0)],
+            hottest
         );
     }
 
@@ -76,26 +81,39 @@ internal sealed class OperationRecorder : IDisposable
     private static int BucketOf(double seconds) =>
         Math.Min(Buckets - 1, BitOperations.Log2((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue)));
 
+    /// <summary>The values of tags are the library's own literals, so comparing references is enough.</summary>
+    private static CacheUse UseIn(ReadOnlySpan<KeyValuePair<string, object?>> tags)
+    {
+        var use = CacheUse.DistributedCache;
+        while (use < CacheUse.Internal && !ReferenceEquals(use.ToTag(), tags[^1].Value))
+        {
+            use++;
+        }
+
+        return use;
+    }
+
+    /// <summary>The tags are those of <see cref="Metrics.OperationEnded"/>: operation, result and use.</summary>
     private void Count(long count, ReadOnlySpan<KeyValuePair<string, object?>> tags)
     {
-        Interlocked.Add(ref _operations, count);
-        foreach (var (name, value) in tags)
+        if (UseIn(tags) is not CacheUse.Internal and var use)
         {
-            if (name == "result")
+            ref var results = ref _results[(int)use];
+            _ = tags[1].Value switch
             {
-                switch (value)
-                {
-                    case "hit":
-                        Interlocked.Add(ref _hits, count);
-                        break;
-                    case "miss":
-                        Interlocked.Add(ref _misses, count);
-                        break;
-                    case "failed":
-                        Interlocked.Add(ref _failures, count);
-                        break;
-                }
-            }
+                "hit" => Interlocked.Add(ref results.Hits, count),
+                "miss" => Interlocked.Add(ref results.Misses, count),
+                "failed" => Interlocked.Add(ref results.Failures, count),
+                _ => Interlocked.Add(ref results.Others, count),
+            };
+        }
+    }
+
+    private void Time(double seconds, ReadOnlySpan<KeyValuePair<string, object?>> tags)
+    {
+        if (UseIn(tags) != CacheUse.Internal)
+        {
+            Interlocked.Increment(ref _times[BucketOf(seconds)]);
         }
     }
 
@@ -103,7 +121,7 @@ internal sealed class OperationRecorder : IDisposable
     {
         lock (_lock)
         {
-            if (Stopwatch.GetElapsedTime(_askedAt) >= Lease)
+            if (time.GetElapsedTime(_askedAt) >= Lease)
             {
                 EndLocked();
             }
@@ -114,14 +132,38 @@ internal sealed class OperationRecorder : IDisposable
     {
         _listener?.Dispose();
         _end?.Dispose();
+        hotKeys.Stop();
         (_listener, _end) = (null, null);
+    }
+
+    private struct Results
+    {
+        public long Hits;
+        public long Misses;
+        public long Failures;
+        public long Others;
+
+        public readonly long Operations => Hits + Misses + Failures + Others;
     }
 }
 
-/// <summary>The operations since a dashboard was opened.</summary>
+/// <summary>The application's operations since a dashboard was opened, without the library's own.</summary>
 /// <param name="Operations">The total number of operations.</param>
 /// <param name="Hits">Reads that found an entry.</param>
 /// <param name="Misses">Reads that found no entry.</param>
 /// <param name="Failures">Operations that failed.</param>
 /// <param name="Times">A histogram of the durations, with buckets that start at 1, 2, 4, … microseconds.</param>
-internal sealed record OperationCounts(long Operations, long Hits, long Misses, long Failures, long[] Times);
+/// <param name="Uses">The counts of each kind of use that has had operations; null from a node of release 0.2.</param>
+/// <param name="HotKeys">The keys with the most operations lately; null from a node of release 0.2.</param>
+internal sealed record OperationCounts(
+    long Operations,
+    long Hits,
+    long Misses,
+    long Failures,
+    long[] Times,
+    UseCounts[]? Uses = null,
+    HotKey[]? HotKeys = null
+);
+
+/// <summary>The operations of one kind of use, which is named by the value of the metrics' tag.</summary>
+internal sealed record UseCounts(string Use, long Operations, long Hits, long Misses);

@@ -22,5 +22,6 @@ internal static class Tracing
             : null;
 
     /// <summary>Starts an activity; null if no listener samples it.</summary>
-    public static Activity? Begin(string operation) => Source.StartActivity($"distcache {operation}", ActivityKind.Client);
+    public static Activity? Begin(string operation) =>
+        IsListenedTo ? Source.StartActivity($"distcache {operation}", ActivityKind.Client) : null;
 }

@@ -194,8 +194,8 @@ internal sealed class ClusterHybridCache : HybridCache
 
         if (Operation.IsObserved)
         {
-            using var operation = Operation.Begin(Operation.Get);
-            operation.Found(true);
+            using var operation = _store.Observer.Observe(Operation.Get, kept.Key, _scope.Prefix);
+            operation?.Found(true);
         }
 
         return true;

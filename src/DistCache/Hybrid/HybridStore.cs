@@ -15,6 +15,7 @@ namespace DistCache.Hybrid;
 /// <param name="entries">Reads and changes entries.</param>
 /// <param name="topology">Says whether the holder of a claim is still a member.</param>
 /// <param name="plain">The node's cache, for writes that need no condition.</param>
+/// <param name="use">The kind of use under which the calls of the application are counted.</param>
 /// <param name="objects">Bounds the objects that the caches keep.</param>
 /// <param name="time">The clock of lifetimes.</param>
 /// <param name="options">The node's options.</param>
@@ -23,6 +24,7 @@ internal sealed class HybridStore(
     IEntries entries,
     ITopology topology,
     IBufferDistributedCache plain,
+    CacheUse use,
     ObjectMemory objects,
     TimeProvider time,
     DistCacheOptions options,
@@ -37,6 +39,8 @@ internal sealed class HybridStore(
     private readonly ConcurrentDictionary<Type, LogThrottle> _serializerFailures = new();
 
     public HybridOptions Options { get; } = options.Hybrid;
+
+    public OperationObserver Observer { get; } = new(use, entries.HotKeys);
 
     public TimeProvider Time => time;
 
@@ -87,11 +91,19 @@ internal sealed class HybridStore(
 
     /// <summary>
     /// Reads an entry, which is null if there is none. IsKnown is false if no owner answered; the caller then continues without the
-    /// cluster.
+    /// cluster. The read is counted as internal: one call of the application may need many.
     /// </summary>
-    public async ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(byte[] key, CancellationToken cancellationToken)
+    public ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(byte[] key, CancellationToken cancellationToken) =>
+        TryReadAsync(key, isRecorded: true, cancellationToken);
+
+    /// <summary>The same read, for a caller that may record the operation itself.</summary>
+    public async ValueTask<(bool IsKnown, HybridEntry? Entry)> TryReadAsync(
+        byte[] key,
+        bool isRecorded,
+        CancellationToken cancellationToken
+    )
     {
-        using var operation = Operation.IsObserved ? Operation.Begin(Operation.Get) : null;
+        using var operation = isRecorded && Operation.IsObserved ? Operation.Begin(Operation.Get, CacheUse.Internal) : null;
         try
         {
             var read = await entries.ReadAsync(key, ReadMode.Get, cancellationToken).ConfigureAwait(false);

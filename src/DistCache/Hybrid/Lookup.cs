@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -34,32 +35,45 @@ internal sealed class Lookup<T>(
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
     {
         // Each further round follows a flight that another caller has started, closed or left.
-        while (true)
+        for (var isFirst = true; ; isFirst = false)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var running = scope.Flights.FindOpen(key, settings.Flags);
             var claim = running?.ClaimNumber ?? 0;
             var before = scope.Objects.Peek(key);
             var kept = settings.ReadsLocally ? before as KeptObject<T> : null;
-            var (isKnown, held) =
-                settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false }
-                    ? await _store.TryReadAsync(entryKey, cancellationToken).ConfigureAwait(false)
-                    : default;
-            if (
-                kept is { IsLocalOnly: true }
-                && settings.ReadsCluster
-                && isKnown
-                && held is null
-                && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false)
-            )
-            {
-                _store.Objects.Remove(kept);
-                (kept, before) = (null, null);
-            }
+            var reads = settings.ReadsCluster || settings.StoresResult || kept is { IsLocalOnly: false };
+            bool isKnown;
+            HybridEntry? held;
 
-            if (TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found) || !settings.RunsFactory)
+            // The call counts as one get, which is a hit only if the caller gets an object without waiting for a factory.
+            using (var operation = isFirst ? _store.Observer.Observe(Operation.Get, entryKey) : null)
             {
-                return found!;
+                (isKnown, held) = reads
+                    ? await _store.TryReadAsync(entryKey, isRecorded: !isFirst, cancellationToken).ConfigureAwait(false)
+                    : default;
+                if (
+                    kept is { IsLocalOnly: true }
+                    && settings.ReadsCluster
+                    && isKnown
+                    && held is null
+                    && await _store.HasRemovalSinceAsync(entryKey, kept.StartedAt, cancellationToken).ConfigureAwait(false)
+                )
+                {
+                    _store.Objects.Remove(kept);
+                    (kept, before) = (null, null);
+                }
+
+                var isHit = TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found);
+                if (isHit || isKnown || !reads)
+                {
+                    operation?.Found(isHit);
+                }
+
+                if (isHit || !settings.RunsFactory)
+                {
+                    return found!;
+                }
             }
 
             if (isKnown && claim != 0 && held?.Continues(claim) != true)

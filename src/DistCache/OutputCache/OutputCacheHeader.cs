@@ -39,6 +39,12 @@ internal sealed record OutputCacheHeader(ulong StartedAt, long Id, int FurtherPa
         );
     }
 
+    /// <summary>The length of the header with which a value begins; 0 if it has none.</summary>
+    public static int LengthIn(ReadOnlySpan<byte> value) =>
+        value is [Format, ..] && value.Length >= FixedBytes
+            ? Math.Min(value.Length, FixedBytes + (BinaryPrimitives.ReadUInt16LittleEndian(value[3..]) * sizeof(ulong)))
+            : 0;
+
     public byte[] ToBytes()
     {
         var bytes = new byte[Length];

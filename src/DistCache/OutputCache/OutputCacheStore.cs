@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using DistCache.Diagnostics;
 using DistCache.Hybrid;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.OutputCaching;
@@ -87,7 +88,9 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
 
     /// <summary>Reads a value. The look-up of a page is not recorded, because a page's start time is that of its request.</summary>
     private ValueTask<ReadOnlySequence<byte>?> ReadAsync(string key, string name, CancellationToken cancellationToken) =>
-        CurrentRequest.IsPageKey(key) ? entries.ReadAsync(name, cancellationToken) : ReadFragmentAsync(key, name, cancellationToken);
+        CurrentRequest.IsPageKey(key)
+            ? entries.ReadAsync(name, CacheUse.OutputCache, cancellationToken)
+            : ReadFragmentAsync(key, name, cancellationToken);
 
     /// <summary>
     /// Reads a fragment and always records the look-up: the caller may build the value after a miss, an exception, or a hit that it finds
@@ -98,7 +101,7 @@ internal sealed class OutputCacheStore(PageEntries entries, RenderCoordinator re
         ReadOnlySequence<byte>? value = null;
         try
         {
-            return value = await entries.ReadAsync(name, cancellationToken).ConfigureAwait(false);
+            return value = await entries.ReadAsync(name, CacheUse.OutputCache, cancellationToken).ConfigureAwait(false);
         }
         finally
         {

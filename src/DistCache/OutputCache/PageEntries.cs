@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
+using DistCache.Diagnostics;
 using DistCache.Hybrid;
 using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Distributed;
@@ -9,9 +10,10 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache.OutputCache;
 
 /// <summary>The values of the output cache as entries of the cluster. Nodes of release 0.2 read and write the same entries.</summary>
-/// <param name="cache">Has the entries.</param>
+/// <param name="cache">Writes the entries.</param>
+/// <param name="read">Reads an entry without recording an operation.</param>
 /// <param name="hybrid">Knows the removed tags.</param>
-internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hybrid)
+internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, CancellationToken, Task<byte[]?>> read, HybridStore hybrid)
 {
     /// <summary>The control character keeps these keys apart from the application's keys.</summary>
     private const string KeyPrefix = "\u0001output:";
@@ -35,18 +37,26 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
     public static string HashOf(string text) => Convert.ToHexString(SHA256.HashData(MemoryMarshal.AsBytes(text.AsSpan())));
 
     /// <summary>Null if there is no value, or if one of its tags was removed after it was begun.</summary>
-    public async ValueTask<ReadOnlySequence<byte>?> ReadAsync(string name, CancellationToken cancellationToken)
+    /// <param name="name">The key of the entry.</param>
+    /// <param name="use">How the read is counted: a request that waits for a page reads it again, but has had only one miss.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async ValueTask<ReadOnlySequence<byte>?> ReadAsync(string name, CacheUse use, CancellationToken cancellationToken)
     {
-        var value = await cache.GetAsync(name, cancellationToken).ConfigureAwait(false);
+        using var operation = (hybrid.Observer with { Use = use }).Observe(Operation.Get, name);
+        var value = await read(name, cancellationToken).ConfigureAwait(false);
         if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
         {
+            operation?.Found(false);
             return null;
         }
 
         var first = value.AsMemory(header.Length);
-        return header.FurtherParts == 0
-            ? new ReadOnlySequence<byte>(first)
-            : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
+        var page =
+            header.FurtherParts == 0
+                ? new ReadOnlySequence<byte>(first)
+                : await ReadPartsAsync(name, header, first, cancellationToken).ConfigureAwait(false);
+        operation?.Found(page is not null);
+        return page;
     }
 
     /// <summary>Stores a value. Returns false if it is already invalid, because one of its tags was removed after its start time.</summary>
@@ -115,7 +125,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, HybridStore hyb
         List<ReadOnlyMemory<byte>> found = [first];
         for (var i = 0; i < header.FurtherParts; i++)
         {
-            var part = await cache.GetAsync(NameOf(name, i), cancellationToken).ConfigureAwait(false);
+            var part = await read(NameOf(name, i), cancellationToken).ConfigureAwait(false);
             if (part is null || BitConverter.ToInt64(part) != header.Id)
             {
                 return null;

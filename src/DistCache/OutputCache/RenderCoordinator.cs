@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Hybrid;
 using DistCache.Protocol;
@@ -66,7 +67,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
                 // too. Requests that share this look-up keep their start times, because the store does not see them and they may have read
                 // their data before this moment.
                 request.Starts.Page = hybrid.NextMoment();
-                if (await entries.ReadAsync(name, CancellationToken.None).ConfigureAwait(false) is { } page)
+                if (await entries.ReadAsync(name, CacheUse.Internal, CancellationToken.None).ConfigureAwait(false) is { } page)
                 {
                     return page;
                 }
@@ -144,7 +145,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
     /// <summary>Another instance may have stored the page and released its claim between this instance's miss and its claim.</summary>
     private async ValueTask<ReadOnlySequence<byte>?> ReadUnderClaimAsync(string name)
     {
-        var page = await entries.ReadAsync(name, CancellationToken.None).ConfigureAwait(false);
+        var page = await entries.ReadAsync(name, CacheUse.Internal, CancellationToken.None).ConfigureAwait(false);
         if (page is not null)
         {
             End(name, RenderOutcome.Stored);

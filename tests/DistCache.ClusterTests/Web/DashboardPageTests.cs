@@ -3,6 +3,8 @@ using System.Text.Json;
 using DistCache.Dashboard;
 using DistCache.Diagnostics;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Playwright;
 
@@ -42,7 +44,7 @@ internal sealed class DashboardPageTests : ClusterTest
         await cluster.WaitUntilAsync("the page shows that reads hit", async () =>
         {
             await cluster[0].GetAsync([.. Enumerable.Range(0, 300).Select(static i => $"key:{i}")]);
-            return await page.Locator("#ratio").TextContentAsync() == "100 %";
+            return await page.Locator("#ratios b").TextContentAsync() == "100 %";
         });
 
         // Text from outside stays text.
@@ -66,6 +68,122 @@ internal sealed class DashboardPageTests : ClusterTest
             "nothing is wider than the window"
         );
         await Chromium.TakePictureAsync(page, "dashboard-dark-390");
+        Assert.That(problems, Is.Empty);
+    }
+
+    [Test]
+    public async Task Dashboard_BehindNginxBelowAPath_AnswersQuestions()
+    {
+        var builder = WebApplication.CreateBuilder([
+            "--environment=Development",
+            "--urls=http://127.0.0.1:0",
+            "--Logging:LogLevel:Default=Warning",
+        ]);
+        builder.Services.AddDistCache(static options => options.Memory.SizeLimit = 8 << 20);
+        builder.Services.AddDistCacheHybridCache();
+        await using var application = builder.Build();
+        application.MapDistCacheDashboard(configure: static options => options.ShowValues = true);
+        await application.StartAsync();
+        var hybrid = application.Services.GetRequiredService<HybridCache>();
+        var sessions = application.Services.GetRequiredService<IDistributedCache>();
+        await hybrid.SetAsync($"product:1{Markup}", Markup);
+
+        await using var nginx = await Nginx.StartAsync(application.Urls.Single());
+        await using var chromium = await Chromium.StartAsync();
+        await using var context = await chromium.Browser.NewContextAsync(
+            new()
+            {
+                ViewportSize = new() { Width = 1280, Height = 900 },
+            }
+        );
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
+        var page = await context.NewPageAsync();
+        var problems = new ConcurrentQueue<string>();
+        page.PageError += (_, error) => problems.Enqueue(error);
+
+        // A proxy that buffers passes the stream on in blocks, which end in the middle of a picture.
+        using var client = new HttpClient();
+        await using (var live = await client.GetStreamAsync($"{nginx.Url}/distcache/live"))
+        {
+            var block = new byte[1 << 20];
+            var text = System.Text.Encoding.UTF8.GetString(block, 0, await live.ReadAsync(block));
+            Assert.That(text.Split("data: "), Has.Length.AtMost(3), "The first pictures were held back.");
+        }
+
+        await page.GotoAsync($"{nginx.Url}/distcache");
+        await Wait.UntilAsync(
+            async () =>
+            {
+                await hybrid.GetOrCreateAsync($"product:1{Markup}", static _ => ValueTask.FromResult(Markup));
+                await sessions.GetAsync($"session:{Guid.NewGuid()}");
+                return await page.Locator("#ratio-chart .curve").CountAsync() == 2 && await page.Locator("#hot button").CountAsync() > 0;
+            },
+            "the page shows two kinds of use and a hot key"
+        );
+        Assert.That(await page.Locator("[data-use=hybrid_cache] td").Last.TextContentAsync(), Is.EqualTo("100 %"));
+        Assert.That(await page.Locator("[data-use=distributed_cache] td").Last.TextContentAsync(), Is.EqualTo("0 %"));
+        Assert.That(await page.Locator("#ratios b").AllTextContentsAsync(), Is.EqualTo(["100 %", "0 %"]), "no figure mixes the two");
+        Assert.That(await page.Locator("#hot button").First.TextContentAsync(), Is.EqualTo($"product:1{Markup}"));
+
+        await page.GetByLabel("Key", new() { Exact = true }).FillAsync("product:1");
+        await page.Keyboard.PressAsync("Enter");
+        await page.Locator("#results").GetByText($"product:1{Markup}").ClickAsync();
+        await page.Locator("#found").GetByText(Markup, new() { Exact = true }).WaitForAsync();
+
+        await Wait.UntilAsync(
+            async () =>
+            {
+                await sessions.SetAsync($"filler:{Guid.NewGuid()}", new byte[256 << 10]);
+                return await page.Locator("#evictions").TextContentAsync() != "0";
+            },
+            "the page shows evictions"
+        );
+        Assert.That(await page.Locator("img").CountAsync(), Is.Zero, "Keys and values stay text.");
+        await Chromium.TakePictureAsync(page, "dashboard-nginx-1280");
+
+        // The charts survive a reload.
+        var first = await page.EvaluateAsync<double>("points[0].at");
+        await page.ReloadAsync();
+        await page.Locator("#latency-chart .curve").First.WaitForAsync(new() { State = WaitForSelectorState.Attached });
+        Assert.That(await page.EvaluateAsync<double>("points[0].at"), Is.EqualTo(first));
+        Assert.That(problems, Is.Empty);
+    }
+
+    /// <summary>Neither release can search, and release 0.2 counts only its totals.</summary>
+    [Test]
+    public async Task Dashboard_WithMembersOfEarlierReleases_ShowsThemAndFindsTheirKeys()
+    {
+        var cluster = NewCluster(3, NodeHost.WebRole, PatientCalls, "--environment=Development");
+        await cluster.StartAsync(0);
+        await cluster.StartAsync(1, await ReleasedNode.GetProgramAsync("0.2"));
+        await cluster.StartAsync(2, await ReleasedNode.GetProgramAsync("0.1"));
+        await cluster.WaitUntilAgreedAsync();
+        string[] keys = [.. Enumerable.Range(0, 40).Select(static i => $"key:{i}")];
+        await cluster[0].SetAsync(keys, "value");
+
+        await using var chromium = await Chromium.StartAsync();
+        await using var context = await chromium.Browser.NewContextAsync();
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
+        var page = await context.NewPageAsync();
+        var problems = new ConcurrentQueue<string>();
+        page.PageError += (_, error) => problems.Enqueue(error);
+        await page.GotoAsync($"{cluster.UrlOf(0)}/distcache");
+        await page.GetByText("3 alive").WaitForAsync();
+        await cluster.WaitUntilAsync("the page shows the reads of the earlier release", async () =>
+        {
+            await cluster[1].GetAsync(keys);
+            return await page.Locator("[data-use=older]").CountAsync() == 1;
+        });
+
+        using var client = new HttpClient();
+        await cluster.WaitUntilAsync("a search finds the keys of all members", async () =>
+            JsonSerializer.Deserialize(
+                await client.GetStringAsync($"{cluster.UrlOf(0)}/distcache/search?prefix=key:"),
+                DashboardJson.Default.SearchResult
+            )
+                is { Keys.Length: 40, Unfinished: [] }
+        );
+        await Chromium.TakePictureAsync(page, "dashboard-mixed");
         Assert.That(problems, Is.Empty);
     }
 

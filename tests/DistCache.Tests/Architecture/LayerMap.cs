@@ -112,7 +112,18 @@ internal static class LayerMap
             "OutputCache",
             "Sources",
         ],
-        ["Dashboard"] = [.. Entrance, "Caches.NodeEntrance"],
+
+        // The dashboard searches for keys, and shows values without the headers of the features.
+        ["Dashboard"] =
+        [
+            .. Entrance,
+            "Caches.NodeEntrance",
+            "Engine.KeyKind",
+            "Engine.KeyName",
+            "Engine.KeySearch",
+            "Hybrid.HybridEntry",
+            "OutputCache.OutputCacheHeader",
+        ],
         [Redis] = [.. Entrance, "Caches.NodeEntrance"],
     };
 

@@ -6,12 +6,15 @@ using DistCache.Dashboard;
 using DistCache.Hosting;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
+using DistCache.Tests.Sources;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Tests.Dashboard;
@@ -29,6 +32,7 @@ internal sealed class DashboardTests : IAsyncDisposable
     [TestCase("")]
     [TestCase("/live")]
     [TestCase("/key?name=k")]
+    [TestCase("/search?prefix=k")]
     public async Task Dashboard_OutsideDevelopmentWithoutPolicy_IsNotThere(string path, CancellationToken token)
     {
         using var client = await StartAsync("Production", static dashboard => { }, token);
@@ -183,6 +187,65 @@ internal sealed class DashboardTests : IAsyncDisposable
             (await client.GetAsync($"/distcache/key?name={new string('k', 5_000)}", token)).StatusCode,
             Is.EqualTo(HttpStatusCode.BadRequest)
         );
+    }
+
+    [Test]
+    public async Task Search_ByTheKeyThatTheApplicationKnows_FindsEachKind_AndValuesHaveNoHeader(
+        [Values] bool showsValues,
+        CancellationToken token
+    )
+    {
+        using var client = await StartAsync(
+            "Development",
+            _ => _application!.MapDistCacheDashboard("/own", options => options.ShowValues = showsValues),
+            token,
+            static services =>
+            {
+                services.AddDistCacheHybridCache().AddKeyedDistCacheHybridCache("catalog").AddDistCacheOutputCache();
+                new TestDatabase { [15] = new Product("lamp", 1) }.AddTo(services, SourceWrite.Through);
+            }
+        );
+        var services = _application!.Services;
+        await services.Cache().SetStringAsync("11", "plain", token);
+        await services.Cache().SetStringAsync("21", "another prefix", token);
+        await services.GetRequiredService<HybridCache>().SetAsync("12", "object", tags: ["tag"], cancellationToken: token);
+        await services.GetRequiredKeyedService<HybridCache>("catalog").SetAsync("13", "keyed", cancellationToken: token);
+        await services.GetRequiredService<IOutputCacheStore>().SetAsync("14", "page"u8.ToArray(), ["tag"], TimeSpan.FromHours(1), token);
+        var product = await services.GetRequiredService<SourcedCache<int, Product>>().GetAsync(15, token);
+        await using var held = await services
+            .GetRequiredService<IDistCache>()
+            .TryLockAsync("16", TimeSpan.FromHours(1), cancellationToken: token);
+        await services.GetRequiredService<Node>().Caches.Items.NoticesWithPrefix("").SetAsync("17", new byte[1], cancellationToken: token);
+
+        var keys = (await client.GetFromJsonAsync<SearchResult>("/own/search?prefix=1", token))!.Keys;
+        var entries = await Task.WhenAll(keys.Select(key => client.GetFromJsonAsync<FoundEntry>($"/own/key?id={key.Id}", token)));
+        string?[] values = ["plain", "object", "keyed", "page", JsonSerializer.Serialize(product), null];
+        Assert.That(
+            keys.Select(static key => $"{key.Name} {key.Kind} {key.Scope}".Trim()),
+            Is.EqualTo(["11 Plain", "12 HybridCache", "13 HybridCache catalog", "14 OutputCache", "15 Source products", "16 Lock"])
+        );
+        Assert.That(entries.Select(static entry => entry!.Value), Is.EqualTo(showsValues ? values : new string?[6]));
+        Assert.That(entries.Select(static entry => entry!.Bytes), Is.EqualTo(values.Select(static value => value?.Length ?? 0)));
+    }
+
+    [TestCase("key?id=%3Cb%3E", Description = "no Base64url")]
+    [TestCase("key?id=__5r", Description = "the record of a write to a database")]
+    public async Task Key_ThatIsNoneOfTheApplication_IsRefusedInPlainText(string path, CancellationToken token)
+    {
+        using var client = await StartAsync("Development", static dashboard => { }, token);
+        using var answer = await client.GetAsync($"/distcache/{path}", token);
+        Assert.That(
+            (answer.StatusCode, answer.Content.Headers.ContentType?.MediaType),
+            Is.EqualTo((HttpStatusCode.BadRequest, "text/plain"))
+        );
+    }
+
+    [Test]
+    public async Task Live_ForAProxy_ForbidsBuffering(CancellationToken token)
+    {
+        using var client = await StartAsync("Development", static dashboard => { }, token);
+        using var answer = await client.GetAsync("/distcache/live", HttpCompletionOption.ResponseHeadersRead, token);
+        Assert.That(answer.Headers.GetValues("X-Accel-Buffering"), Is.EqualTo(["no"]));
     }
 
     [Test]

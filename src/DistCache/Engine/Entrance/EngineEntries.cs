@@ -1,4 +1,5 @@
 using System.Buffers;
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -19,6 +20,8 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
     public ReadFailurePolicy ReadFailures => engine.ReadFailures;
 
     public HybridClock Clock => engine.Seams.Clock;
+
+    public HotKeys HotKeys { get; } = new();
 
     public int TagRemovals => _removedTags.RemovalCount;
 

@@ -21,7 +21,7 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
 
     public NodeStatistics ReadStatistics() => engine.ReadStatistics();
 
-    public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter)
+    public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null)
     {
         // A node of release 0.1 would count the request as an unsupported message.
         var isSelf = Current.IsSelf(member);
@@ -30,10 +30,11 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
             return null;
         }
 
-        var request = new StatusRequest(eventsAfter);
+        var request = searchPrefix is null ? new StatusRequest(eventsAfter) : new StatusRequest(eventsAfter, searchPrefix);
+        var timeout = searchPrefix is null ? StatusTimeout : StatusTimeout + KeySearch.TimeLimit;
         var answer = isSelf
             ? engine.Router.HandleAsync(member.Record.Identity, request, CancellationToken.None)
-            : engine.PeerClient.SendAsync(member.Address, request, StatusTimeout, CancellationToken.None);
+            : engine.PeerClient.SendAsync(member.Address, request, timeout, CancellationToken.None);
         var reply = await answer.ConfigureAwait(false);
         try
         {

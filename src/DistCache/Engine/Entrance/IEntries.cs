@@ -1,4 +1,5 @@
 using System.Buffers;
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -20,6 +21,9 @@ internal interface IEntries
 
     /// <summary>The clock of versions.</summary>
     HybridClock Clock { get; }
+
+    /// <summary>Samples the keys of the application's operations while a dashboard is open.</summary>
+    HotKeys HotKeys { get; }
 
     /// <summary>Grows with each removal of a tag that this node hears of.</summary>
     int TagRemovals { get; }

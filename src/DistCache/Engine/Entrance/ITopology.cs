@@ -26,7 +26,8 @@ internal interface ITopology
     /// <summary>Asks a member, which may be this node, for its status. Null if it does not answer, or runs release 0.1.</summary>
     /// <param name="member">The member.</param>
     /// <param name="eventsAfter">How many of its log lines the caller knows; null for neither log lines nor counts of operations.</param>
-    Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter);
+    /// <param name="searchPrefix">Lets the member run a <see cref="KeySearch"/> among its entries.</param>
+    Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null);
 }
 
 /// <summary>The cluster at one moment. Two views are equal if they are the same snapshot.</summary>
@@ -64,6 +65,13 @@ internal readonly record struct TopologyView(RoutingSnapshot Routing)
     public bool IsSelf(Member member) => Routing.IsSelf(member);
 
     public Member PrimaryOf(Slot slot) => Routing[Routing.SlotMap.Owners(slot)[0]];
+
+    /// <summary>The owners of a slot, the primary first.</summary>
+    public Member[] OwnersOf(Slot slot)
+    {
+        var routing = Routing;
+        return [.. routing.SlotMap.Owners(slot).ToArray().Select(index => routing[index])];
+    }
 
     /// <summary>The share of the slots of which the member is the primary, from 0 to 1.</summary>
     public double ShareOf(Member member) => Routing.SlotMap.IndexOf(member.Name) is >= 0 and var index ? Routing.SlotMap.ShareOf(index) : 0;

@@ -1,6 +1,7 @@
 using System.Reflection;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Protocol;
 
 namespace DistCache.Hosting;
 
@@ -18,10 +19,19 @@ internal sealed class StatusReader(
         ?.InformationalVersion.Split('+')[0]
         ?? "";
 
+    public async ValueTask<PeerReply> AnswerAsync(StatusRequest request)
+    {
+        var view = engine.Topology.Current;
+        var found = request.SearchPrefix is { } prefix
+            ? await KeySearch.ScanAsync(engine.Entries, view, view.Self, prefix.ToArray(), engine.Seams.Time).ConfigureAwait(false)
+            : null;
+        return (Read(request.EventsAfter) with { Found = found }).ToReply();
+    }
+
     /// <param name="eventsAfter">
     /// How many of this node's log lines the caller already has; null to omit both log lines and operation counts.
     /// </param>
-    public NodeStatus Read(long? eventsAfter)
+    private NodeStatus Read(long? eventsAfter)
     {
         var numbers = engine.ReadStatistics();
         var nearCopies = engine.NearStore?.Statistics ?? default;
@@ -42,6 +52,9 @@ internal sealed class StatusReader(
             eventsAfter is null ? null : operations.Read(),
             count,
             lines
-        );
+        )
+        {
+            Evictions = engine.Store.Statistics.EvictedForSize,
+        };
     }
 }

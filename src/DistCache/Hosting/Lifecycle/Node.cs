@@ -25,7 +25,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly TimeProvider _time;
     private readonly PeerTransport _transport;
     private readonly SeedHashes _seedHashes;
-    private readonly OperationRecorder _operations = new();
+    private readonly OperationRecorder _operations;
     private readonly string? _folderPattern;
     private volatile string? _folder;
     private long? _stopBeganAt;
@@ -74,8 +74,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Store, time, Logger);
 
+        _operations = new OperationRecorder(Engine.Entries.HotKeys, time);
         var status = new StatusReader(Engine, Caches, Imbalance, Events, _operations);
-        Engine.Router.Add<StatusRequest>((_, request) => status.Read(request.EventsAfter).ToReply());
+        Engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
         Metrics.Nodes.Add(this, Engine.ReadStatistics);
     }
 

@@ -34,10 +34,13 @@ internal sealed class NodeCaches
         Cluster = new DistCacheCluster(engine);
 
         var objects = new ObjectMemory(engine.Budget.ForObjects);
-        Hybrid = new HybridStore(engine.Entries, engine.Topology, Distributed, objects, seams.LifetimeTime, options, seams.Logger);
-        _sourceStore = new HybridStore(engine.Entries, engine.Topology, Strict, objects, seams.LifetimeTime, options, seams.Logger);
+        Hybrid = CreateStore(Distributed, CacheUse.HybridCache);
+        _sourceStore = CreateStore(Strict, CacheUse.Source);
         AbandonedWrites = new AbandonedWrites(engine.Entries, engine.Topology, recordAge ?? AbandonedWrites.OldAge);
         Entrance = new NodeEntrance(engine.Entries, engine.Topology, options, seams.Logger, Cluster, Items, Items.NoticesWithPrefix);
+
+        HybridStore CreateStore(InstrumentedCache plain, CacheUse use) =>
+            new(engine.Entries, engine.Topology, plain.For(use), use, objects, seams.LifetimeTime, options, seams.Logger);
     }
 
     /// <summary>The application's <c>IDistributedCache</c>.</summary>

@@ -33,7 +33,7 @@ internal static class OutputCacheRegistration
             Log.OutputSizeLimitIgnored(caches.Hybrid.Logger, sizeLimit);
         }
 
-        var entries = new PageEntries(caches.Distributed, caches.Hybrid);
+        var entries = new PageEntries(caches.Distributed.For(CacheUse.OutputCache), caches.Distributed.GetUnrecordedAsync, caches.Hybrid);
         var renders = new RenderCoordinator(entries, caches.Hybrid, () => caches.Entrance.Topology.Current.IsAlone);
         return new OutputCacheStore(entries, renders, caches.Hybrid, provider.GetRequiredService<IHttpContextAccessor>());
     }

@@ -5,7 +5,8 @@ namespace DistCache.Protocol;
 /// The number of the member's log lines that the sender already has. The reply contains the later lines, and the counts of the
 /// application's operations, which the member collects only while it is asked for them. With null the reply contains neither.
 /// </param>
-internal sealed record StatusRequest(long? EventsAfter) : PeerRequest
+/// <param name="SearchPrefix">Also asks for the keys whose names begin with these bytes. Release 0.2 ignores it.</param>
+internal sealed record StatusRequest(long? EventsAfter, ReadOnlyMemory<byte>? SearchPrefix = null) : PeerRequest
 {
     public override PeerChannel Channel => PeerChannel.Data;
 }

@@ -43,7 +43,7 @@ public sealed class ObservabilityTests
         {
             Assert.That(operations.Sum("get", "hit"), Is.EqualTo(2));
             Assert.That(
-                operations.GetMeasurementSnapshot().Select(static counted => counted.MatchesTags("operation", "result")),
+                operations.GetMeasurementSnapshot().Select(static counted => counted.MatchesTags("operation", "result", "use")),
                 Is.All.True
             );
             Assert.That(operations.Sum("get", "miss"), Is.EqualTo(2));

@@ -99,6 +99,7 @@ internal static class SampleMessages
         yield return new RosterRequest(Report, WantsSync: true);
         yield return new StatusRequest(1L << 40);
         yield return new StatusRequest(EventsAfter: null);
+        yield return new StatusRequest(EventsAfter: null, Bytes("product:"));
     }
 
     public static IEnumerable<PeerReply> Replies()

@@ -1,4 +1,6 @@
+using DistCache.Entries;
 using DistCache.Protocol;
+using MessagePack;
 
 namespace DistCache.Transport;
 
@@ -10,8 +12,24 @@ internal static class StatusFormats
         MessageFormat.Request<StatusRequest>(
             MessageKind.Status,
             answeredBy: MessageKind.StatusReply,
-            write: (ref writer, request) => writer.OrNil(request.EventsAfter),
-            read: (ref reader) => new(EventsAfter: reader.ReadInt64OrNil())
+            write: (ref writer, request) =>
+            {
+                writer.OrNil(request.EventsAfter);
+                if (request.SearchPrefix is { } prefix)
+                {
+                    writer.Write(prefix.Span);
+                }
+            },
+            read: (ref reader) =>
+            {
+                var request = new StatusRequest(EventsAfter: reader.ReadInt64OrNil());
+                return reader.HasOptional(MessagePackType.Binary)
+                    ? request with
+                    {
+                        SearchPrefix = reader.ReadBytes(EntryKey.MaximumBytes).ToArray(),
+                    }
+                    : request;
+            }
         ),
         MessageFormat.Reply<StatusReply>(
             MessageKind.StatusReply,

@@ -1,0 +1,86 @@
+using DistCache.Caches;
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Entries;
+using DistCache.Membership;
+
+namespace DistCache.Dashboard;
+
+/// <summary>The result of a search.</summary>
+/// <param name="Keys">The first keys in the order of their names.</param>
+/// <param name="HasMore">More keys match.</param>
+/// <param name="Unfinished">The members that did not answer, or did not get through their entries in time.</param>
+internal sealed record SearchResult(ShownKey[] Keys, bool HasMore, string[] Unfinished);
+
+/// <summary>Asks all members for the keys with a prefix, and merges their answers.</summary>
+internal sealed class ClusterSearch(NodeEntrance node, TimeProvider time)
+{
+    /// <summary>Bounds the wait for a silent member, whatever the cluster's time-outs are.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    private static readonly FoundKeys Unanswered = new([], HasMore: false, IsComplete: false);
+
+    private int _isRunning;
+
+    /// <summary>Null if another search is running: each search takes a thread on every member.</summary>
+    public async Task<SearchResult?> TrySearchAsync(byte[] prefix)
+    {
+        if (Interlocked.Exchange(ref _isRunning, 1) == 1)
+        {
+            return null;
+        }
+
+        try
+        {
+            return await SearchAsync(prefix).ConfigureAwait(false);
+        }
+        finally
+        {
+            Volatile.Write(ref _isRunning, 0);
+        }
+    }
+
+    private async Task<SearchResult> SearchAsync(byte[] prefix)
+    {
+        var view = node.Topology.Current;
+
+        // A scan of a large cache may end early. The likeliest keys are looked up directly, so that they are found in any case.
+        var exact = Task.WhenAll(new[] { prefix, [.. KeyName.HybridPrefix, .. prefix] }.Select(key => InTimeAsync(LookUpAsync(key))));
+        var answers = await Task.WhenAll(view.Owners.Select(member => InTimeAsync(AskAsync(view, member, prefix)))).ConfigureAwait(false);
+        var keys = new SortedSet<byte[]>(
+            answers.Concat(await exact.ConfigureAwait(false)).SelectMany(static answer => answer.Keys),
+            KeySearch.Order
+        );
+        return new SearchResult(
+            [.. keys.Take(KeySearch.MaximumKeys).Select(static key => ShownKey.Of(key))],
+            keys.Count > KeySearch.MaximumKeys || answers.Any(static answer => answer.HasMore),
+            [.. view.Owners.Where((_, i) => !answers[i].IsComplete).Select(static member => member.Name.ToString())]
+        );
+    }
+
+    /// <summary>Members of releases 0.1 and 0.2 cannot search, so this node scans their entries.</summary>
+    private async Task<FoundKeys> AskAsync(TopologyView view, Member member, byte[] prefix) =>
+        (await node.Topology.AskStatusAsync(member, eventsAfter: null, prefix).ConfigureAwait(false))?.Found
+        ?? await KeySearch.ScanAsync(node.Entries, view, member, prefix, time).ConfigureAwait(false);
+
+    private async Task<FoundKeys> LookUpAsync(byte[] key)
+    {
+        var isThere =
+            key.Length <= EntryKey.MaximumBytes
+            && new KeyName(key).Kind != KeyKind.Internal
+            && (await node.Entries.ReadAsync(key, new ReadMode { IsPassive = true }, CancellationToken.None).ConfigureAwait(false)).IsHit;
+        return new FoundKeys(isThere ? [key] : [], HasMore: false, IsComplete: true);
+    }
+
+    private async Task<FoundKeys> InTimeAsync(Task<FoundKeys> answer)
+    {
+        try
+        {
+            return await answer.WaitAsync(Patience, time).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            return Unanswered;
+        }
+    }
+}

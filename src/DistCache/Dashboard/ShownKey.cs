@@ -1,0 +1,56 @@
+using System.Buffers;
+using System.Buffers.Text;
+using System.Globalization;
+using System.Text;
+using DistCache.Engine;
+
+namespace DistCache.Dashboard;
+
+/// <summary>A key as the page shows it.</summary>
+/// <param name="Name">The key as the application knows it.</param>
+/// <param name="Kind">The name of its <see cref="KeyKind"/>.</param>
+/// <param name="Scope">The name of the source, or the service key of the HybridCache.</param>
+/// <param name="Id">The entry's whole key in Base64url, for a look-up; null if only its beginning is known.</param>
+/// <param name="PerSecond">The operations a second, for a hot key.</param>
+internal sealed record ShownKey(string Name, string Kind, string? Scope, string? Id, double? PerSecond = null)
+{
+    /// <summary>ASP.NET Core separates the parts of a page's key with this character.</summary>
+    private const string PageKeySeparator = @"\x1E";
+
+    public static ShownKey Of(ReadOnlySpan<byte> key, bool isCut = false)
+    {
+        var name = new KeyName(key);
+        var text = TextOf(name.Name) + (isCut ? "…" : "");
+        return new ShownKey(
+            name.Kind == KeyKind.OutputCache ? text.Replace(PageKeySeparator, " ", StringComparison.Ordinal) : text,
+            name.Kind.ToString(),
+            name.Scope.IsEmpty ? null : TextOf(name.Scope),
+            isCut ? null : Base64Url.EncodeToString(key)
+        );
+    }
+
+    /// <summary>Decodes UTF-8. Bytes that are no text, and control characters other than white space, become <c>\xNN</c>.</summary>
+    public static string TextOf(ReadOnlySpan<byte> bytes)
+    {
+        var text = new StringBuilder(bytes.Length);
+        while (!bytes.IsEmpty)
+        {
+            var isText = Rune.DecodeFromUtf8(bytes, out var rune, out var length) == OperationStatus.Done;
+            if (isText && (!Rune.IsControl(rune) || rune.Value is '\t' or '\n' or '\r'))
+            {
+                text.Append(rune.ToString());
+            }
+            else
+            {
+                foreach (var value in bytes[..length])
+                {
+                    text.Append(CultureInfo.InvariantCulture, $@"\x{value:X2}");
+                }
+            }
+
+            bytes = bytes[length..];
+        }
+
+        return text.ToString();
+    }
+}

@@ -1,0 +1,38 @@
+namespace DistCache.Diagnostics;
+
+/// <summary>The API through which an operation came. Each kind of use has its own hit ratio.</summary>
+internal enum CacheUse
+{
+    /// <summary><c>IDistributedCache</c>. Sessions use it, and cannot be told from its other callers.</summary>
+    DistributedCache,
+    HybridCache,
+    OutputCache,
+
+    /// <summary>The cache in front of a database.</summary>
+    Source,
+
+    /// <summary><c>IDistCache</c>: versioned entries, counters and locks.</summary>
+    Atomic,
+    RedisPort,
+
+    /// <summary>The library's own work, such as polling a claim while another node runs a factory. The dashboard leaves it out.</summary>
+    Internal,
+}
+
+/// <summary>The values of the metrics' tag <c>use</c>.</summary>
+internal static class CacheUses
+{
+    /// <summary>In the order of <see cref="CacheUse"/>.</summary>
+    public static readonly string[] Tags =
+    [
+        "distributed_cache",
+        "hybrid_cache",
+        "output_cache",
+        "source",
+        "atomic",
+        "redis_port",
+        "internal",
+    ];
+
+    public static string ToTag(this CacheUse use) => Tags[(int)use];
+}

@@ -1,0 +1,35 @@
+namespace DistCache.Diagnostics;
+
+/// <summary>Begins to record the operations of one kind of use on one node. Each method returns null if there is no listener.</summary>
+/// <param name="Use">The kind of use.</param>
+/// <param name="HotKeys">The node's sampler. It gets no keys of internal operations.</param>
+internal readonly record struct OperationObserver(CacheUse Use, HotKeys HotKeys)
+{
+    /// <summary>For an operation that has no single key.</summary>
+    public Operation? Observe(string name) => Operation.IsObserved ? Operation.Begin(name, Use) : null;
+
+    /// <summary>For an operation on the entry whose key is <paramref name="prefix"/> followed by <paramref name="key"/>.</summary>
+    public Operation? Observe(string name, string key, string prefix = "") => Operation.IsObserved ? Begin(name, key, prefix) : null;
+
+    public Operation? Observe(string name, ReadOnlySpan<byte> key) => Operation.IsObserved ? Begin(name, key) : null;
+
+    private Operation Begin(string name, string key, string prefix)
+    {
+        if (Use != CacheUse.Internal)
+        {
+            HotKeys.Sample(prefix, key);
+        }
+
+        return Operation.Begin(name, Use);
+    }
+
+    private Operation Begin(string name, ReadOnlySpan<byte> key)
+    {
+        if (Use != CacheUse.Internal)
+        {
+            HotKeys.Sample(key);
+        }
+
+        return Operation.Begin(name, Use);
+    }
+}

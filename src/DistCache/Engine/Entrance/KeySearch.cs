@@ -1,0 +1,68 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Engine;
+
+/// <summary>
+/// Finds keys by a prefix of the name that the application knows. The index is a hash table, so a search scans the entries of which one
+/// member is the primary, until <see cref="TimeLimit"/> is over. It keeps the first matches in the order of their names.
+/// </summary>
+internal sealed class KeySearch
+{
+    public const int MaximumKeys = 50;
+
+    public static readonly TimeSpan TimeLimit = TimeSpan.FromSeconds(1);
+
+    /// <summary>By name, so that a key comes before all keys that it is a prefix of.</summary>
+    public static readonly Comparer<byte[]> Order = Comparer<byte[]>.Create(static (left, right) => Compare(left, right));
+
+    /// <summary>The entries between two looks at the clock: a few milliseconds of work.</summary>
+    private const int PageEntries = 16_384;
+
+    private readonly byte[] _prefix;
+    private readonly SortedSet<byte[]> _found = new(Order);
+    private bool _hasMore;
+
+    private KeySearch(byte[] prefix) => _prefix = prefix;
+
+    /// <summary>Scans a member. If that is another node, it sends all its entries, so prefer to ask it for a search of its own.</summary>
+    public static async Task<FoundKeys> ScanAsync(IEntries entries, TopologyView view, Member primary, byte[] prefix, TimeProvider time)
+    {
+        var (search, began) = (new KeySearch(prefix), time.GetTimestamp());
+        ScanPosition? next = new ScanPosition(0, IsEnd: false);
+        while (next is { IsEnd: false } page && time.GetElapsedTime(began) < TimeLimit)
+        {
+            // Leave the thread that reads the asking node's connection, and let other work run between two pages.
+            await time.Yield();
+            next = await entries.ScanAsync(view, primary, page.Position, PageEntries, search.Visit).ConfigureAwait(false);
+        }
+
+        return new FoundKeys([.. search._found], search._hasMore, IsComplete: next is { IsEnd: true });
+    }
+
+    private static int Compare(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right) =>
+        new KeyName(left).Name.SequenceCompareTo(new KeyName(right).Name) is not 0 and var order ? order : left.SequenceCompareTo(right);
+
+    private void Visit(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value)
+    {
+        if (!new KeyName(key).Matches(_prefix))
+        {
+            return;
+        }
+
+        if (_found.Count == MaximumKeys)
+        {
+            _hasMore = true;
+            if (Compare(key, _found.Max) >= 0)
+            {
+                return;
+            }
+
+            _found.Remove(_found.Max!);
+        }
+
+        _found.Add(key.ToArray());
+    }
+}

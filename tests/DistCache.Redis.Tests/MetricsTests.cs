@@ -1,0 +1,27 @@
+using System.Text;
+using DistCache.Diagnostics;
+
+namespace DistCache.Redis.Tests;
+
+/// <summary>The instruments belong to the process, so no other test may run meanwhile.</summary>
+[CancelAfter(120_000)]
+[NonParallelizable]
+internal sealed class MetricsTests
+{
+    [Test]
+    public async Task Commands_WhileADashboardIsOpen_AreCountedAsTheirOwnKindOfUse()
+    {
+        await using var nodes = await RedisNodes.StartAsync(1);
+        using var client = await nodes.ConnectAsync();
+        var topology = nodes.NodeOf(0).Engine.Topology;
+        await topology.AskStatusAsync(topology.Current.Self, eventsAfter: 0);
+        foreach (var command in new[] { "SET k v", "GET k", "GET k", "GET none", "INCR n", "SADD s m" })
+        {
+            await client.AskAsync(command.Split(' '));
+        }
+
+        var counts = (await topology.AskStatusAsync(topology.Current.Self, eventsAfter: 0))!.Counts!;
+        Assert.That(counts.Uses, Does.Contain(new UseCounts("redis_port", Operations: 6, Hits: 2, Misses: 1)));
+        Assert.That(Encoding.UTF8.GetString(counts.HotKeys![0].Key), Is.EqualTo("k"));
+    }
+}
