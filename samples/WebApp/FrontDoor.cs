@@ -25,17 +25,20 @@ internal static class FrontDoor
         }
 
         var folder = Directory.CreateTempSubdirectory("distcache-shop-");
-        List<InstanceProcess> instances = [];
+        var instances = new Instance[Instances];
+        foreach (var number in Enumerable.Range(1, Instances))
+        {
+            instances[number - 1] = new Instance(() => StartAsync(number));
+        }
+
         try
         {
             await using var source = Database.Open(builder.Configuration, folder.FullName);
             var database = new Database(source);
             Console.WriteLine($"Starting three instances of the shop, with its prices in {database} …");
             await database.CreateAsync();
-            instances.Add(await StartAsync(1, seed: null));
-            instances.AddRange(
-                await Task.WhenAll(Enumerable.Range(2, Instances - 1).Select(number => StartAsync(number, instances[0].PeerAddress)))
-            );
+            await instances[0].StartAsync();
+            await Task.WhenAll(instances[1..].Select(static instance => instance.StartAsync()));
 
             await using var app = builder.Build();
             using var client = new HttpClient(
@@ -49,6 +52,7 @@ internal static class FrontDoor
             app.Map("/instances/{number:int:range(1,3)}/{**path}", (HttpContext context, int number, string? path) =>
                 ForwardAsync(context, client, [instances[number - 1]], $"/{path}")
             );
+            app.MapInstanceControls(instances);
             app.MapFallback("{**path}", (HttpContext context) => ForwardAsync(context, client, InTurn(instances), context.Request.Path));
             await app.StartAsync();
             Console.WriteLine($"The shop is open: {app.Urls.First()} (Ctrl+C closes it)");
@@ -60,25 +64,33 @@ internal static class FrontDoor
             folder.Delete(recursive: true);
         }
 
-        Task<InstanceProcess> StartAsync(int number, string? seed) =>
-            InstanceProcess.StartAsync(number, folder.FullName, seed, builder.Configuration);
+        Task<InstanceProcess> StartAsync(int number) =>
+            InstanceProcess.StartAsync(
+                number,
+                folder.FullName,
+                instances.Select(static other => other.Process?.PeerAddress).OfType<string>(),
+                builder.Configuration
+            );
     }
 
     /// <summary>The next instance, and then the others in case that it does not answer.</summary>
-    private static InstanceProcess[] InTurn(List<InstanceProcess> instances)
+    private static Instance[] InTurn(Instance[] instances)
     {
         var first = (int)((uint)Interlocked.Increment(ref _next) % Instances);
         return [.. instances[first..], .. instances[..first]];
     }
 
-    private static async Task ForwardAsync(HttpContext context, HttpClient client, InstanceProcess[] instances, string path)
+    private static async Task ForwardAsync(HttpContext context, HttpClient client, Instance[] instances, string path)
     {
-        foreach (var instance in instances)
+        // The dashboard's stream never ends by itself, and the host waits for open requests when it stops.
+        var stopping = context.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+        foreach (var instance in instances.Select(static instance => instance.Process).OfType<InstanceProcess>())
         {
             try
             {
                 using var request = ToRequest(context.Request, new Uri(instance.Url, path + context.Request.QueryString));
-                using var response = await client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, context.RequestAborted);
+                using var response = await client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, end.Token);
                 context.Response.StatusCode = (int)response.StatusCode;
                 foreach (
                     var (name, values) in response
@@ -89,7 +101,7 @@ internal static class FrontDoor
                     context.Response.Headers[name] = values.ToArray();
                 }
 
-                await response.Content.CopyToAsync(context.Response.Body, context.RequestAborted);
+                await response.Content.CopyToAsync(context.Response.Body, end.Token);
                 return;
             }
             catch (HttpRequestException exception)
@@ -102,8 +114,10 @@ internal static class FrontDoor
             {
                 // It has stopped. What changes something is passed on only if that instance has not seen it.
             }
-            catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
+            catch (Exception exception) when (exception is HttpRequestException or IOException or OperationCanceledException)
             {
+                // The instance was killed while it answered, the browser has gone, or the shop closes.
+                context.Abort();
                 return;
             }
         }
@@ -127,6 +141,9 @@ internal static class FrontDoor
             }
         }
 
+        // Replaces what the visitor may have claimed. The instances show the dashboard only to this machine.
+        forwarded.Headers.Remove("X-Forwarded-For");
+        forwarded.Headers.Add("X-Forwarded-For", request.HttpContext.Connection.RemoteIpAddress?.ToString());
         return forwarded;
     }
 

@@ -8,8 +8,12 @@ internal sealed class InstanceProcess : IAsyncDisposable
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(15);
 
     private readonly Process _process;
+    private readonly Task _exit;
 
-    private InstanceProcess(Process process, Uri url, string peerAddress) => (_process, Url, PeerAddress) = (process, url, peerAddress);
+    private InstanceProcess(Process process, Uri url, string peerAddress) =>
+        (_process, _exit, Url, PeerAddress) = (process, process.WaitForExitAsync(), url, peerAddress);
+
+    public bool HasExited => _exit.IsCompleted;
 
     /// <summary>Where it answers requests.</summary>
     public Uri Url { get; }
@@ -20,9 +24,9 @@ internal sealed class InstanceProcess : IAsyncDisposable
     /// <summary>Starts an instance, and waits until it is ready.</summary>
     /// <param name="number">1 to 3.</param>
     /// <param name="folder">Where the instances keep the database and the keys of their cookies.</param>
-    /// <param name="seed">The cache node of another instance; null for the first.</param>
+    /// <param name="seeds">The cache nodes of the running instances.</param>
     /// <param name="configuration">The settings of the database, which the instance gets too.</param>
-    public static async Task<InstanceProcess> StartAsync(int number, string folder, string? seed, IConfiguration configuration)
+    public static async Task<InstanceProcess> StartAsync(int number, string folder, IEnumerable<string> seeds, IConfiguration configuration)
     {
         List<string> words =
         [
@@ -33,10 +37,7 @@ internal sealed class InstanceProcess : IAsyncDisposable
             "--DistCache:Cluster:Name=shop-sample",
             "--DistCache:Cluster:Listen=127.0.0.1:0",
         ];
-        if (seed is not null)
-        {
-            words.Add($"--DistCache:Cluster:Seeds={seed}");
-        }
+        words.AddRange(seeds.Select(static (seed, i) => $"--DistCache:Cluster:Seeds:{i}={seed}"));
 
         var start = new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet", words)
         {
@@ -56,13 +57,15 @@ internal sealed class InstanceProcess : IAsyncDisposable
             : throw new InvalidOperationException($"Instance {number} did not start; its messages are above.");
     }
 
+    public void Kill() => _process.Kill();
+
     public async ValueTask DisposeAsync()
     {
         _process.StandardInput.Close();
         using var timeout = new CancellationTokenSource(StopTimeout);
         try
         {
-            await _process.WaitForExitAsync(timeout.Token);
+            await _exit.WaitAsync(timeout.Token);
         }
         catch (OperationCanceledException)
         {

@@ -2,6 +2,7 @@ using System.Text.Json;
 using DistCache;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Http.HttpResults;
+using Microsoft.AspNetCore.HttpOverrides;
 using WebApp.Pages;
 
 namespace WebApp;
@@ -37,6 +38,9 @@ internal static class ShopInstance
         builder.Services.AddOutputCache();
         builder.Services.AddSession();
         builder.Services.AddDataProtection().SetApplicationName("shop").PersistKeysToFileSystem(new DirectoryInfo(folder));
+
+        // The shop has no users. A scheme is needed only to answer 401 to visitors who may not see the dashboard.
+        builder.Services.AddAuthorization().AddAuthentication().AddBearerToken();
         builder.Services.AddRazorComponents();
         builder.Services.AddSingleton(_ => Database.Open(builder.Configuration, folder)).AddSingleton<Database>().AddSingleton<Catalogue>();
         builder.Services.AddSourcedCache<string, Product>(
@@ -61,18 +65,23 @@ internal static class ShopInstance
                 {
                     // Also on a page that another instance has made. The browser shows it to the page's script.
                     context.Response.Headers["Server-Timing"] = $"instance;desc={number}";
-                    context.Response.Headers.ContentSecurityPolicy = "default-src 'self'; frame-ancestors 'none'";
+
+                    // The dashboard brings its own policy.
+                    context.Response.Headers.TryAdd("Content-Security-Policy", "default-src 'self'; frame-ancestors 'none'");
                     return Task.CompletedTask;
                 });
                 return next(context);
             }
         );
+        app.UseForwardedHeaders(new ForwardedHeadersOptions { ForwardedHeaders = ForwardedHeaders.XForwardedFor });
         app.UseStaticFiles();
+        app.UseAuthorization();
         app.UseOutputCache();
         app.UseSession();
         MapPage(app, number);
         MapPrices(app);
         MapBasket(app);
+        MapDashboard(app);
 
         await app.StartAsync();
         Console.WriteLine($"{app.Urls.First()} {Self(cluster).Address}");
@@ -103,6 +112,13 @@ internal static class ShopInstance
                 );
             })
             .CacheOutput(static policy => policy.Expire(TimeSpan.FromHours(1)).SetVaryByHost(false).Tag(Catalogue.PageTag));
+
+    /// <summary>For visitors on this machine. A real application requires a policy for its operators here.</summary>
+    private static void MapDashboard(WebApplication app) =>
+        app.MapDistCacheDashboard("/distcache", static options => options.ShowValues = true)
+            .RequireAuthorization(static policy =>
+                policy.RequireAssertion(static request => request.Resource is HttpContext context && InstanceControls.IsLocal(context))
+            );
 
     private static void MapPrices(WebApplication app)
     {

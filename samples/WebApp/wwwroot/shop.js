@@ -81,7 +81,7 @@ async function ask(till) {
         announce();
     } catch {
         till.classList.add("silent");
-        find(".source", till).textContent = "does not answer";
+        find(".source", till).textContent = till.dataset.busy === "restart" ? "starting …" : "does not answer";
         find(".time", till).textContent = "";
     }
 }
@@ -92,8 +92,30 @@ async function follow(till) {
             await ask(till);
         }
 
+        showControls(till);
         await new Promise(resolve => setTimeout(resolve, interval));
     }
+}
+
+// A running instance can be killed, and a silent one can be restarted.
+function showControls(till) {
+    const possible = till.dataset.busy ? "" : till.classList.contains("silent") ? "restart" : "kill";
+    all("[data-control]", till).forEach(button => button.ariaDisabled = button.dataset.control !== possible);
+}
+
+async function control(till, button) {
+    if (button.ariaDisabled === "true") {
+        return;
+    }
+
+    const action = till.dataset.busy = button.dataset.control;
+    showControls(till);
+    const request = { method: "POST", headers: { "X-Shop-Control": "1" } };
+    const response = await fetch(`/control/${till.dataset.instance}/${action}`, request).catch(() => null);
+    find("#problem").textContent = response?.ok ? "" : `The shop could not ${action} instance ${till.dataset.instance}.`;
+    await ask(till);
+    delete till.dataset.busy;
+    showControls(till);
 }
 
 // Shows what came back, or that the shop did not take it.
@@ -119,6 +141,7 @@ function showBasket({ name, packets }) {
 
 all("[data-by]").forEach(button => button.addEventListener("click", () =>
     send(`/api/prices/${watched}`, { by: Number(button.dataset.by) }, cents => find("#price").textContent = euros(cents))));
+tills.forEach(till => all("[data-control]", till).forEach(button => button.addEventListener("click", () => control(till, button))));
 packets.forEach((packet, id) => {
     find("[data-watch]", packet).addEventListener("click", () => watch(id));
     find("[data-add]", packet).addEventListener("click", () => send("/api/basket", { add: id }, showBasket));

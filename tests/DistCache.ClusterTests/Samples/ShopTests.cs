@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using System.Net.Http.Json;
 using Microsoft.Playwright;
 using Npgsql;
@@ -42,6 +43,63 @@ internal sealed class ShopTests
         await using var database = NpgsqlDataSource.Create(server.Connection);
         await using var command = database.CreateCommand("SELECT cents FROM distcache_shop WHERE id = 'tomato'");
         Assert.That(await command.ExecuteScalarAsync(), Is.EqualTo(250));
+    }
+
+    [Test]
+    public async Task Instance_ThatAVisitorKillsAndRestarts_LeavesAndRejoinsOnTheDashboard()
+    {
+        await using var chromium = await Chromium.StartAsync();
+        await using var shop = new Shop();
+        var url = await shop.WaitForUrlAsync();
+        await using var context = await chromium.Browser.NewContextAsync();
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
+        var page = await context.NewPageAsync();
+        await page.GotoAsync(url);
+        var dashboard = await context.RunAndWaitForPageAsync(() =>
+            page.GetByRole(AriaRole.Link, new() { Name = "Cache dashboard" }).ClickAsync()
+        );
+        await dashboard.GetByText("3 alive").WaitForAsync();
+        await dashboard.Locator("#hot").GetByText("tomato").WaitForAsync();
+
+        // The instance that serves the dashboard: the page must find another one.
+        var number = (await dashboard.Locator("#seen").TextContentAsync())!["seen by instance-".Length];
+        var till = page.Locator($".till[data-instance='{number}']");
+        await page.GetByLabel($"Kill instance {number}").ClickAsync();
+        await till.GetByText("does not answer").WaitForAsync();
+        await dashboard.GetByText("2 alive, 1 dead").WaitForAsync();
+        await Chromium.TakePictureAsync(page, "shop-killed");
+
+        await page.GetByLabel($"Restart instance {number}").ClickAsync();
+        await dashboard.GetByText("3 alive", new() { Exact = true }).WaitForAsync();
+
+        // Also before the others have noticed its death.
+        await page.GetByLabel($"Kill instance {number}").ClickAsync();
+        await page.GetByLabel($"Restart instance {number}").ClickAsync();
+        await page.GetByLabel($"Kill instance {number}").ClickAsync(new() { Trial = true });
+        await page.GetByLabel("Raise the price by 10 cents").ClickAsync();
+        await WaitForPricesAsync(page, "€2.50");
+    }
+
+    [Test]
+    public async Task Kill_ThatDoesNotComeFromTheShopsPage_IsRefused()
+    {
+        await using var shop = new Shop();
+        using var client = new HttpClient { BaseAddress = new Uri(await shop.WaitForUrlAsync()) };
+
+        Assert.That(await SendAsync(HttpMethod.Post, "/control/1/kill"), Is.EqualTo(HttpStatusCode.Forbidden), "a form");
+        client.DefaultRequestHeaders.Add("X-Shop-Control", "1");
+        Assert.That(await SendAsync(HttpMethod.Get, "/control/1/kill"), Is.EqualTo(HttpStatusCode.NotFound), "a link");
+        Assert.That(await SendAsync(HttpMethod.Post, "/control/4/kill"), Is.EqualTo(HttpStatusCode.NotFound), "no instance of the shop");
+        client.DefaultRequestHeaders.Add("Origin", "http://other.example");
+        Assert.That(await SendAsync(HttpMethod.Post, "/control/1/kill"), Is.EqualTo(HttpStatusCode.Forbidden), "another site");
+        Assert.That(await SendAsync(HttpMethod.Get, "/instances/1/api/prices"), Is.EqualTo(HttpStatusCode.OK), "it still runs");
+
+        async Task<HttpStatusCode> SendAsync(HttpMethod method, string path)
+        {
+            using var request = new HttpRequestMessage(method, path);
+            using var response = await client.SendAsync(request);
+            return response.StatusCode;
+        }
     }
 
     private static async Task ChangePriceAsync(IBrowser browser, string url, ColorScheme scheme, int width, string before, string after)
