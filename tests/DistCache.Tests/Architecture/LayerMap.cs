@@ -124,7 +124,10 @@ internal static class LayerMap
             "Hybrid.HybridEntry",
             "OutputCache.OutputCacheHeader",
         ],
-        [Redis] = [.. Entrance, "Caches.NodeEntrance"],
+
+        // Beyond the entrance, the port reads certificate files as the peer port does.
+        [Redis] = [.. Entrance, "Caches.NodeEntrance", "Transport.ServerCertificate"],
+        ["DistCache.Testing"] = [PublicTypes],
     };
 
     private static readonly string[] PublicNamespaces =

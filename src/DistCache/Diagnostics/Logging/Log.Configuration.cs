@@ -5,15 +5,18 @@ namespace DistCache.Diagnostics;
 // The events from 113 to 121: settings that may not do what their author meant.
 internal static partial class Log
 {
-    [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect, because this release does not know them: {Keys}.")]
+    [LoggerMessage(113, LogLevel.Warning, "These configuration keys have no effect in this release: {Keys}.")]
     public static partial void UnknownKeys(ILogger logger, string keys);
 
     [LoggerMessage(
         114,
         LogLevel.Warning,
-        "{Key} is {Days}, which .NET reads as {Days} days. Write {Days}.00:00:00 for days, or for example 00:00:30 for 30 seconds."
+        "{Key} is {Value}, which .NET reads as {Days} days. Write the time with a unit, such as 30s, 5m, 24h or 7d."
     )]
-    public static partial void TimeInDays(ILogger logger, string key, int days);
+    public static partial void TimeInDays(ILogger logger, string key, string value, int days);
+
+    [LoggerMessage(115, LogLevel.Warning, "The value of {Key} has no effect, because that key is a section of options. {Remedy}.")]
+    public static partial void ValueOnSection(ILogger logger, string key, string remedy);
 
     [LoggerMessage(
         120,

@@ -16,8 +16,8 @@ internal static partial class Log
     [LoggerMessage(502, LogLevel.Warning, "Closed the {Lane} connection to {Peer}, because the peer violated the protocol: {Reason}")]
     public static partial void PeerMisbehaved(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
-    [LoggerMessage(EventId = 503, Message = "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
-    public static partial void ConnectFailed(ILogger logger, LogLevel level, PeerAddress peer, PeerChannel lane, string reason);
+    [LoggerMessage(503, LogLevel.Debug, "Cannot open the {Lane} connection to {Peer}: {Reason}", EventName = "DialFailed")]
+    public static partial void ConnectFailed(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
     [LoggerMessage(
         504,
@@ -27,7 +27,7 @@ internal static partial class Log
     )]
     public static partial void Connected(ILogger logger, PeerAddress peer, PeerChannel lane, NodeIdentity identity);
 
-    [LoggerMessage(505, LogLevel.Information, "Lost the {Lane} connection to {Peer}: {Reason}", EventName = "LaneBroken")]
+    [LoggerMessage(505, LogLevel.Debug, "The {Lane} connection to {Peer} has ended: {Reason}", EventName = "LaneBroken")]
     public static partial void ChannelBroken(ILogger logger, PeerAddress peer, PeerChannel lane, string reason);
 
     [LoggerMessage(506, LogLevel.Error, "Handling a request of kind {Kind} from {Peer} failed with an unexpected exception.")]
@@ -52,15 +52,11 @@ internal static partial class Log
     [LoggerMessage(
         520,
         LogLevel.Information,
-        "The certificate for peer connections was renewed. New connections use {Thumbprint}, valid until {NotAfter:u}."
+        "A TLS certificate of this node was renewed. New connections use {Thumbprint}, valid until {NotAfter:u}."
     )]
     public static partial void CertificateRenewed(ILogger logger, string thumbprint, DateTime notAfter);
 
-    [LoggerMessage(
-        521,
-        LogLevel.Warning,
-        "The certificate for peer connections cannot be renewed. The previous one stays in use. {Problem}"
-    )]
+    [LoggerMessage(521, LogLevel.Warning, "A TLS certificate of this node cannot be renewed. The previous one stays in use. {Problem}")]
     public static partial void CertificateNotRenewed(ILogger logger, string problem);
 
     [LoggerMessage(
