@@ -112,7 +112,18 @@ internal static class LayerMap
             "OutputCache",
             "Sources",
         ],
-        ["Dashboard"] = [.. Entrance, "Caches.NodeEntrance"],
+
+        // The dashboard searches for keys, and shows values without the headers of the features.
+        ["Dashboard"] =
+        [
+            .. Entrance,
+            "Caches.NodeEntrance",
+            "Engine.KeyKind",
+            "Engine.KeyName",
+            "Engine.KeySearch",
+            "Hybrid.HybridEntry",
+            "OutputCache.OutputCacheHeader",
+        ],
 
         // Beyond the entrance, the port reads certificate files as the peer port does.
         [Redis] = [.. Entrance, "Caches.NodeEntrance", "Transport.ServerCertificate"],
