@@ -123,6 +123,36 @@ public sealed class ChangeScenarios
         End(cluster);
     }
 
+    /// <summary>
+    /// Two nodes join at once, and the reader's table has them before their own. Both disown the keys that only they own, and no node has a new session's key.
+    /// </summary>
+    [Test]
+    public void TablesThatDiffer_ForHalfASecond_FailNoReadOfAMissingKey([Range(1, 3)] int seed)
+    {
+        using var cluster = new CacheCluster(1, seed).Form();
+        SimulatedNode[] newcomers = [cluster.Members.Add(), cluster.Members.Add()];
+        Array.ForEach(newcomers, static newcomer => newcomer.Start());
+        cluster.Simulation.RunUntil(
+            () => newcomers.All(static node => CacheCluster.CacheOf(node).Membership.HasJoined),
+            TimeSpan.FromSeconds(5),
+            "they join"
+        );
+        Array.ForEach(newcomers, static newcomer => CacheCluster.CacheOf(newcomer).SlotMapDelay = HalfASecond);
+
+        List<Task<bool>> reads = [];
+        for (var i = 0; i < 300; i++)
+        {
+            reads.Add(IsAnsweredAsync($"new session {i}"));
+            cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
+        }
+
+        cluster.Simulation.RunUntil(() => reads.TrueForAll(static read => read.IsCompleted), TimeSpan.FromSeconds(2), "the reads end");
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.Owners, Has.Length.EqualTo(3));
+        Assert.That(reads.Count(static read => !read.Result), Is.Zero, "unanswered reads");
+
+        async Task<bool> IsAnsweredAsync(string key) => (await CacheCluster.CacheOf(cluster.Nodes[0]).ReadAsync(key)).Item1;
+    }
+
     /// <summary>An owner dies while they differ: the other one may disown the key by its table.</summary>
     [Test]
     [Category("Slow")]

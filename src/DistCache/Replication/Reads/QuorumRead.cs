@@ -17,6 +17,7 @@ namespace DistCache.Replication;
 /// <item>If the owner with the best answer is still importing, the members that it imports from are asked too.</item>
 /// <item>Owners with an older answer get the best answer: see <see cref="ReadRepair"/>.</item>
 /// <item>If no owner answers and one refuses the slot, the owners in the newest slot map are asked; in the end all live members.</item>
+/// <item>If they only miss, under other slot maps than this node's, the read waits for the slot maps to agree and begins again.</item>
 /// </list>
 /// </summary>
 internal sealed class QuorumRead(
@@ -37,6 +38,9 @@ internal sealed class QuorumRead(
     /// <summary>How long an owner may be silent before the next one is asked too.</summary>
     public static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>The first wait for the slot maps to agree. Each later wait is twice as long, because each round asks all members.</summary>
+    private static readonly TimeSpan FirstAgreementDelay = TimeSpan.FromMilliseconds(25);
+
     private readonly List<(Member Owner, Task<PeerReply> Reply)> _asked = [];
     private readonly List<(Member Owner, EntryVersion Version)> _heard = [];
 
@@ -49,6 +53,9 @@ internal sealed class QuorumRead(
 
     /// <summary>A node that owns the slot in this node's slot map answered that it does not own it.</summary>
     private bool _wasDisowned;
+
+    /// <summary>The owners in this node's slot map have refused the slot, and no other member has the entry.</summary>
+    private bool _doSlotMapsDiffer;
 
     /// <summary>The best answer; null if there was none.</summary>
     /// <param name="primary">The slot's primary.</param>
@@ -64,26 +71,21 @@ internal sealed class QuorumRead(
 
         try
         {
-            var wasPaused = RestartAfterPause();
-            for (var retry = 0; RequestTimeout > TimeSpan.Zero; retry++)
+            for (var delay = FirstAgreementDelay; ; delay *= 2)
             {
-                await AskOwnersAsync().ConfigureAwait(false);
-                if (_best is not null)
+                var best = await AskAsync().ConfigureAwait(false);
+
+                // Half of the remaining time is kept for the next round.
+                var wait = delay < TimeLeft / 2 ? delay : TimeLeft / 2;
+                if (best is not null || !_doSlotMapsDiffer || wait < FirstAgreementDelay)
                 {
-                    return Repaired(_best);
+                    return best;
                 }
 
-                if (!(RestartAfterPause() || wasPaused || _wasDisowned) || retry == MaximumRetries)
-                {
-                    // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died
-                    // meanwhile. And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
-                    return _wasDisowned || routing.HasTemporaryReplicas ? await AskEverybodyAsync().ConfigureAwait(false) : null;
-                }
-
-                (routing, wasPaused, _wasDisowned) = (routingManager.Current, false, false);
+                await Task.Delay(wait, time, CancellationToken.None).ConfigureAwait(false);
+                cancellationToken.ThrowIfCancellationRequested();
+                (routing, _wasDisowned, _doSlotMapsDiffer) = (routingManager.Current, false, false);
             }
-
-            return null;
         }
         finally
         {
@@ -106,6 +108,31 @@ internal sealed class QuorumRead(
 
     /// <summary>The timeout of one request. It leaves time for the other owners if this one is silent.</summary>
     private TimeSpan RequestTimeout => TimeLeft is var left && left < options.Timeouts.PrimaryReply ? left : options.Timeouts.PrimaryReply;
+
+    /// <summary>One round: asks the owners, again if the slot map may have changed, and then all members.</summary>
+    private async ValueTask<ReadReply?> AskAsync()
+    {
+        var wasPaused = RestartAfterPause();
+        for (var retry = 0; RequestTimeout > TimeSpan.Zero; retry++)
+        {
+            await AskOwnersAsync().ConfigureAwait(false);
+            if (_best is not null)
+            {
+                return Repaired(_best);
+            }
+
+            if (!(RestartAfterPause() || wasPaused || _wasDisowned) || retry == MaximumRetries)
+            {
+                // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died
+                // meanwhile. And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
+                return _wasDisowned || routing.HasTemporaryReplicas ? await AskEverybodyAsync().ConfigureAwait(false) : null;
+            }
+
+            (routing, wasPaused, _wasDisowned) = (routingManager.Current, false, false);
+        }
+
+        return null;
+    }
 
     /// <summary>
     /// Restarts the read, once, if it has overrun its time limit by more than <c>Timeouts.ReadOverrun</c>. That happens only if the process
@@ -272,6 +299,7 @@ internal sealed class QuorumRead(
             && (_best.Role == SlotRole.NonOwner || routing.Owners.Length == 1 || _best.SlotMapHash != routing.SlotMap.Hash)
         )
         {
+            _doSlotMapsDiffer = _wasDisowned && routing.Owners.Length > 1;
             _best.Release();
             _best = null;
         }

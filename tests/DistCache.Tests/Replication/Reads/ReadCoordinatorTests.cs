@@ -207,7 +207,12 @@ public sealed class ReadCoordinatorTests
         var (cluster, asker, key) = OfTwoTables(out var holder);
         using var _ = cluster;
         holder.Store.Clear();
-        Assert.That(await asker.Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default), Is.Null);
+        var read = asker.Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default).AsTask();
+        Assert.That(read.IsCompleted, Is.False, "it waits for the slot maps to agree");
+
+        cluster.Time.Advance(cluster.Options.Timeout);
+
+        Assert.That(await read.WaitAsync(Wait.DefaultTimeout), Is.Null);
     }
 
     /// <summary>
