@@ -75,14 +75,13 @@ internal sealed class QuorumRead(
             {
                 var best = await AskAsync().ConfigureAwait(false);
 
-                // Half of the remaining time is kept for the next round.
-                var wait = delay < TimeLeft / 2 ? delay : TimeLeft / 2;
-                if (best is not null || !_doSlotMapsDiffer || wait < FirstAgreementDelay)
+                // A quarter of the remaining time is kept for the next round. By default there are six rounds, the last after 775 ms.
+                if (best is not null || !_doSlotMapsDiffer || delay > TimeLeft * 0.75)
                 {
                     return best;
                 }
 
-                await Task.Delay(wait, time, CancellationToken.None).ConfigureAwait(false);
+                await Task.Delay(delay, time, CancellationToken.None).ConfigureAwait(false);
                 cancellationToken.ThrowIfCancellationRequested();
                 (routing, _wasDisowned, _doSlotMapsDiffer) = (routingManager.Current, false, false);
             }

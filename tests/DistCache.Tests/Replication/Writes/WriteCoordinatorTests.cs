@@ -641,7 +641,7 @@ public sealed class WriteCoordinatorTests
             .First(key => OwnerBy(a, key) == b.Identity.Name && OwnerBy(b, key) == c.Identity.Name);
         Assert.That(OwnerBy(c, key), Is.EqualTo(a.Identity.Name));
         cluster.Delivered.Clear();
-        await a.GetAsync(key);
+        var read = a.GetAsync(key);
         var write = a.SetAsync(key, [1]);
         for (var step = Step; step < cluster.Options.Timeout; step += Step)
         {
@@ -650,13 +650,14 @@ public sealed class WriteCoordinatorTests
         }
 
         Assert.That((await write).Outcome, Is.EqualTo(WriteOutcome.Unavailable));
+        Assert.That(await read.WaitAsync(Wait.DefaultTimeout), Is.Null);
         var asked = cluster.Delivered.Where(delivery => delivery.Request is ReadRequest or WriteRequest).ToList();
         Assert.That(asked, Is.Not.Empty);
         Assert.That(asked.Select(delivery => delivery.From), Is.All.EqualTo(a.Identity.Name));
         Assert.That(
             asked.Count(delivery => delivery.Request is ReadRequest),
-            Is.LessThanOrEqualTo(4),
-            "once and two retries, and what else there may be"
+            Is.LessThanOrEqualTo(6 * 4),
+            "six rounds, each with the owner, two retries and all members"
         );
         Assert.That(
             asked.Count(delivery => delivery.Request is WriteRequest),
