@@ -15,6 +15,9 @@ internal sealed record ClusterPicture(string Cluster, string Node, int Copies, M
 
     /// <summary>The keys with the most operations on all members together, the hottest first.</summary>
     public ShownKey[] HotKeys { get; init; } = [];
+
+    /// <summary>The page has no hot keys, and offers the look-up of a complete key instead of the search.</summary>
+    public bool HidesKeys { get; init; }
 }
 
 /// <summary>A member. Its status is null if the member is gone, does not answer, or runs release 0.1.</summary>

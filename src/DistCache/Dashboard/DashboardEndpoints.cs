@@ -72,7 +72,7 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
         }
     }
 
-    /// <summary>Returns the keys whose names begin with a prefix. It returns no values.</summary>
+    /// <summary>Returns the keys whose names begin with a prefix. It returns no values, and no keys without <c>ShowKeys</c>.</summary>
     public async Task SearchAsync(HttpContext context)
     {
         context.Response.Headers.CacheControl = "no-store";
@@ -81,7 +81,10 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
             return;
         }
 
-        if (await _search.TrySearchAsync(prefix).ConfigureAwait(false) is not { } result)
+        var result = options.ShowKeys
+            ? await _search.TrySearchAsync(prefix).ConfigureAwait(false)
+            : new SearchResult([], HasMore: false, []);
+        if (result is null)
         {
             await RefuseAsync(context, StatusCodes.Status429TooManyRequests, "Another search is running. Try again in a few seconds.")
                 .ConfigureAwait(false);

@@ -11,7 +11,7 @@ namespace DistCache.Dashboard;
 /// Polls all members for their status while at least one browser is connected. All viewers share one poll and get the latest picture. A
 /// slow viewer skips pictures.
 /// </summary>
-internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogger logger)
+internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogger logger, bool showsKeys = true)
 {
     public const int MaximumViewers = 100;
 
@@ -143,6 +143,7 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
         {
             At = time.GetUtcNow().ToUnixTimeMilliseconds(),
             HotKeys = HottestOf(statuses),
+            HidesKeys = !showsKeys,
         };
         return JsonSerializer.SerializeToUtf8Bytes(picture, DashboardJson.Default.ClusterPicture);
 
@@ -151,7 +152,7 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
             var known = _eventCounts.GetValueOrDefault(member.Record.Identity);
             return !view.IsSelf(member) && member.State is MemberState.Dead or MemberState.Left
                 ? null
-                : await node.Topology.AskStatusAsync(member, known).ConfigureAwait(false);
+                : await node.Topology.AskStatusAsync(member, known, omitsHotKeys: !showsKeys).ConfigureAwait(false);
         }
 
         MemberPicture Draw(Member member, NodeStatus? status)

@@ -32,7 +32,7 @@ public static class DistCacheDashboardExtensions
         configure?.Invoke(options);
         var node = endpoints.ServiceProvider.GetService<NodeEntrance>()
             ?? throw new InvalidOperationException("There is no DistCache node to show: call AddDistCache on the application's services.");
-        var dashboard = new DashboardEndpoints(node, new DashboardFeed(node, TimeProvider.System, node.Logger), options);
+        var dashboard = new DashboardEndpoints(node, new DashboardFeed(node, TimeProvider.System, node.Logger, options.ShowKeys), options);
         var group = endpoints.MapGroup(path);
         group.AddEndpointFilter(new DashboardAccess().CheckAsync);
         group.MapGet("", DashboardEndpoints.ShowPageAsync);

@@ -7,7 +7,7 @@ namespace DistCache.Diagnostics;
 /// Counts the operations of this process and their durations, for as long as a dashboard keeps asking for them. The recorder listens to the
 /// library's own instruments, so that operations cost nothing extra while no dashboard is open.
 /// </summary>
-/// <param name="hotKeys">The node's sampler, which runs for as long as the counting.</param>
+/// <param name="hotKeys">The node's sampler, which runs for as long as a dashboard asks for hot keys.</param>
 /// <param name="time">The clock of the lease.</param>
 internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : IDisposable
 {
@@ -25,15 +25,18 @@ internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : ID
     private ITimer? _end;
     private bool _isDisposed;
     private long _askedAt;
+    private long _keysAskedAt;
 
     /// <summary>Returns the counts so far. Starts counting, or keeps it going for at least another 15 s.</summary>
-    public OperationCounts Read()
+    /// <param name="omitsHotKeys">Neither returns hot keys nor keeps their sampling going.</param>
+    public OperationCounts Read(bool omitsHotKeys = false)
     {
         HotKey[] hottest;
         lock (_lock)
         {
             var now = time.GetTimestamp();
-            hottest = _isDisposed ? [] : hotKeys.Read(time.GetElapsedTime(_askedAt, now));
+            hottest = _isDisposed || omitsHotKeys ? [] : hotKeys.Read(time.GetElapsedTime(_keysAskedAt, now));
+            _keysAskedAt = omitsHotKeys ? _keysAskedAt : now;
             _askedAt = now;
             if (_listener is null && !_isDisposed)
             {
@@ -124,6 +127,10 @@ internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : ID
             if (time.GetElapsedTime(_askedAt) >= Lease)
             {
                 EndLocked();
+            }
+            else if (time.GetElapsedTime(_keysAskedAt) >= Lease)
+            {
+                hotKeys.Stop();
             }
         }
     }

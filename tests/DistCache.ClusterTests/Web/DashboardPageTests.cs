@@ -149,6 +149,28 @@ internal sealed class DashboardPageTests : ClusterTest
         Assert.That(problems, Is.Empty);
     }
 
+    [Test]
+    public async Task Key_ThatIsTyped_ShowsItsOwners([Values(false)] bool showsKeys)
+    {
+        var builder = WebApplication.CreateBuilder(["--environment=Development", "--urls=http://127.0.0.1:0"]);
+        builder.Services.AddDistCache();
+        await using var application = builder.Build();
+        application.MapDistCacheDashboard(configure: options => options.ShowKeys = showsKeys);
+        await application.StartAsync();
+        await using var chromium = await Chromium.StartAsync();
+        await using var context = await chromium.Browser.NewContextAsync();
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
+        var page = await context.NewPageAsync();
+        await page.GotoAsync($"{application.Urls.Single()}/distcache");
+        await page.GetByText("1 alive").WaitForAsync();
+        Assert.That(await page.Locator("#hot-card").IsVisibleAsync(), Is.EqualTo(showsKeys));
+
+        await page.GetByLabel("Key", new() { Exact = true }).FillAsync("absent&key");
+        await page.GetByRole(AriaRole.Button, new() { Name = showsKeys ? "Search" : "Look up" }).ClickAsync();
+        await page.GetByText("The key has no entry.").WaitForAsync();
+        Assert.That(await page.Locator("#found dt").AllTextContentsAsync(), Is.EqualTo(["Key", "Owners", "Slot", "Entry"]));
+    }
+
     /// <summary>Neither release can search, and release 0.2 counts only its totals.</summary>
     [Test]
     public async Task Dashboard_WithMembersOfEarlierReleases_ShowsThemAndFindsTheirKeys()

@@ -228,6 +228,23 @@ internal sealed class DashboardTests : IAsyncDisposable
         Assert.That(entries.Select(static entry => entry!.Bytes), Is.EqualTo(values.Select(static value => value?.Length ?? 0)));
     }
 
+    [Test]
+    public async Task Dashboard_WithoutShowKeys_SamplesAndListsNoKeys_ButLooksOneUp(CancellationToken token)
+    {
+        using var client = await StartAsync(
+            "Development",
+            _ => _application!.MapDistCacheDashboard("/own", static options => options.ShowKeys = false),
+            token
+        );
+        await _application!.Services.Cache().SetStringAsync("k", "v", token);
+        var node = _application.Services.GetRequiredService<Node>().Caches.Entrance;
+        using var live = new StreamReader(await client.GetStreamAsync("/own/live", token));
+        Assert.That(await live.ReadLineAsync(token), Does.Contain("\"hidesKeys\":true"));
+        Assert.That(node.Entries.HotKeys.IsSampling, Is.False);
+        Assert.That((await client.GetFromJsonAsync<SearchResult>("/own/search?prefix=k", token))!.Keys, Is.Empty);
+        Assert.That((await client.GetFromJsonAsync<FoundEntry>("/own/key?name=k", token))!.Bytes, Is.EqualTo(1));
+    }
+
     [TestCase("key?id=%3Cb%3E", Description = "no Base64url")]
     [TestCase("key?id=__5r", Description = "the record of a write to a database")]
     public async Task Key_ThatIsNoneOfTheApplication_IsRefusedInPlainText(string path, CancellationToken token)

@@ -6,6 +6,20 @@ namespace DistCache.Tests.Diagnostics;
 internal sealed class OperationRecorderTests
 {
     [Test]
+    public void Read_WithoutHotKeys_ReportsNone_AndLetsTheSamplingOfAnotherDashboardEnd()
+    {
+        var (keys, time) = (new HotKeys(), new ManualTime());
+        using var recorder = new OperationRecorder(keys, time);
+        recorder.Read();
+        keys.Sample("k"u8);
+        keys.Sample("k"u8);
+        time.Advance(TimeSpan.FromSeconds(10));
+        Assert.That(recorder.Read(omitsHotKeys: true).HotKeys, Is.Empty);
+        time.Advance(TimeSpan.FromSeconds(10));
+        Assert.That(keys.IsSampling, Is.False);
+    }
+
+    [Test]
     public void Read_AfterTheNodeHasGone_CountsNothingMore()
     {
         var recorder = new OperationRecorder(new HotKeys(), TimeProvider.System);

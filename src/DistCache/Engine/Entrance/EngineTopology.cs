@@ -21,7 +21,7 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
 
     public NodeStatistics ReadStatistics() => engine.ReadStatistics();
 
-    public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null)
+    public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null, bool omitsHotKeys = false)
     {
         // A node of release 0.1 would count the request as an unsupported message.
         var isSelf = Current.IsSelf(member);
@@ -31,6 +31,7 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
         }
 
         var request = searchPrefix is null ? new StatusRequest(eventsAfter) : new StatusRequest(eventsAfter, searchPrefix);
+        request = request with { OmitsHotKeys = omitsHotKeys };
         var timeout = searchPrefix is null ? StatusTimeout : StatusTimeout + KeySearch.TimeLimit;
         var answer = isSelf
             ? engine.Router.HandleAsync(member.Record.Identity, request, CancellationToken.None)

@@ -27,7 +27,8 @@ internal interface ITopology
     /// <param name="member">The member.</param>
     /// <param name="eventsAfter">How many of its log lines the caller knows; null for neither log lines nor counts of operations.</param>
     /// <param name="searchPrefix">Lets the member run a <see cref="KeySearch"/> among its entries.</param>
-    Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null);
+    /// <param name="omitsHotKeys">Keeps the member from sampling and reporting hot keys.</param>
+    Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null, bool omitsHotKeys = false);
 }
 
 /// <summary>The cluster at one moment. Two views are equal if they are the same snapshot.</summary>

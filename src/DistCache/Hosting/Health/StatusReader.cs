@@ -25,13 +25,14 @@ internal sealed class StatusReader(
         var found = request.SearchPrefix is { } prefix
             ? await KeySearch.ScanAsync(engine.Entries, view, view.Self, prefix.ToArray(), engine.Seams.Time).ConfigureAwait(false)
             : null;
-        return (Read(request.EventsAfter) with { Found = found }).ToReply();
+        return (Read(request.EventsAfter, request.OmitsHotKeys) with { Found = found }).ToReply();
     }
 
     /// <param name="eventsAfter">
     /// How many of this node's log lines the caller already has; null to omit both log lines and operation counts.
     /// </param>
-    private NodeStatus Read(long? eventsAfter)
+    /// <param name="omitsHotKeys">The caller shows no keys.</param>
+    private NodeStatus Read(long? eventsAfter, bool omitsHotKeys)
     {
         var numbers = engine.ReadStatistics();
         var nearCopies = engine.NearStore?.Statistics ?? default;
@@ -49,7 +50,7 @@ internal sealed class StatusReader(
             caches.PendingWrites,
             imbalance.Load,
             imbalance.Problem,
-            eventsAfter is null ? null : operations.Read(),
+            eventsAfter is null ? null : operations.Read(omitsHotKeys),
             count,
             lines
         )

@@ -8,6 +8,9 @@ namespace DistCache.Protocol;
 /// <param name="SearchPrefix">Also asks for the keys whose names begin with these bytes. Release 0.2 ignores it.</param>
 internal sealed record StatusRequest(long? EventsAfter, ReadOnlyMemory<byte>? SearchPrefix = null) : PeerRequest
 {
+    /// <summary>The member neither samples nor reports hot keys for this request. Release 0.2 has no hot keys and ignores it.</summary>
+    public bool OmitsHotKeys { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 

@@ -100,6 +100,7 @@ internal static class SampleMessages
         yield return new StatusRequest(1L << 40);
         yield return new StatusRequest(EventsAfter: null);
         yield return new StatusRequest(EventsAfter: null, Bytes("product:"));
+        yield return new StatusRequest(EventsAfter: 0) { OmitsHotKeys = true };
     }
 
     public static IEnumerable<PeerReply> Replies()

@@ -19,16 +19,26 @@ internal static class StatusFormats
                 {
                     writer.Write(prefix.Span);
                 }
+                else if (request.OmitsHotKeys)
+                {
+                    writer.OrNil((long?)null);
+                }
+
+                if (request.OmitsHotKeys)
+                {
+                    writer.Write(true);
+                }
             },
             read: (ref reader) =>
             {
                 var request = new StatusRequest(EventsAfter: reader.ReadInt64OrNil());
-                return reader.HasOptional(MessagePackType.Binary)
+                request = reader.HasOptional(MessagePackType.Binary)
                     ? request with
                     {
                         SearchPrefix = reader.ReadBytes(EntryKey.MaximumBytes).ToArray(),
                     }
                     : request;
+                return request with { OmitsHotKeys = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean() };
             }
         ),
         MessageFormat.Reply<StatusReply>(
