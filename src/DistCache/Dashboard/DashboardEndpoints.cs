@@ -120,7 +120,9 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
             Bytes: null,
             Value: null
         );
-        entry = read.IsHit ? entry.WithValue(new KeyName(key).Kind, read.Value, options.ShowValues) : entry;
+        entry = read.IsHit
+            ? entry.WithValue(new KeyName(key).Kind, read.Value, options.ShowValues).WithFreshness(key, read.Value, node.Entries)
+            : entry;
         await context
             .Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted)
             .ConfigureAwait(false);

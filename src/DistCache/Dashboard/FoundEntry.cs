@@ -1,6 +1,9 @@
+using System.Buffers.Binary;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Hybrid;
 using DistCache.OutputCache;
 
@@ -10,9 +13,34 @@ namespace DistCache.Dashboard;
 internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, long? MillisecondsLeft, int? Bytes, string? Value)
 {
     private const int LongestValueShown = 1_000;
+    private const string Invalidated = "The entry is invalidated, by a tag or with its whole cache. The application gets a miss.";
 
     /// <summary>Says why the entry has no value that the application would get.</summary>
     public string? Note { get; init; }
+
+    /// <summary>The entry is invalidated or expired. <see cref="MillisecondsLeft"/> is then only the time for which it stays in memory.</summary>
+    public bool IsStale { get; init; }
+
+    /// <summary>Applies the rules by which the application's caches ignore a stored object or page.</summary>
+    public FoundEntry WithFreshness(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> stored, IEntries entries)
+    {
+        var name = new KeyName(key);
+        var prefix = key[..^name.Name.Length];
+        if (name.Kind == KeyKind.OutputCache && !PageIn(stored).IsEmpty && OutputCacheHeader.TryRead(stored.ToArray()) is { } page)
+        {
+            return IsInvalidated(prefix, page.StartedAt, page.Tags.Span, entries) ? Stale(Invalidated) : this;
+        }
+
+        var entry = HybridEntry.Read(stored, default, MillisecondsLeft ?? Expiration.Never);
+        if (name.Kind is not (KeyKind.HybridCache or KeyKind.Source) || !(entry.HasObject || entry.IsPlaceholder))
+        {
+            return this;
+        }
+
+        return IsInvalidated(prefix, entry.StartedAt, entry.Tags.Span, entries) ? Stale(Invalidated)
+            : entry.FreshFor <= 0 ? Stale("The entry has expired. It is kept only as a stale value.")
+            : this with { MillisecondsLeft = MillisecondsLeft is null ? null : entry.FreshFor };
+    }
 
     /// <summary>Adds the length and the beginning of the value, without the header that the library has put before it.</summary>
     public FoundEntry WithValue(KeyKind kind, ReadOnlyMemory<byte> stored, bool isShown)
@@ -32,6 +60,23 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
             Value = isShown && note is null ? ShownKey.TextOf(isCut ? Cut(value.Span) : value.Span) + (isCut ? "…" : "") : null,
         };
     }
+
+    /// <summary>Besides its own tags, each entry has the wildcard tag of its cache, which is hashed with the prefix of the cache's keys.</summary>
+    private static bool IsInvalidated(ReadOnlySpan<byte> prefix, ulong startedAt, ReadOnlySpan<byte> tags, IEntries entries)
+    {
+        for (; tags.Length > 0; tags = tags[sizeof(ulong)..])
+        {
+            if (entries.IsTagRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
+            {
+                return true;
+            }
+        }
+
+        var wildcard = TagNumber.OfWildcard(StableHash.Compute("*"u8, StableHash.Compute(Encoding.UTF8.GetString(prefix))));
+        return entries.IsTagRemovedSince(wildcard, startedAt);
+    }
+
+    private FoundEntry Stale(string note) => this with { IsStale = true, Note = note, Value = null };
 
     private static (ReadOnlyMemory<byte> Value, string? Note) ObjectIn(ReadOnlyMemory<byte> stored) =>
         HybridEntry.Read(stored, default, 0) switch

@@ -245,6 +245,67 @@ internal sealed class DashboardTests : IAsyncDisposable
         Assert.That((await client.GetFromJsonAsync<FoundEntry>("/own/key?name=k", token))!.Bytes, Is.EqualTo(1));
     }
 
+    [Test]
+    public async Task Key_ThatIsInvalidated_SaysSoAndHasNoValue([Values("tag", "*")] string tag, CancellationToken token)
+    {
+        using var client = await StartAsync(
+            "Development",
+            _ => _application!.MapDistCacheDashboard("/own", static options => options.ShowValues = true),
+            token,
+            static services =>
+            {
+                services.AddDistCacheHybridCache().AddDistCacheOutputCache();
+                new TestDatabase { [3] = new Product("lamp", 1) }.AddTo(services, SourceWrite.Through);
+            }
+        );
+        var hybrid = _application!.Services.GetRequiredService<HybridCache>();
+        var pages = _application.Services.GetRequiredService<IOutputCacheStore>();
+        var products = _application.Services.GetRequiredService<SourcedCache<int, Product>>();
+        await hybrid.SetAsync("1", "object", tags: ["tag"], cancellationToken: token);
+        await pages.SetAsync("2", "page"u8.ToArray(), ["tag"], TimeSpan.FromHours(1), token);
+        await products.GetAsync(3, token);
+        Assert.That(await LookUpAsync(), Has.All.Matches<FoundEntry>(static entry => entry is { IsStale: false, Value: not null }));
+
+        await hybrid.RemoveByTagAsync(tag, token);
+        await pages.EvictByTagAsync(tag, token);
+        await products.ForgetAllAsync(token);
+        var entries = await LookUpAsync();
+        Assert.That(entries, Has.All.Matches<FoundEntry>(static entry => entry is { IsStale: true, Value: null }));
+        Assert.That(entries.Select(static entry => entry!.Note), Has.All.Contains("invalidated"));
+
+        Task<FoundEntry?[]> LookUpAsync() =>
+            Task.WhenAll(
+                client.GetFromJsonAsync<FoundEntry>("/own/key?name=hybrid:1", token),
+                client.GetFromJsonAsync<FoundEntry>("/own/key?name=%01output:2", token),
+                client.GetFromJsonAsync<FoundEntry>("/own/key?name=source/products:3", token)
+            );
+    }
+
+    [TestCase(45_000, false, 15_000)]
+    [TestCase(90_000, true, 60_000)]
+    public async Task Key_ThatIsKeptAfterItsExpiration_ExpiresWhenItIsNoLongerFresh(
+        long staleness,
+        bool isStale,
+        long left,
+        CancellationToken token
+    )
+    {
+        using var client = await StartAsync(
+            "Development",
+            static dashboard => { },
+            token,
+            static services => services.AddSingleton<TimeProvider>(new ManualTime())
+        );
+        var stored = new DistCache.Hybrid.HybridEntry { HasObject = true, Staleness = staleness }
+            .ToBytes()
+            .ToArray();
+        await _application!
+            .Services.Cache()
+            .SetAsync("hybrid:k", stored, new() { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(1) }, token);
+        var found = await client.GetFromJsonAsync<FoundEntry>("/distcache/key?name=hybrid:k", token);
+        Assert.That((found!.IsStale, found.MillisecondsLeft), Is.EqualTo((isStale, (long?)left)));
+    }
+
     [TestCase("key?id=%3Cb%3E", Description = "no Base64url")]
     [TestCase("key?id=__5r", Description = "the record of a write to a database")]
     public async Task Key_ThatIsNoneOfTheApplication_IsRefusedInPlainText(string path, CancellationToken token)
