@@ -150,7 +150,7 @@ internal sealed class DashboardPageTests : ClusterTest
     }
 
     [Test]
-    public async Task Key_ThatIsTyped_ShowsItsOwners([Values(false)] bool showsKeys)
+    public async Task Key_ThatIsTyped_ShowsItsOwners([Values] bool showsKeys)
     {
         var builder = WebApplication.CreateBuilder(["--environment=Development", "--urls=http://127.0.0.1:0"]);
         builder.Services.AddDistCache();
