@@ -30,23 +30,33 @@ internal sealed class ClusterSearch(NodeEntrance node, TimeProvider time)
             return null;
         }
 
+        using var stop = new CancellationTokenSource();
+        Task<FoundKeys>[] searches = [];
         try
         {
-            return await SearchAsync(prefix).ConfigureAwait(false);
+            var (view, token) = (node.Topology.Current, stop.Token);
+            searches = [.. view.Owners.Select(member => AskAsync(view, member, prefix, token))];
+            return await MergeAsync(view, searches, prefix).ConfigureAwait(false);
         }
         finally
         {
-            Volatile.Write(ref _isRunning, 0);
+            await stop.CancelAsync().ConfigureAwait(false);
+            _ = EndAfterAsync(Task.WhenAll(searches));
         }
     }
 
-    private async Task<SearchResult> SearchAsync(byte[] prefix)
+    /// <summary>A cancelled scan still waits for the entries that it has requested. No other search may begin until then.</summary>
+    private async Task EndAfterAsync(Task searches)
     {
-        var view = node.Topology.Current;
+        await searches.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Volatile.Write(ref _isRunning, 0);
+    }
 
+    private async Task<SearchResult> MergeAsync(TopologyView view, Task<FoundKeys>[] searches, byte[] prefix)
+    {
         // A scan of a large cache may end early. The likeliest keys are looked up directly, so that they are found in any case.
         var exact = Task.WhenAll(new[] { prefix, [.. KeyName.HybridPrefix, .. prefix] }.Select(key => InTimeAsync(LookUpAsync(key))));
-        var answers = await Task.WhenAll(view.Owners.Select(member => InTimeAsync(AskAsync(view, member, prefix)))).ConfigureAwait(false);
+        var answers = await Task.WhenAll(searches.Select(InTimeAsync)).ConfigureAwait(false);
         var keys = new SortedSet<byte[]>(
             answers.Concat(await exact.ConfigureAwait(false)).SelectMany(static answer => answer.Keys),
             KeySearch.Order
@@ -58,10 +68,17 @@ internal sealed class ClusterSearch(NodeEntrance node, TimeProvider time)
         );
     }
 
-    /// <summary>Members of releases 0.1 and 0.2 cannot search, so this node scans their entries.</summary>
-    private async Task<FoundKeys> AskAsync(TopologyView view, Member member, byte[] prefix) =>
-        (await node.Topology.AskStatusAsync(member, eventsAfter: null, prefix).ConfigureAwait(false))?.Found
-        ?? await KeySearch.ScanAsync(node.Entries, view, member, prefix, time).ConfigureAwait(false);
+    /// <summary>
+    /// Members of releases 0.1 and 0.2 cannot search, so this node scans their entries. A member that merely does not answer is not
+    /// scanned: sending its entries would add to its load.
+    /// </summary>
+    private async Task<FoundKeys> AskAsync(TopologyView view, Member member, byte[] prefix, CancellationToken stop)
+    {
+        var status = await node.Topology.AskStatusAsync(member, eventsAfter: null, prefix).ConfigureAwait(false);
+        return status is null && !node.Topology.RunsFirstRelease(member)
+            ? Unanswered
+            : status?.Found ?? await KeySearch.ScanAsync(node.Entries, view, member, prefix, time, stop).ConfigureAwait(false);
+    }
 
     private async Task<FoundKeys> LookUpAsync(byte[] key)
     {

@@ -1,7 +1,9 @@
 using System.Text;
 using DistCache.Dashboard;
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Hosting;
+using DistCache.Membership;
 using DistCache.Tests.Hosting;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
@@ -76,6 +78,65 @@ internal sealed class SearchTests
         var node = services.GetRequiredService<Node>().Caches.Entrance;
         var found = await KeySearch.ScanAsync(node.Entries, node.Topology.Current, node.Topology.Current.Self, [], new HastyTime());
         Assert.That((found.IsComplete, found.HasMore, found.Keys.Length), Is.EqualTo((false, true, KeySearch.MaximumKeys)));
+    }
+
+    [Test]
+    public async Task Search_OfAMemberWithoutAStatus_ScansItOnlyIfItRunsTheFirstRelease([Values] bool isOld)
+    {
+        await using var services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
+        services.Cache().Set("key:1", [1]);
+        var node = services.GetRequiredService<Node>().Caches.Entrance;
+        var topology = new SilentTopology(node.Topology, isOld, Task.FromResult<NodeStatus?>(null));
+        var found = await new ClusterSearch(node with { Topology = topology }, new ManualTime()).TrySearchAsync("key:"u8.ToArray());
+        Assert.That((found!.Keys.Length, found.Unfinished.Length), Is.EqualTo(isOld ? (1, 0) : (0, 1)));
+    }
+
+    [Test]
+    public async Task Search_ThatHasGivenUpOnAMember_AdmitsNoOtherUntilItsWorkHasEnded(CancellationToken token)
+    {
+        await using var services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
+        services.Cache().Set("key:1", [1]);
+        var (node, time) = (services.GetRequiredService<Node>().Caches.Entrance, new ManualTime());
+        var late = new TaskCompletionSource<NodeStatus?>();
+        var search = new ClusterSearch(node with { Topology = new SilentTopology(node.Topology, isOld: true, late.Task) }, time);
+        var first = search.TrySearchAsync([1]);
+        time.Advance(TimeSpan.FromSeconds(5));
+        Assert.That((await first.WaitAsync(token))!.Unfinished, Has.Length.EqualTo(1));
+        Assert.That(await search.TrySearchAsync([1]).WaitAsync(token), Is.Null);
+
+        late.SetResult(null);
+        await Wait.UntilAsync(async () => await search.TrySearchAsync([1]) is not null, "a further search is admitted");
+    }
+
+    [Test]
+    public async Task Scan_ThatIsCancelled_ReadsNoFurtherEntries()
+    {
+        await using var services = new ServiceCollection().AddDistCache().Services.BuildServiceProvider();
+        services.Cache().Set("key:1", [1]);
+        var node = services.GetRequiredService<Node>().Caches.Entrance;
+        var view = node.Topology.Current;
+        var found = await KeySearch.ScanAsync(node.Entries, view, view.Self, [], new ManualTime(), new CancellationToken(canceled: true));
+        Assert.That((found.IsComplete, found.Keys.Length), Is.EqualTo((false, 0)));
+    }
+
+    /// <summary>A cluster whose members answer a request for their status as the test says.</summary>
+    private sealed class SilentTopology(ITopology real, bool isOld, Task<NodeStatus?> answer) : ITopology
+    {
+        public event Action? Changed
+        {
+            add => real.Changed += value;
+            remove => real.Changed -= value;
+        }
+
+        public TopologyView Current => real.Current;
+
+        public bool IsReachable(Member member) => true;
+
+        public bool RunsFirstRelease(Member member) => isOld;
+
+        public NodeStatistics ReadStatistics() => real.ReadStatistics();
+
+        public Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix, bool omitsHotKeys) => answer;
     }
 
     /// <summary>Each look at this clock takes 0.6 s, so a search has time for one page.</summary>

@@ -19,13 +19,15 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
 
     public bool IsReachable(Member member) => engine.PeerClient.IsReachable(member, engine.Routing.Current);
 
+    public bool RunsFirstRelease(Member member) =>
+        !Current.IsSelf(member) && engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false;
+
     public NodeStatistics ReadStatistics() => engine.ReadStatistics();
 
     public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null, bool omitsHotKeys = false)
     {
         // A node of release 0.1 would count the request as an unsupported message.
-        var isSelf = Current.IsSelf(member);
-        if (!isSelf && engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false)
+        if (RunsFirstRelease(member))
         {
             return null;
         }
@@ -33,7 +35,7 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
         var request = searchPrefix is null ? new StatusRequest(eventsAfter) : new StatusRequest(eventsAfter, searchPrefix);
         request = request with { OmitsHotKeys = omitsHotKeys };
         var timeout = searchPrefix is null ? StatusTimeout : StatusTimeout + KeySearch.TimeLimit;
-        var answer = isSelf
+        var answer = Current.IsSelf(member)
             ? engine.Router.HandleAsync(member.Record.Identity, request, CancellationToken.None)
             : engine.PeerClient.SendAsync(member.Address, request, timeout, CancellationToken.None);
         var reply = await answer.ConfigureAwait(false);

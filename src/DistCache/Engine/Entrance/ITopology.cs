@@ -20,6 +20,9 @@ internal interface ITopology
     /// <summary>Whether the member is this node, or is likely to answer.</summary>
     bool IsReachable(Member member);
 
+    /// <summary>Whether the member is known to run release 0.1, which cannot report its status.</summary>
+    bool RunsFirstRelease(Member member);
+
     /// <summary>The statistics of this node.</summary>
     NodeStatistics ReadStatistics();
 

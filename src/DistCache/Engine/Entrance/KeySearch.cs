@@ -28,11 +28,18 @@ internal sealed class KeySearch
     private KeySearch(byte[] prefix) => _prefix = prefix;
 
     /// <summary>Scans a member. If that is another node, it sends all its entries, so prefer to ask it for a search of its own.</summary>
-    public static async Task<FoundKeys> ScanAsync(IEntries entries, TopologyView view, Member primary, byte[] prefix, TimeProvider time)
+    public static async Task<FoundKeys> ScanAsync(
+        IEntries entries,
+        TopologyView view,
+        Member primary,
+        byte[] prefix,
+        TimeProvider time,
+        CancellationToken stop = default
+    )
     {
         var (search, began) = (new KeySearch(prefix), time.GetTimestamp());
         ScanPosition? next = new ScanPosition(0, IsEnd: false);
-        while (next is { IsEnd: false } page && time.GetElapsedTime(began) < TimeLimit)
+        while (next is { IsEnd: false } page && time.GetElapsedTime(began) < TimeLimit && !stop.IsCancellationRequested)
         {
             // Leave the thread that reads the asking node's connection, and let other work run between two pages.
             await time.Yield();
