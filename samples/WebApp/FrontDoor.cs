@@ -6,6 +6,9 @@ namespace WebApp;
 /// <summary>Starts the instances and passes each request to the next one, or to a certain one if the path begins with <c>/instances/2</c>.</summary>
 internal static class FrontDoor
 {
+    /// <summary>The host names that the shop and its instances accept. They keep out another site that uses DNS rebinding.</summary>
+    public const string AllowedHosts = "localhost;127.0.0.1";
+
     private const int Instances = 3;
     private const int DefaultPort = 5080;
 
@@ -18,17 +21,18 @@ internal static class FrontDoor
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { Args = args, ContentRootPath = AppContext.BaseDirectory });
         builder.Logging.SetMinimumLevel(LogLevel.Warning);
-        builder.Configuration["AllowedHosts"] = "localhost;127.0.0.1";
+        builder.Configuration["AllowedHosts"] = AllowedHosts;
         if (builder.Configuration["urls"] is null)
         {
             builder.WebHost.UseUrls($"http://127.0.0.1:{(IsFree(DefaultPort) ? DefaultPort : 0)}");
         }
 
         var folder = Directory.CreateTempSubdirectory("distcache-shop-");
+        using var starts = new SemaphoreSlim(1);
         var instances = new Instance[Instances];
         foreach (var number in Enumerable.Range(1, Instances))
         {
-            instances[number - 1] = new Instance(() => StartAsync(number));
+            instances[number - 1] = new Instance(() => StartAsync(number), starts);
         }
 
         try
@@ -37,8 +41,7 @@ internal static class FrontDoor
             var database = new Database(source);
             Console.WriteLine($"Starting three instances of the shop, with its prices in {database} …");
             await database.CreateAsync();
-            await instances[0].StartAsync();
-            await Task.WhenAll(instances[1..].Select(static instance => instance.StartAsync()));
+            await Task.WhenAll(instances.Select(static instance => instance.StartAsync()));
 
             await using var app = builder.Build();
             using var client = new HttpClient(

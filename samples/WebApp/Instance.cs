@@ -2,7 +2,8 @@ namespace WebApp;
 
 /// <summary>One of the shop's three places for an instance. Its process can be killed and started again.</summary>
 /// <param name="start">Starts a process for this place.</param>
-internal sealed class Instance(Func<Task<InstanceProcess>> start) : IAsyncDisposable
+/// <param name="starts">The lock of all instances. Two that start at once would not know each other, and might form two clusters.</param>
+internal sealed class Instance(Func<Task<InstanceProcess>> start, SemaphoreSlim starts) : IAsyncDisposable
 {
     /// <summary>One change at a time, so that two clicks never leave two processes.</summary>
     private readonly SemaphoreSlim _turn = new(1);
@@ -19,7 +20,15 @@ internal sealed class Instance(Func<Task<InstanceProcess>> start) : IAsyncDispos
             if (Process is null && !_isClosed)
             {
                 await EndAsync(kills: true);
-                _process = await start();
+                await starts.WaitAsync();
+                try
+                {
+                    _process = await start();
+                }
+                finally
+                {
+                    starts.Release();
+                }
             }
         });
 

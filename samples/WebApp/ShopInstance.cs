@@ -24,6 +24,7 @@ internal static class ShopInstance
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { Args = args, ContentRootPath = AppContext.BaseDirectory });
         builder.WebHost.UseUrls("http://127.0.0.1:0");
+        builder.Configuration["AllowedHosts"] = FrontDoor.AllowedHosts;
 
         // Standard output tells the front door that this instance is ready.
         builder

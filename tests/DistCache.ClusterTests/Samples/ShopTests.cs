@@ -102,6 +102,51 @@ internal sealed class ShopTests
         }
     }
 
+    [Test]
+    public async Task Instances_ThatRestartAtOnceAfterAllWereKilled_FormOneCluster()
+    {
+        await using var shop = new Shop();
+        using var client = new HttpClient { BaseAddress = new Uri(await shop.WaitForUrlAsync()) };
+        client.DefaultRequestHeaders.Add("X-Shop-Control", "1");
+        await Task.WhenAll(Enumerable.Range(1, 3).Select(number => client.PostAsync($"/control/{number}/kill", content: null)));
+        await Task.WhenAll(Enumerable.Range(1, 2).Select(number => client.PostAsync($"/control/{number}/restart", content: null)));
+        await Wait.UntilAsync(
+            async () =>
+            {
+                using var live = new StreamReader(await client.GetStreamAsync("/instances/1/distcache/live"));
+                return (await live.ReadLineAsync())!.Contains("\"name\":\"instance-2\"", StringComparison.Ordinal);
+            },
+            "the first instance has the second as a member"
+        );
+    }
+
+    [Test]
+    public async Task Instance_ThatIsAskedUnderAnotherHostName_Refuses()
+    {
+        var folder = Directory.CreateTempSubdirectory("distcache-shop-");
+        try
+        {
+            string[] words =
+            [
+                RepositoryRoot.ProgramOf("samples/WebApp"),
+                "instance",
+                $"--Folder={folder.FullName}",
+                "--DistCache:Cluster:NodeName=instance-1",
+                "--DistCache:Cluster:Listen=127.0.0.1:0",
+            ];
+            await using var instance = ChildProcess.Start(Programs.DotNet, words, new ProcessOptions());
+            var page = $"http://{(await instance.ReadAfterAsync("http://")).Split(' ')[0]}/distcache";
+            using var client = new HttpClient();
+            Assert.That((await client.GetAsync(page)).StatusCode, Is.EqualTo(HttpStatusCode.OK));
+            client.DefaultRequestHeaders.Host = "other.example";
+            Assert.That((await client.GetAsync(page)).StatusCode, Is.EqualTo(HttpStatusCode.BadRequest));
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
+
     private static async Task ChangePriceAsync(IBrowser browser, string url, ColorScheme scheme, int width, string before, string after)
     {
         await using var context = await browser.NewContextAsync(
