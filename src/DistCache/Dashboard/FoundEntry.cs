@@ -18,7 +18,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
     /// <summary>Says why the entry has no value that the application would get.</summary>
     public string? Note { get; init; }
 
-    /// <summary>The entry is invalidated or expired. <see cref="MillisecondsLeft"/> is then only the time for which it stays in memory.</summary>
+    /// <summary>The entry is invalidated or expired. <see cref="MillisecondsLeft"/> is then its time left in memory.</summary>
     public bool IsStale { get; init; }
 
     /// <summary>Applies the rules by which the application's caches ignore a stored object or page.</summary>
@@ -61,7 +61,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
         };
     }
 
-    /// <summary>Besides its own tags, each entry has the wildcard tag of its cache, which is hashed with the prefix of the cache's keys.</summary>
+    /// <summary>Each entry also has the wildcard tag of its cache, which is hashed with the prefix of the cache's keys.</summary>
     private static bool IsInvalidated(ReadOnlySpan<byte> prefix, ulong startedAt, ReadOnlySpan<byte> tags, IEntries entries)
     {
         for (; tags.Length > 0; tags = tags[sizeof(ulong)..])

@@ -23,6 +23,7 @@ internal sealed class PublicApiTests
                 .SelectMany(static type => OptionDefaults.Of(type, $"{type.Name}."))
                 .Select(static option => $"{option.Name} = {option.Default}"),
             Is.EquivalentTo([
+                "DashboardOptions.ShowKeys = true",
                 "DashboardOptions.ShowValues = false",
                 "SourceOptions.Expiration = 00:05:00",
                 "SourceOptions.GiveUp = null",
