@@ -184,6 +184,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _operations.Dispose();
         Caches.Strict.Dispose();
         await StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);
+        Caches.EndSources();
         Engine.Dispose();
     }
 

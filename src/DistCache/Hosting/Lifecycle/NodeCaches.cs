@@ -107,6 +107,15 @@ internal sealed class NodeCaches
         return cache;
     }
 
+    /// <summary>Ends the retries of database writes. Call it when the node is disposed.</summary>
+    public void EndSources()
+    {
+        foreach (var source in _sources)
+        {
+            source.Writer.Unfinished.End();
+        }
+    }
+
     /// <summary>Creates the object cache of a source. It refuses values that would lose data, and its failed writes always throw.</summary>
     public ClusterHybridCache CreateSourceCache(string name, IReadOnlySet<string> mayBeLost, SerializerTable serializers) =>
         new(_sourceStore, serializers, PrefixOfSource(name), new LossRefusal(name, mayBeLost, _engine.Seams.Logger));

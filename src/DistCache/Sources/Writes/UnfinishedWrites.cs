@@ -33,6 +33,7 @@ internal sealed class UnfinishedWrites(
 #pragma warning restore RS0030
     private readonly LogThrottle _failures = new(TimeSpan.FromMinutes(1), time);
     private volatile bool _isStopping;
+    private volatile bool _hasEnded;
 
     public bool IsStopping => _isStopping;
 
@@ -104,12 +105,27 @@ internal sealed class UnfinishedWrites(
         }
     }
 
+    /// <summary>The node is disposed, so no attempt can succeed any more. Each key is given up when its present wait ends.</summary>
+    public void End() => _hasEnded = true;
+
     private async Task RunAsync(string key, Finish finish)
     {
         // Leaves the caller's thread. The next write of the same key may come meanwhile.
         await Task.Delay(Rest, time).ConfigureAwait(false);
         while (true)
         {
+            if (_hasEnded)
+            {
+                // The waiters are not completed, because the database does not have the value.
+                lock (_lock)
+                {
+                    _unfinished.Remove(key);
+                }
+
+                Metrics.PendingWritesChanged(name, -1);
+                return;
+            }
+
             var isDone = false;
             await time.Rejoin(_places.WaitAsync()).ConfigureAwait(false);
             lock (_lock)
