@@ -61,7 +61,7 @@ internal sealed class CutLinkTests : ClusterTest
     public async Task Cut_ForLessThanTheSuspicionMinimum_ChangesNoOwnershipAndLosesNothing()
     {
         var network = new SwitchedNetwork(3);
-        var cluster = NewCluster(network, 3);
+        var cluster = NewCluster(network, 3, DebugLog);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "short");
         var writes = Task.CompletedTask;

@@ -18,7 +18,7 @@ internal sealed class FaultTests : ClusterTest
     [Test]
     public async Task PausedNode_ForLessThanTheSuspicionMinimum_ChangesNoOwnership()
     {
-        var cluster = NewCluster(3);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, DebugLog);
         await cluster.StartAllAsync();
         var entries = await FillAsync(cluster, Keys, "short");
 

@@ -20,6 +20,9 @@ internal abstract class ClusterTest
     /// <summary>For tests that are not about time limits. No call is repeated, so one that fails was not answered at all.</summary>
     public const string PatientCalls = "--DistCache:Replication:Timeout=00:00:10";
 
+    /// <summary>For tests that read each slot map and each state of a member in the log.</summary>
+    public const string DebugLog = "--CacheLogLevel=Debug";
+
     [TearDown]
     public async Task EndProcessesAsync()
     {
@@ -81,7 +84,7 @@ internal abstract class ClusterTest
         static int TablesOf(int count, NodeProcess node) => node.Errors.Split($" has {count} nodes. This node must import").Length - 1;
     }
 
-    /// <summary>A short fault of the third node changes no ownership, not even for a moment.</summary>
+    /// <summary>A short fault of the third node changes no ownership, not even for a moment. It needs <see cref="DebugLog"/>.</summary>
     protected static async Task AssertKeepsItsTableAsync(Cluster cluster, Action begin, Action end)
     {
         await cluster.WaitUntilAgreedAsync();

@@ -12,24 +12,24 @@ internal sealed class StopTests : ClusterTest
     [Test]
     public async Task RollingRestart_BySigtermUnderLoad_LosesNothingAndFailsNoRead()
     {
-        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls);
+        var cluster = NewCluster(3, NodeHost.ConsoleRole, PatientCalls, DebugLog);
         await cluster.StartAllAsync();
         var load = new Load(cluster, Keys, RunSettings.Seed());
         load.Start();
         await cluster.WaitUntilAsync("there is load", () => load.Reads > QuietReads);
         var quiet = load.TakeReadPercentile99();
-        var stops = new List<(string Identity, NodeProcess Witness)>();
+        var stops = new List<(string Name, NodeProcess Witness)>();
         for (var index = 0; index < cluster.Count; index++)
         {
             // As a load balancer would: no new requests for the one that is about to stop.
             await load.LeaveAsync(index);
-            var identity = $"{Cluster.NameOf(index)}#{(await cluster[index].ViewAsync()).Find(Cluster.NameOf(index))!.Incarnation}";
+            var name = Cluster.NameOf(index);
             NodeProcess[] witnesses = [.. cluster.Running.Where(other => other != index).Select(other => cluster[other])];
-            stops.AddRange(witnesses.Select(witness => (identity, witness)));
+            stops.AddRange(witnesses.Select(witness => (name, witness)));
             Assert.That(await cluster[index].StopAsync(), Is.Zero, "a graceful stop is a success");
             await cluster.WaitUntilAgreedAsync();
-            await cluster.WaitUntilAsync($"the others have logged that {identity} is leaving", () =>
-                witnesses.All(witness => ChangesOf(identity, witness).Contains("Leaving"))
+            await cluster.WaitUntilAsync($"the others have logged that {name} is leaving", () =>
+                witnesses.All(witness => ChangesOf(name, witness).Contains("is leaving"))
             );
             await cluster.StartAsync(index);
             await cluster.WaitUntilAgreedAsync();
@@ -49,19 +49,28 @@ internal sealed class StopTests : ClusterTest
             Assert.That(load.Acknowledged, Is.Positive, "there was load");
             Assert.That(lost, Is.Empty);
             Assert.That(load.Failures, Is.Empty);
-            foreach (var (identity, witness) in stops)
+            foreach (var (name, witness) in stops)
             {
                 // Only the stop is judged: a suspicion that was refuted before it says nothing about it.
                 Assert.That(
-                    ChangesOf(identity, witness).SkipWhile(state => state != "Leaving"),
-                    Has.None.EqualTo("Suspect").And.None.EqualTo("Dead"),
-                    $"{identity} was taken for crashed"
+                    ChangesOf(name, witness)
+                        .SkipWhile(static change => change != "is leaving")
+                        .TakeWhile(static change => change is not ("has joined" or "has restarted")),
+                    Has.None.EqualTo("may have failed").And.None.EqualTo("is declared dead"),
+                    $"{name} was taken for crashed"
                 );
             }
         });
     }
 
-    /// <summary>The states that this process saw that life of a member take, in order.</summary>
-    private static string[] ChangesOf(string identity, NodeProcess witness) =>
-        [.. Regex.Matches(witness.Errors, $@"Member {Regex.Escape(identity)}: \w+ \S+ (\w+),").Select(match => match.Groups[1].Value)];
+    /// <summary>What this process has logged about a member, in order.</summary>
+    private static string[] ChangesOf(string name, NodeProcess witness) =>
+        [
+            .. Regex
+                .Matches(
+                    witness.Errors,
+                    $"Member {Regex.Escape(name)} (is leaving|has joined|has restarted|may have failed|is declared dead)"
+                )
+                .Select(match => match.Groups[1].Value),
+        ];
 }

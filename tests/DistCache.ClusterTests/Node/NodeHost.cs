@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Hosting.Server.Features;
 using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -67,7 +68,9 @@ internal static class NodeHost
                 console.TimestampFormat = "HH:mm:ss.fff ";
             });
         builder.Services.Configure<ConsoleLoggerOptions>(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
-        builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("DistCache", LogLevel.Information);
+        builder
+            .Logging.SetMinimumLevel(LogLevel.Warning)
+            .AddFilter("DistCache", builder.Configuration.GetValue("CacheLogLevel", LogLevel.Information));
         builder.Services.AddSingleton<TakeoverWatch>();
         builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
     }
