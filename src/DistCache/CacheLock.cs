@@ -1,78 +1,64 @@
 namespace DistCache;
 
-/// <summary>A lock that this caller holds until it disposes it, or until the lease ends.</summary>
+/// <summary>
+/// A lock that this caller holds until it disposes it, or until the lease ends. <see cref="IDistCache.TryLockAsync"/> returns a lock with a
+/// fixed lease, and <see cref="DistCacheLockExtensions.TryLockAndRenewAsync"/> returns a lock that renews its lease.
+/// </summary>
 public sealed class CacheLock : IAsyncDisposable
 {
-    private readonly CancellationTokenSource _lost = new();
-    private readonly TimeProvider _time;
-    private readonly TimeSpan _lease;
-    private readonly long _startedAt;
-    private readonly DateTimeOffset _startedOn;
-    private readonly Func<ValueTask> _release;
-    private readonly ITimer _end;
-    private Action? _ended;
-    private int _isReleased;
-
-    // startedAt and startedOn are both taken before the lock is requested. The wall clock (startedOn) also counts the time for which the
-    // machine was suspended. "ended" is called once, at the release or at the end of the lease.
-    internal CacheLock(
-        long token,
-        TimeSpan lease,
-        long startedAt,
-        DateTimeOffset startedOn,
-        TimeProvider time,
-        Func<ValueTask> release,
-        Action ended
-    )
-    {
-        (Token, _lease, _startedAt, _startedOn, _time, _release, _ended) = (token, lease, startedAt, startedOn, time, release, ended);
-        var left = lease - time.GetElapsedTime(startedAt);
-        _end = time.CreateTimer(
-            static self => ((CacheLock)self!).EndLease(),
-            this,
-            left > TimeSpan.Zero ? left : TimeSpan.Zero,
-            Timeout.InfiniteTimeSpan
-        );
-    }
+    internal CacheLock(ILockLease lease) => Lease = lease;
 
     /// <summary>
     /// The fencing token: a number that is higher than that of each earlier holder, and differs between holders on the two sides of a
     /// network partition. Send the token with each write to the protected resource, and let the resource refuse a token that is lower than
-    /// one it has seen. Then a holder whose lease has ended does no harm.
+    /// one it has seen. Then a holder whose lease has ended does no harm. An extension or a renewal keeps the token.
     /// </summary>
-    public long Token { get; }
+    public long Token => Lease.Token;
 
     /// <summary>
-    /// Cancelled when the lease has ended, because another caller may hold the lock from then on. A process that was paused for longer than
-    /// the lease finds it cancelled when it goes on.
+    /// Cancelled when another caller may hold the lock: at the end of a fixed lease, a tenth of the lease before the end of a lease that
+    /// could not be renewed, and at once if an extension or a renewal finds that the lock is gone. A process that was paused for longer than
+    /// the lease finds this property cancelled when it continues.
     /// </summary>
-    public CancellationToken Lost
-    {
-        get
-        {
-            if (_time.GetElapsedTime(_startedAt) >= _lease || _time.GetUtcNow() - _startedOn >= _lease)
-            {
-                _lost.Cancel();
-            }
+    public CancellationToken Lost => Lease.Lost;
 
-            return _lost.Token;
-        }
-    }
+    internal ILockLease Lease { get; }
+
+    /// <summary>
+    /// Makes the lease last for at least this time from now. The lease never becomes shorter. A renewing lock also uses the longer lease for
+    /// its later renewals.
+    /// </summary>
+    /// <param name="lease">The time, 10 ms to 1 hour.</param>
+    /// <param name="cancellationToken">Cancels the wait. The lease may still be extended.</param>
+    /// <returns>False if the lock is lost or disposed.</returns>
+    /// <exception cref="DistCacheUnavailableException">The cluster did not answer. The earlier lease still holds.</exception>
+    public ValueTask<bool> ExtendAsync(TimeSpan lease, CancellationToken cancellationToken = default) =>
+        Lease.ExtendAsync(lease, cancellationToken);
 
     /// <summary>Releases the lock. If no owner can be reached, this node keeps trying in the background until the lease ends.</summary>
-    public async ValueTask DisposeAsync()
-    {
-        if (Interlocked.Exchange(ref _isReleased, 1) == 0)
-        {
-            await _end.DisposeAsync().ConfigureAwait(false);
-            Interlocked.Exchange(ref _ended, null)?.Invoke();
-            await _release().ConfigureAwait(false);
-        }
-    }
+    public ValueTask DisposeAsync() => Lease.ReleaseAsync();
+}
 
-    private void EndLease()
-    {
-        Interlocked.Exchange(ref _ended, null)?.Invoke();
-        _lost.Cancel();
-    }
+/// <summary>The state behind a <see cref="CacheLock"/>. Timers refer only to this object, so a forgotten lock can be collected.</summary>
+internal interface ILockLease
+{
+    long Token { get; }
+
+    CancellationToken Lost { get; }
+
+    /// <summary>What is left of the wait of the call that acquired the lock.</summary>
+    TimeSpan WaitLeft { get; }
+
+    ValueTask<bool> ExtendAsync(TimeSpan lease, CancellationToken cancellationToken);
+
+    /// <summary>
+    /// Turns a new lock with a fixed lease into a renewing one. False if the lock is lost, or if an earlier holder has kept it until the end
+    /// of the wait.
+    /// </summary>
+    /// <param name="handle">The renewals end when this object has been collected.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <exception cref="DistCacheUnavailableException">Too few members have confirmed the lock until the end of the wait.</exception>
+    ValueTask<bool> TryBeginRenewalsAsync(CacheLock handle, CancellationToken cancellationToken);
+
+    ValueTask ReleaseAsync();
 }

@@ -88,7 +88,10 @@ public interface IDistCache
         CancellationToken cancellationToken = default
     );
 
-    /// <summary>Acquires a lock; null if another holder kept it for the whole wait. Dispose the result to release the lock.</summary>
+    /// <summary>
+    /// Acquires a lock with a fixed lease; null if other holders kept it for the whole wait. Dispose the result to release the lock. For a
+    /// lock that lasts as long as the work, call <see cref="DistCacheLockExtensions.TryLockAndRenewAsync"/>.
+    /// </summary>
     /// <remarks>
     /// A lock avoids duplicate work, but does not protect data: its lease may end while the holder still works, and both sides of a network
     /// partition can hold it. If something must not happen twice, also check the fencing token <see cref="CacheLock.Token"/> at the
@@ -97,7 +100,8 @@ public interface IDistCache
     /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>
     /// <param name="lease">After this time the lock ends by itself, 10 ms to 1 hour.</param>
     /// <param name="waitAtMost">
-    /// How long to wait for another holder; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit.
+    /// How long to wait for other holders; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit. Waiters get the
+    /// lock in the order of their calls.
     /// </param>
     /// <param name="cancellationToken">Cancels the wait. If the lock was acquired meanwhile, the node releases it.</param>
     /// <exception cref="DistCacheUnavailableException">

@@ -49,7 +49,7 @@ internal sealed class SimulatedNode(
 
     /// <summary>What its release understands.</summary>
     public PeerFeatures Features { get; set; } =
-        PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | PeerFeatures.Roster;
+        PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | PeerFeatures.Roster | PeerFeatures.Witness;
 
     /// <summary>The address that it tells the others, where that is not its own.</summary>
     public PeerAddress? Advertised { get; set; }

@@ -16,8 +16,8 @@ namespace DistCache;
 /// </remarks>
 public static class DistCacheExtensions
 {
-    // An update gives up after losing this many compare-and-set races in a row.
-    private const int MaximumAttempts = 100;
+    // Only nodes compete for a key, so an update wins after a few attempts. This bound ends an update whose own function changes the entry.
+    private const int MaximumAttempts = 1_000;
 
     // The number of attempts before the back-off begins. Nearly always one of them succeeds.
     private const int AttemptsAtOnce = 3;
@@ -92,7 +92,7 @@ public static class DistCacheExtensions
     /// <returns>The new object.</returns>
     /// <exception cref="DistCacheUnavailableException">
     /// No owner answered the read (even with <see cref="OnReadFailure.Miss"/>), the outcome of the update is unknown, or the update lost
-    /// the race against other callers 100 times.
+    /// the race against other nodes 1,000 times.
     /// </exception>
     [OverloadResolutionPriority(1)] // A third argument of null, default or new() fits both overloads, and means the options.
     public static async ValueTask<T?> UpdateAsync<T>(
@@ -106,7 +106,9 @@ public static class DistCacheExtensions
         ArgumentNullException.ThrowIfNull(cache);
         ArgumentNullException.ThrowIfNull(update);
         var values = await TypedValuesQuery.FindAsync(cache, cancellationToken).ConfigureAwait(false);
-        return await UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken)
+        return await UpdateInTurnAsync(() =>
+                UpdateUntilStoredAsync(cache, key, update, values.Read<T>, values.Write, options, cancellationToken)
+            )
             .ConfigureAwait(false);
     }
 
@@ -129,7 +131,7 @@ public static class DistCacheExtensions
     /// <exception cref="JsonException">The value is not JSON of this type.</exception>
     /// <exception cref="DistCacheUnavailableException">
     /// No owner answered the read (even with <see cref="OnReadFailure.Miss"/>), the outcome of the update is unknown, or the update lost
-    /// the race against other callers 100 times.
+    /// the race against other nodes 1,000 times.
     /// </exception>
     public static async ValueTask<T?> UpdateAsync<T>(
         this IDistCache cache,
@@ -143,14 +145,16 @@ public static class DistCacheExtensions
         ArgumentNullException.ThrowIfNull(cache);
         ArgumentNullException.ThrowIfNull(update);
         ArgumentNullException.ThrowIfNull(type);
-        return await UpdateUntilStoredAsync(
-                cache,
-                key,
-                update,
-                value => JsonSerializer.Deserialize(value.Span, type),
-                updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
-                options,
-                cancellationToken
+        return await UpdateInTurnAsync(() =>
+                UpdateUntilStoredAsync(
+                    cache,
+                    key,
+                    update,
+                    value => JsonSerializer.Deserialize(value.Span, type),
+                    updated => JsonSerializer.SerializeToUtf8Bytes(updated, type),
+                    options,
+                    cancellationToken
+                )
             )
             .ConfigureAwait(false);
     }
@@ -162,6 +166,20 @@ public static class DistCacheExtensions
         string key,
         CancellationToken cancellationToken = default
     ) => CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
+
+    private static async ValueTask<T?> UpdateInTurnAsync<T>(Func<ValueTask<T?>> update)
+    {
+        using var running = RunningUpdate.Begin();
+        try
+        {
+            return await update().ConfigureAwait(false);
+        }
+        catch (DistCacheUnavailableException)
+        {
+            running.IsClusterDown = true;
+            throw;
+        }
+    }
 
     private static async ValueTask<T?> UpdateUntilStoredAsync<T>(
         IDistCache cache,
@@ -197,7 +215,7 @@ public static class DistCacheExtensions
         }
 
         throw new DistCacheUnavailableException(
-            $"The update was given up: other callers have changed the entry {MaximumAttempts} times meanwhile."
+            $"The update was given up: the entry was changed {MaximumAttempts} times meanwhile. The update function must not write it."
         );
     }
 }

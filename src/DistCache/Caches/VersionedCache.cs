@@ -6,7 +6,6 @@ using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
-using DistCache.Routing;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Caches;
@@ -31,15 +30,14 @@ internal sealed class VersionedCache(
     /// <summary>How many keys of one call are in flight at once. More would not be faster, and would only wait in memory.</summary>
     private const int ManyAtOnce = 128;
 
-    private static readonly TimeSpan ShortestLease = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan LongestLease = TimeSpan.FromHours(1);
-    private static readonly TimeSpan FirstLockPoll = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan LongestLockPoll = TimeSpan.FromMilliseconds(100);
     private static readonly DistributedCacheEntryOptions Default = new();
 
     private readonly IEntries _entries = engine.Entries;
     private readonly TimeProvider _time = engine.Seams.LifetimeTime;
     private readonly OperationObserver _observer = new(mark is null ? CacheUse.Atomic : CacheUse.Internal, engine.Entries.HotKeys);
+
+    // Do not count internal locks, such as the locks of sources.
+    private LockCalls Locks => field ??= new LockCalls(engine, _observer, change => plain.CountLocks(mark is null ? change : 0));
 
     /// <summary>How the typed methods store objects.</summary>
     public TypedValues Values { get; private init; } = TypedValues.Default;
@@ -59,6 +57,11 @@ internal sealed class VersionedCache(
         if (TypedValuesQuery.TryAnswer(key, Values))
         {
             return null;
+        }
+
+        if (RunningUpdate.Current is { } update && CertainRead.IsRunning)
+        {
+            await update.WaitForTurnAsync(engine.UpdateTurns, bytes, _time, cancellationToken).ConfigureAwait(false);
         }
 
         using var operation = _observer.Observe(Operation.Get, bytes);
@@ -167,56 +170,11 @@ internal sealed class VersionedCache(
         CancellationToken cancellationToken = default
     )
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(lease, ShortestLease);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LongestLease);
-        waitAtMost = waitAtMost == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : waitAtMost;
-        if (waitAtMost < TimeSpan.Zero)
-        {
-            throw new ArgumentOutOfRangeException(
-                nameof(waitAtMost),
-                waitAtMost,
-                "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free."
-            );
-        }
-
-        var request = engine.Locks.NewAcquire([EntryKey.LockMark, .. Encode(name, isLock: true)], lease);
-        var began = _time.GetTimestamp();
-        for (var poll = FirstLockPoll; ; poll = 2 * poll < LongestLockPoll ? 2 * poll : LongestLockPoll)
-        {
-            var (startedAt, startedOn) = (_time.GetTimestamp(), _time.GetUtcNow());
-            var reply = await ChangeAsync(
-                    Operation.Lock,
-                    request.Key,
-                    () => LockAsync(() => engine.Locks.AcquireAsync(request, cancellationToken), cancellationToken),
-                    valueLength: 0
-                )
-                .ConfigureAwait(false);
-            if (reply.Outcome == ChangeOutcome.Changed)
-            {
-                // Do not count internal locks, such as the locks of sources.
-                var counted = mark is null ? 1 : 0;
-                plain.CountLocks(counted);
-                return new CacheLock(
-                    (long)reply.Version.Clock,
-                    lease,
-                    startedAt,
-                    startedOn,
-                    _time,
-                    () => ReleaseAsync(request, reply.Version),
-                    () => plain.CountLocks(-counted)
-                );
-            }
-
-            var left = waitAtMost - _time.GetElapsedTime(began);
-            if (left <= TimeSpan.Zero)
-            {
-                return null;
-            }
-
-            // Add jitter, so that the waiting callers do not all retry at the same moment.
-            poll = poll < left ? poll : left;
-            await _time.DelayAsync(poll * (0.5 + (engine.Seams.Random.NextDouble() / 2)), cancellationToken).ConfigureAwait(false);
-        }
+        LockLimits.CheckLease(lease);
+        waitAtMost = LockLimits.CheckWait(waitAtMost);
+        return await Locks
+            .TryLockAsync([EntryKey.LockMark, .. Encode(name, isLock: true)], lease, waitAtMost, cancellationToken)
+            .ConfigureAwait(false);
     }
 
     public async ValueTask<IReadOnlyDictionary<string, CacheItem>> GetManyAsync(
@@ -361,44 +319,16 @@ internal sealed class VersionedCache(
             : throw FailureOf("read", reply, valueLength: 0);
     }
 
-    private async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
-    {
-        try
-        {
-            await ChangeAsync(
-                    Operation.Unlock,
-                    acquire.Key,
-                    () => LockAsync(() => engine.Locks.ReleaseAsync(acquire, version), CancellationToken.None),
-                    valueLength: 0
-                )
-                .ConfigureAwait(false);
-        }
-        catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
-        {
-            // The release is retried in the background. At the latest, the lock ends with its lease.
-        }
-    }
-
-    private ValueTask<ChangeReply> ChangeAsync(string name, ChangeRequest request, long valueLength, CancellationToken cancellationToken) =>
-        ChangeAsync(name, request.Key, () => _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken), valueLength);
-
-    /// <summary>Acquires or releases a lock, and waits as <see cref="IEntries.ChangeAsync"/> does.</summary>
-    private async ValueTask<ChangeReply> LockAsync(Func<Task<ChangeReply>> begin, CancellationToken cancellationToken)
-    {
-        await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        return await EngineEntries.LeaveLeaderAsync(begin(), _time).ConfigureAwait(false);
-    }
-
     /// <summary>Runs a change. Returns the reply if the change was applied or its condition was not met, and throws otherwise.</summary>
     private async ValueTask<ChangeReply> ChangeAsync(
         string name,
-        ReadOnlyMemory<byte> key,
-        Func<ValueTask<ChangeReply>> begin,
-        long valueLength
+        ChangeRequest request,
+        long valueLength,
+        CancellationToken cancellationToken
     )
     {
-        using var operation = _observer.Observe(name, key.Span);
-        var reply = await begin().ConfigureAwait(false);
+        using var operation = _observer.Observe(name, request.Key.Span);
+        var reply = await _entries.ChangeAsync(request, ChangeMode.Default, cancellationToken).ConfigureAwait(false);
         if (reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected))
         {
             throw FailureOf(name.Replace('_', ' '), reply, valueLength);
@@ -419,34 +349,7 @@ internal sealed class VersionedCache(
                     + "Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."
             ),
             ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
-            ChangeOutcome.TooFewMembers => new DistCacheUnavailableException(
-                $"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires."
-            ),
-            ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"The {operation} was rejected: {engine.Changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an "
-                        + $"earlier release, which does not know it. Finish the upgrade."
-                )
-            ),
-            ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
-                $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, "
-                    + $"so its value is unknown (Replication.MinimumMembers). "
-                    + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, "
-                    + $"when the key counts as absent."
-            ),
-            ChangeOutcome.Refused when reply.WaitsForFiles => new DistCacheUnavailableException(
-                $"The {operation} was rejected, and nothing was changed: the key may be in saved files that are not loaded yet. "
-                    + $"Start the nodes that the health check names, or set Persistence.OnMissingMembers to Load. "
-                    + $"After {AwaitedFiles.Limit.TotalMinutes} minutes the key counts as absent."
-            ),
-            ChangeOutcome.Unknown => new DistCacheUnavailableException(
-                $"Whether the {operation} took effect is unknown: a node did not answer in time."
-            ),
-            _ => new DistCacheUnavailableException(
-                $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, "
-                    + $"or this node has stopped."
-            ),
+            _ => ChangeFailures.Unavailable(operation, reply, engine.Changes),
         };
 
     private static async ValueTask WriteManyAsync<T>(IEnumerable<T> entries, Func<T, string> keyOf, Func<T, ValueTask> write)

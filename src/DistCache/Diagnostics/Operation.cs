@@ -14,6 +14,7 @@ internal sealed class Operation : IDisposable
     public const string Increment = "increment";
     public const string Clear = "clear";
     public const string Lock = "lock";
+    public const string ExtendLock = "extend_lock";
     public const string Unlock = "unlock";
 
     /// <summary>The last operation that ended on this thread. It is used again, so that a recorded hit allocates nothing.</summary>

@@ -82,10 +82,15 @@ internal sealed class CacheEngine : IDisposable
         );
         Reader = new EntryReader(Routing, Reads, NearCopies, Accesses, PauseDetector, time);
 
-        // Changes: the atomic operations.
-        Leader = new ChangeLeader(NewRound, Routing, RunningWrites);
+        // Changes: the atomic operations and the locks.
+        LockWaiters = new LockWaiters(clock, time, seams.Random);
+        var lockQueues = new LockQueues(Routing, LockWaiters, Store, PeerClient, time, replication.Timeouts);
+        Leader = new ChangeLeader(NewRound, lockQueues, Routing, RunningWrites);
         Changes = new ChangeCoordinator(Routing, Leader, Writes, NearCopies, RunningWrites, PeerClient, clock, time, replication);
+        UpdateTurns = new UpdateTurns(time, replication.Timeouts);
         Locks = new LockCoordinator(Routing, Changes, RunningWrites, Tasks, clock);
+        LockWitness = new LockWitness(Routing, PeerClient, Tasks, time, replication);
+        LockQuorum = new LockQuorum(Routing, LockWitness, PeerClient, Tasks, clock, time, replication);
         SilentOwnerProbe = new SilentOwnerProbe(Routing, SlotSync, PeerClient, Tasks, replication, logger);
 
         // Repair and rebalancing.
@@ -223,7 +228,15 @@ internal sealed class CacheEngine : IDisposable
 
     public ChangeCoordinator Changes { get; }
 
+    public UpdateTurns UpdateTurns { get; }
+
     public LockCoordinator Locks { get; }
+
+    public LockWaiters LockWaiters { get; }
+
+    public LockWitness LockWitness { get; }
+
+    public LockQuorum LockQuorum { get; }
 
     public SilentOwnerProbe SilentOwnerProbe { get; }
 

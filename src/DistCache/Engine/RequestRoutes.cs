@@ -28,6 +28,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
     {
         var (router, routes) = (new RequestRouter(engine.PauseDetector, engine.Membership), new RequestRoutes(engine));
         routes.AddEntries(router);
+        routes.AddLocks(router);
         routes.AddRepair(router);
         routes.AddNearCopies(router);
         routes.AddRestart(router);
@@ -53,6 +54,13 @@ internal sealed class RequestRoutes(CacheEngine engine)
         );
         router.Add<ClearRequest>((_, clear) => engine.Cleaner.Handle(clear), SenderIsNotStale);
         router.Add<ClearedRequest>((_, cleared) => engine.Cleaner.Handle(cleared), SenderIsNotStale);
+    }
+
+    private void AddLocks(RequestRouter router)
+    {
+        router.Add<LockTurnRequest>((_, turn) => engine.LockWaiters.Handle(turn));
+        router.Add<WitnessRequest>((_, witness) => engine.LockWitness.Handle(witness));
+        router.Add<WitnessRecordsRequest>((_, records) => engine.LockWitness.Handle(records));
     }
 
     private void AddRepair(RequestRouter router)
@@ -128,5 +136,5 @@ internal sealed class RequestRoutes(CacheEngine engine)
         return engine.RosterExchange.Handle(request) with { IsSynced = isSynced };
     }
 
-    private ValueTask<PeerReply> LeadAsync(NodeIdentity _, ChangeRequest change) => engine.Leader.HandleAsync(change, IsOpen);
+    private ValueTask<PeerReply> LeadAsync(NodeIdentity from, ChangeRequest change) => engine.Leader.HandleAsync(from, change, IsOpen);
 }

@@ -23,4 +23,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node keeps a roster of saved files; see <see cref="RosterRequest"/>.</summary>
     Roster = 16,
+
+    /// <summary>The node records the holders of renewing locks; see <see cref="WitnessRequest"/>.</summary>
+    Witness = 64,
 }

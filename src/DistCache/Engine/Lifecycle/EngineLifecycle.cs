@@ -188,6 +188,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
         engine.SplitBrain.Start();
         engine.ClockCorrection.Start();
         engine.SilentOwnerProbe.Start();
+        engine.LockWitness.Start();
         engine.Cleaner.Start();
         engine.Accesses.Start();
     }
@@ -196,6 +197,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
     {
         engine.Accesses.Follow(engine.Routing.Current.View);
         engine.NearRecall.FollowMembers();
+        engine.LockWaiters.FollowMembers();
         _ = GreetAsync();
     }
 

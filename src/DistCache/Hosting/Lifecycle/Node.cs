@@ -238,7 +238,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         return new TransportSettings(cluster.Name)
         {
             Secret = cluster.SharedSecret is { } secret ? Encoding.UTF8.GetBytes(secret) : null,
-            Features = PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | PeerFeatures.Roster | persistence,
+            Features =
+                PeerFeatures.Batches
+                | PeerFeatures.Changes
+                | PeerFeatures.NearCopies
+                | PeerFeatures.Roster
+                | PeerFeatures.Witness
+                | persistence,
             Tls = cluster.Tls is { IsOn: true } tls ? new TlsCredentials(tls, _time, Logger) : null,
             Application = Shorten(application),
             IsClusterNamed = cluster.Name != ClusterOptions.DefaultName,

@@ -65,6 +65,15 @@ internal sealed record CompareAndSetRequest(
     /// </summary>
     public bool IsExpendable { get; init; }
 
+    /// <summary>For a request that acquires a lock, the caller's place in the order of the waiters: lower is earlier. Otherwise 0.</summary>
+    public ulong Ticket { get; init; }
+
+    /// <summary>If the lock is held, the caller wants a <see cref="LockTurnRequest"/> when its turn comes.</summary>
+    public bool Waits { get; init; }
+
+    /// <summary>The ticket of the next waiter on the caller's node, which takes the caller's place if the lock is acquired; or 0.</summary>
+    public ulong NextTicket { get; init; }
+
     public override bool NeedsPresentEntry => !IsExpendable && (Condition != ChangeCondition.Always || KeepsExpiration);
 
     public override PeerChannel Channel => Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
@@ -141,6 +150,9 @@ internal sealed record ChangeReply(ChangeOutcome Outcome, ulong SlotMapHash, Ent
 
     /// <summary>The request was refused because the entry may exist only in saved files that are not loaded yet.</summary>
     public bool WaitsForFiles { get; init; }
+
+    /// <summary>The leader keeps a queue for this lock, and will wake the first waiter on the caller's node.</summary>
+    public bool IsQueued { get; init; }
 }
 
 /// <summary>

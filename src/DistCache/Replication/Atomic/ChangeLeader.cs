@@ -19,6 +19,7 @@ internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSourc
 /// </summary>
 internal sealed class ChangeLeader(
     Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf,
+    LockQueues lockQueues,
     RoutingManager routingManager,
     RunningWrites runningWrites
 )
@@ -30,11 +31,12 @@ internal sealed class ChangeLeader(
     private readonly Dictionary<string, List<PendingChange>> _waiting = [];
 
     /// <summary>Makes a change for a caller on another node, once. A request that arrives again gets the same reply.</summary>
+    /// <param name="from">The caller's node.</param>
     /// <param name="request">The change.</param>
     /// <param name="isOpen">
     /// This node has joined. Otherwise it refuses the request, and any duplicate that comes later: the sender has asked another node since.
     /// </param>
-    public async ValueTask<PeerReply> HandleAsync(ChangeRequest request, bool isOpen)
+    public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, ChangeRequest request, bool isOpen)
     {
         var change = new PendingChange(request);
         var first = _recent.GetOrAdd(request.Id, change.Task);
@@ -42,7 +44,7 @@ internal sealed class ChangeLeader(
         {
             if (isOpen)
             {
-                return await RunAsync(change).ConfigureAwait(false);
+                return await LeadAsync(from, change).ConfigureAwait(false);
             }
 
             change.SetResult(new ChangeReply(ChangeOutcome.NotMine, routingManager.Current.SlotMap.Hash));
@@ -53,7 +55,22 @@ internal sealed class ChangeLeader(
     }
 
     /// <summary>Makes a change for a caller on this node.</summary>
-    public Task<ChangeReply> RunAsync(ChangeRequest request) => RunAsync(new PendingChange(request));
+    public Task<ChangeReply> RunAsync(ChangeRequest request) =>
+        LeadAsync(routingManager.Current.View.Self.Record.Identity, new PendingChange(request));
+
+    private Task<ChangeReply> LeadAsync(NodeIdentity from, PendingChange change) =>
+        change.Request is CompareAndSetRequest request && LockQueues.Concerns(request)
+            ? LeadLockAsync(from, request, change)
+            : RunAsync(change);
+
+    private async Task<ChangeReply> LeadLockAsync(NodeIdentity from, CompareAndSetRequest request, PendingChange change)
+    {
+        var reply = await lockQueues.LeadAsync(from, request, () => RunAsync(change)).ConfigureAwait(false);
+
+        // If the queue has refused the request, a duplicate must get that reply too.
+        change.TrySetResult(reply);
+        return reply;
+    }
 
     private Task<ChangeReply> RunAsync(PendingChange change)
     {

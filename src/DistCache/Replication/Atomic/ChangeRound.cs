@@ -189,7 +189,7 @@ internal sealed class ChangeRound(
     {
         Take(ReadLocal());
         _doubt =
-            options.MinimumMembers > 1 || batch.Any(static change => IsRelease(change.Request))
+            options.MinimumMembers > 1 || batch.Any(static change => IsOfHolder(change.Request))
                 ? routingManager.Silent.DoubtOf(_slot, routing)
                 : null;
         if (role == SlotRole.Primary && !_isBehind && (_doubt is null || !routing.Others.Any(IsFormerOwner)))
@@ -312,9 +312,10 @@ internal sealed class ChangeRound(
     private bool IsInDoubt(ChangeRequest request, in ChangeState held) =>
         _doubt is not null
         && held.Version.Clock <= _doubt.Since
-        && (IsRelease(request) ? !held.Exists : options.MinimumMembers > 1 && request.NeedsPresentEntry);
+        && (IsOfHolder(request) ? !held.Exists : options.MinimumMembers > 1 && request.NeedsPresentEntry);
 
-    private static bool IsRelease(ChangeRequest request) => request is CompareAndSetRequest { LockId.IsEmpty: false };
+    /// <summary>Whether the request releases or extends a lock.</summary>
+    private static bool IsOfHolder(ChangeRequest request) => request is CompareAndSetRequest { LockId.IsEmpty: false };
 
     /// <summary>Whether the request acquires a lock. The clock in the version of a lock is its fencing token.</summary>
     private static bool TakesLock(ChangeRequest request, in ChangeState held) =>

@@ -1,3 +1,5 @@
+using System.Buffers;
+using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using MessagePack;
 
@@ -106,13 +108,31 @@ internal ref struct BodyWriter
         return ref this;
     }
 
-    /// <summary>Stores the number of elements in the message's first byte, and returns the complete message.</summary>
+    /// <summary>Stores the number of elements in the message's header, and returns the complete message.</summary>
     public ReadOnlyMemory<byte> End()
     {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(_elements, MessagePackRange.MaxFixArrayCount);
         _writer.Flush();
-        _buffer.Written.Span[_start] |= (byte)_elements;
+        if (_elements <= MessagePackRange.MaxFixArrayCount)
+        {
+            _buffer.Written.Span[_start] |= (byte)_elements;
+        }
+        else
+        {
+            WidenHeader();
+        }
+
         return _buffer.Written[_start..];
+    }
+
+    /// <summary>Replaces the header of one byte, which suffices for nearly all messages, with a header of three bytes.</summary>
+    private readonly void WidenHeader()
+    {
+        _buffer.Write(stackalloc byte[sizeof(ushort)]);
+        var message = _buffer.Written.Span[_start..];
+        message[..^sizeof(ushort)].CopyTo(message[sizeof(ushort)..]);
+        message[0] = MessagePackCode.Array16;
+        BinaryPrimitives.WriteUInt16BigEndian(message[1..], checked((ushort)_elements));
+        _buffer.ValueAt += _buffer.LeftOut.IsEmpty ? 0 : sizeof(ushort);
     }
 
     [UnscopedRef]

@@ -34,6 +34,7 @@ internal sealed record MessageFormat(
             .. StartFormats.All,
             .. RosterFormats.All,
             .. StatusFormats.All,
+            .. LockFormats.All,
         ];
 
     public static MessageFormat Request<T>(MessageKind kind, MessageKind answeredBy, WriteElement<T> write, ReadElement<T> read)

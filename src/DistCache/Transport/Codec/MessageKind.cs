@@ -93,4 +93,12 @@ internal enum MessageKind : uint
     // StatusFormats
     Status = 104,
     StatusReply = 105,
+
+    // LockFormats
+    LockTurn = 112,
+    LockTurnReply = 113,
+    Witness = 114,
+    WitnessReply = 115,
+    WitnessRecords = 116,
+    WitnessRecordsReply = 117,
 }

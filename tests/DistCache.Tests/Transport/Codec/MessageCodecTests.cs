@@ -71,15 +71,15 @@ internal sealed class MessageCodecTests
     [TestCaseSource(nameof(SmallMessages))]
     public void Message_WithFieldsOfANewerVersion_IsReadWithoutThem(byte[] message)
     {
-        Assert.That(message[0], Is.InRange(0x93, 0x9F), "an array of more than 15 elements begins otherwise");
+        var (elements, header) = message[0] == 0xDC ? (message[2], 3) : (message[0] - 0x90, 1);
 
         // An extension and [1, {"a": 2.5}], in an array with a length of 16 bits.
         byte[] newer =
         [
             0xDC,
             0,
-            (byte)(message[0] - 0x90 + 2),
-            .. message[1..],
+            (byte)(elements + 2),
+            .. message[header..],
             0xD4,
             0x05,
             0x07,

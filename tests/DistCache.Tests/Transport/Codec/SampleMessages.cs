@@ -79,7 +79,13 @@ internal static class SampleMessages
             Deadline = ulong.MaxValue,
             LockId = Bytes("id"),
             IsExpendable = true,
+            Ticket = ulong.MaxValue,
+            Waits = true,
+            NextTicket = 7,
         };
+        yield return new LockTurnRequest(Bytes("key"), Before: ulong.MaxValue);
+        yield return new WitnessRequest(WitnessAction.Withdraw, To: uint.MaxValue, Lock: ulong.MaxValue, Holder: 7, Milliseconds: 30_000);
+        yield return new WitnessRecordsRequest(To: uint.MaxValue);
         yield return new ChangeCopyRequest(Entry, Version, Table, IsTemporary: true);
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false) { Holder = uint.MaxValue };
         yield return new ReadRequest(Bytes("key"), Table, Renew: true, WithValue: true, AsHolder: false)
@@ -114,7 +120,11 @@ internal static class SampleMessages
         {
             AreOwnersSilent = true,
             WaitsForFiles = true,
+            IsQueued = true,
         };
+        yield return new LockTurnReply(Ticket: ulong.MaxValue);
+        yield return new WitnessReply(IsAccepted: true, IsInformed: false);
+        yield return new WitnessRecordsReply(IsInformed: true, Bytes("twenty bytes of data"));
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {
             Silent = [new SilentOwner(Identity, new PeerAddress("host", 7_600), Slots(), ulong.MaxValue, 5_000)],

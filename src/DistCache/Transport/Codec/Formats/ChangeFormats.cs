@@ -38,6 +38,7 @@ internal static class ChangeFormats
             MessageKind.CompareAndSet,
             answeredBy: MessageKind.ChangeReply,
             write: (ref writer, request) =>
+            {
                 writer
                     .Write(request.Id)
                     .Write(request.Key.Span)
@@ -50,7 +51,12 @@ internal static class ChangeFormats
                     .Write(request.SlotMapHash)
                     .Write(request.Deadline)
                     .Write(request.LockId.Span)
-                    .Write(request.IsExpendable),
+                    .Write(request.IsExpendable);
+                if (request.Ticket != 0)
+                {
+                    writer.Write(request.Ticket).Write(request.Waits).Write(request.NextTicket);
+                }
+            },
             read: (ref reader) =>
             {
                 var id = reader.ReadVersion();
@@ -69,6 +75,9 @@ internal static class ChangeFormats
                     Deadline = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
                     LockId = reader.HasOptional(MessagePackType.Binary) ? reader.ReadKey() : default,
                     IsExpendable = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                    Ticket = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
+                    Waits = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                    NextTicket = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
                 };
             }
         ),
@@ -81,7 +90,8 @@ internal static class ChangeFormats
                     .Write(reply.Version)
                     .Write(unchecked((ulong)reply.Number))
                     .Write(reply.AreOwnersSilent)
-                    .Write(reply.WaitsForFiles),
+                    .Write(reply.WaitsForFiles)
+                    .Write(reply.IsQueued),
             read: (ref reader) =>
                 new(
                     Outcome: reader.ReadEnum(last: ChangeOutcome.NotUpgraded),
@@ -92,6 +102,7 @@ internal static class ChangeFormats
                 {
                     AreOwnersSilent = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
                     WaitsForFiles = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
+                    IsQueued = reader.HasOptional(MessagePackType.Boolean) && reader.ReadBoolean(),
                 }
         ),
         MessageFormat.Request<ChangeCopyRequest>(

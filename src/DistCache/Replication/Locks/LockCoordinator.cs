@@ -6,7 +6,7 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Acquires and releases locks, and leaves no orphaned lock behind. A lock is an entry whose value is the id of the call that acquired it.
+/// Acquires, extends and releases locks, and leaves no orphaned lock behind. A lock is an entry whose value is the id of the call that acquired it.
 /// So a call that was cancelled or got no answer can release its lock without knowing whether it holds the lock.
 /// </summary>
 internal sealed class LockCoordinator(
@@ -23,9 +23,33 @@ internal sealed class LockCoordinator(
         var id = new byte[sizeof(ulong) + sizeof(uint)];
         BinaryPrimitives.WriteUInt64LittleEndian(id, clock.Next());
         BinaryPrimitives.WriteUInt32LittleEndian(id.AsSpan(sizeof(ulong)), routingManager.Current.Origin);
-        var remaining = new RemainingTime((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0);
-        return new CompareAndSetRequest(key, ChangeCondition.Absent, default, Remove: false, KeepsExpiration: false, remaining, id, 0);
+        return new CompareAndSetRequest(
+            key,
+            ChangeCondition.Absent,
+            default,
+            Remove: false,
+            KeepsExpiration: false,
+            RemainingOf(lease),
+            id,
+            0
+        );
     }
+
+    /// <summary>The request that takes a lock if it is free and no waiter is ahead. Without a waiter, the caller does not wait.</summary>
+    public CompareAndSetRequest NewAcquire(byte[] key, TimeSpan lease, LockWaiters.Waiter? waiter) =>
+        NewAcquire(key, lease) with
+        {
+            Ticket = waiter?.Ticket ?? ulong.MaxValue,
+            Waits = waiter is not null,
+            NextTicket = waiter?.NextTicket ?? 0,
+        };
+
+    /// <summary>The same holder with another lease.</summary>
+    public static CompareAndSetRequest WithLease(CompareAndSetRequest acquire, TimeSpan lease) =>
+        acquire with
+        {
+            Remaining = RemainingOf(lease),
+        };
 
     /// <summary>
     /// Tries to take a lock once. If the caller cancels or the outcome is unknown, the lock is released in the background.
@@ -52,6 +76,18 @@ internal sealed class LockCoordinator(
         }
     }
 
+    /// <summary>Begins the lease that <paramref name="acquire"/> names again, if that call still holds the lock.</summary>
+    public Task<ChangeReply> ExtendAsync(CompareAndSetRequest acquire, EntryVersion version) =>
+        changes.ChangeAsync(
+            ReleaseOf(acquire, ChangeCondition.Version, version) with
+            {
+                Remove = false,
+                Remaining = acquire.Remaining,
+                Value = acquire.Value,
+            },
+            CancellationToken.None
+        );
+
     /// <summary>
     /// Releases a lock that was acquired with this version. If this attempt fails, further ones follow in the background.
     /// </summary>
@@ -67,6 +103,12 @@ internal sealed class LockCoordinator(
 
         return reply;
     }
+
+    /// <summary>Whether a request has failed in a way that waiting does not mend.</summary>
+    public bool IsFinalFailure(ChangeReply reply) =>
+        reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected) && IsFinal(reply);
+
+    private static RemainingTime RemainingOf(TimeSpan lease) => new((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0);
 
     private static CompareAndSetRequest ReleaseOf(CompareAndSetRequest acquire, ChangeCondition condition, EntryVersion version) =>
         new(acquire.Key, condition, version, Remove: true, KeepsExpiration: false, default, default, 0) { LockId = acquire.Value };

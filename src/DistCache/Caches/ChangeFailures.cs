@@ -1,0 +1,44 @@
+using System.Globalization;
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Routing;
+
+namespace DistCache.Caches;
+
+/// <summary>Explains why the cluster did not make an atomic operation.</summary>
+internal static class ChangeFailures
+{
+    /// <summary>The exception for an outcome that depends on the state of the cluster, and not on the value.</summary>
+    public static DistCacheUnavailableException Unavailable(string operation, ChangeReply reply, ChangeCoordinator changes) =>
+        reply.Outcome switch
+        {
+            ChangeOutcome.TooFewMembers => new DistCacheUnavailableException(
+                $"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires."
+            ),
+            ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"The {operation} was rejected: {changes.FindOutdatedMember()?.Name.ToString() ?? "a node"} runs an "
+                        + $"earlier release, which does not know it. Finish the upgrade."
+                )
+            ),
+            ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
+                $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, "
+                    + $"so its value is unknown (Replication.MinimumMembers). "
+                    + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, "
+                    + $"when the key counts as absent."
+            ),
+            ChangeOutcome.Refused when reply.WaitsForFiles => new DistCacheUnavailableException(
+                $"The {operation} was rejected, and nothing was changed: the key may be in saved files that are not loaded yet. "
+                    + $"Start the nodes that the health check names, or set Persistence.OnMissingMembers to Load. "
+                    + $"After {AwaitedFiles.Limit.TotalMinutes} minutes the key counts as absent."
+            ),
+            ChangeOutcome.Unknown => new DistCacheUnavailableException(
+                $"Whether the {operation} took effect is unknown: a node did not answer in time."
+            ),
+            _ => new DistCacheUnavailableException(
+                $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, "
+                    + $"or this node has stopped."
+            ),
+        };
+}

@@ -1,0 +1,349 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Replication;
+
+namespace DistCache.Caches;
+
+/// <summary>
+/// The lease of one held lock: when it ends, and how it is extended and renewed. A lease counts from the moment before its request was
+/// sent, so it ends here before it ends at any owner. Extensions, renewals and the release run one after another: otherwise a short
+/// extension could overwrite a long one on which the holder relies.
+/// </summary>
+internal sealed class LockLease : ILockLease
+{
+    /// <summary>The part of its lease on which the holder of a renewing lock relies. The rest allows for a late timer and for drift.</summary>
+    private const double ReliedOn = 0.9;
+
+    /// <summary>A lease is renewed after this part of it, which leaves time for the cluster to replace a failed leader.</summary>
+    private const double RenewedAfter = 1.0 / 3;
+
+    private static readonly TimeSpan FirstRetry = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan LongestRetry = TimeSpan.FromMilliseconds(200);
+
+    private readonly Lock _lock = new();
+    private readonly CancellationTokenSource _lost = new();
+    private readonly LockCalls _calls;
+    private readonly TimeProvider _time;
+    private readonly LockQuorum _quorum;
+    private readonly ITimer _end;
+
+    // The lock's entry. Only the running step changes these fields.
+    private CompareAndSetRequest _acquire;
+    private EntryVersion _version;
+    private TimeSpan _lease;
+    private LockClaim? _claim;
+
+    // The holder relies on the lock for _duration from _start.
+    private Moment _start;
+    private TimeSpan _duration;
+
+    private Task _lastStep = Task.CompletedTask;
+    private ITimer? _renewal;
+    private bool _isLost;
+    private bool _isReleased;
+
+    public LockLease(LockCalls calls, CompareAndSetRequest acquire, EntryVersion version, Moment start, TimeSpan lease)
+    {
+        (_calls, _time, _quorum) = (calls, calls.Engine.Seams.LifetimeTime, calls.Engine.LockQuorum);
+        (_acquire, _version, _start, _lease, _duration) = (acquire, version, start, lease, lease);
+        Token = (long)version.Clock;
+        _end = CreateTimer(WatchEnd);
+        Set(_end, Left);
+    }
+
+    public long Token { get; }
+
+    public CancellationToken Lost
+    {
+        get
+        {
+            _ = IsHeld();
+            return _lost.Token;
+        }
+    }
+
+    /// <summary>The timestamp at which the call for the lock began, and its time limit.</summary>
+    public required (long BeganAt, TimeSpan AtMost) Wait { get; init; }
+
+    public TimeSpan WaitLeft => Wait.AtMost - _time.GetElapsedTime(Wait.BeganAt);
+
+    private TimeSpan Left => _duration - _start.AgeBy(_time);
+
+    /// <summary>The time within which a renewing lock must be renewed.</summary>
+    private TimeSpan Period => _quorum.IsNeeded && _lease > LockQuorum.LongestConfirmation ? LockQuorum.LongestConfirmation : _lease;
+
+    public async ValueTask<bool> ExtendAsync(TimeSpan lease, CancellationToken cancellationToken)
+    {
+        LockLimits.CheckLease(lease);
+        cancellationToken.ThrowIfCancellationRequested();
+        var step = InTurnAsync(() => ExtendInTurnAsync(lease));
+        var failure = await _time.Rejoin(step.WaitAsync(cancellationToken)).ConfigureAwait(false);
+        return IsHeld() && (failure is null ? true : throw failure);
+    }
+
+    public async ValueTask<bool> TryBeginRenewalsAsync(CacheLock handle, CancellationToken cancellationToken)
+    {
+        if (_quorum.IsNeeded && !await TryClaimAsync(cancellationToken).ConfigureAwait(false))
+        {
+            return false;
+        }
+
+        var weakHandle = new WeakReference<CacheLock>(handle);
+        lock (_lock)
+        {
+            _duration = ReliedOn * Period;
+            _renewal = CreateTimer(() => _ = RenewAsync(weakHandle));
+            Set(_end, Left);
+            Set(_renewal, (RenewedAfter * Period) - _start.AgeBy(_time));
+        }
+
+        return IsHeld();
+    }
+
+    public async ValueTask ReleaseAsync()
+    {
+        bool wasLost;
+        lock (_lock)
+        {
+            if (_isReleased)
+            {
+                return;
+            }
+
+            (wasLost, _isReleased) = (_isLost, true);
+            StopTimersLocked();
+        }
+
+        if (!wasLost)
+        {
+            _calls.CountEnd();
+        }
+
+        await InTurnAsync(async () =>
+            {
+                await _calls.ReleaseAsync(_acquire, _version, _claim).ConfigureAwait(false);
+                return null;
+            })
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Asks the members to confirm this holder, until they do or the caller's wait ends. The entry stays locked meanwhile, so the caller
+    /// keeps its turn.
+    /// </summary>
+    private async Task<bool> TryClaimAsync(CancellationToken cancellationToken)
+    {
+        for (var retry = FirstRetry; IsHeld(); retry = 2 * retry < LongestRetry ? 2 * retry : LongestRetry)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var claim = _quorum.NewClaim(_acquire.Key.Span);
+            var confirmation = await ConfirmAsync(claim, _start, isRenewal: false).ConfigureAwait(false);
+            if (confirmation == Confirmation.Confirmed)
+            {
+                _claim = claim;
+                return true;
+            }
+
+            _ = _quorum.WithdrawAsync(claim);
+            if (WaitLeft <= TimeSpan.Zero)
+            {
+                return confirmation == Confirmation.Held ? false : throw _calls.FailureOf(confirmation);
+            }
+
+            await _time.DelayAsync(retry, cancellationToken).ConfigureAwait(false);
+            if (_start.AgeBy(_time) > RenewedAfter * Period)
+            {
+                await InTurnAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+            }
+        }
+
+        return false;
+    }
+
+    private async Task RenewAsync(WeakReference<CacheLock> handle)
+    {
+        if (!IsAlive(handle) && IsHeld())
+        {
+            Log.LockNotDisposed(_calls.Engine.Seams.Logger, Token);
+            Lose();
+            await ReleaseAsync().ConfigureAwait(false);
+            return;
+        }
+
+        var failure = await InTurnAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+        lock (_lock)
+        {
+            if (!_isLost && !_isReleased)
+            {
+                Set(_renewal!, failure is null ? (RenewedAfter * Period) - _start.AgeBy(_time) : LongestRetry / 2);
+            }
+        }
+
+        // In a method of its own, so that no variable of the waiting renewal keeps the handle alive.
+        static bool IsAlive(WeakReference<CacheLock> handle) => handle.TryGetTarget(out _);
+    }
+
+    /// <summary>Returns why the lease could not be extended; null if it was, or if the lock is no longer held.</summary>
+    private async Task<Exception?> ExtendInTurnAsync(TimeSpan lease)
+    {
+        var isRenewing = _renewal is not null;
+        if (!IsHeld() || (!isRenewing && lease <= _duration - _time.GetElapsedTime(_start.Timestamp)))
+        {
+            return null;
+        }
+
+        // Noted before the request: if its outcome is unknown, a failed release must be retried for as long as this lease.
+        lease = isRenewing && _lease > lease ? _lease : lease;
+        _acquire = LockCoordinator.WithLease(_acquire, lease);
+        var start = Moment.Now(_time);
+        ChangeReply reply;
+        try
+        {
+            reply = await _calls.ExtendAsync(_acquire, _version).ConfigureAwait(false);
+        }
+        catch (ObjectDisposedException)
+        {
+            Lose("the cache is disposed");
+            return null;
+        }
+
+        if (reply.Outcome == ChangeOutcome.NotExpected)
+        {
+            Lose("it is gone or has another holder");
+            return null;
+        }
+
+        if (reply.Outcome != ChangeOutcome.Changed)
+        {
+            return _calls.FailureOf("extension of the lock", reply);
+        }
+
+        (_version, _lease) = (reply.Version, lease);
+        if (
+            _claim is { } claim
+            && IsHeld()
+            && await ConfirmAsync(claim, start, isRenewal: true).ConfigureAwait(false) is var confirmation and not Confirmation.Confirmed
+        )
+        {
+            return _calls.FailureOf(confirmation);
+        }
+
+        RelyOn(start, isRenewing ? ReliedOn * Period : lease);
+        return null;
+    }
+
+    private async Task<Confirmation> ConfirmAsync(LockClaim claim, Moment start, bool isRenewal)
+    {
+        // Only the monotonic clock counts here: a wall clock that jumps forward and back must not shorten the records.
+        var duration = (ReliedOn * Period) - _time.GetElapsedTime(start.Timestamp);
+        var confirmation = await _quorum
+            .ConfirmAsync(claim, duration > TimeSpan.Zero ? duration : TimeSpan.Zero, isRenewal)
+            .ConfigureAwait(false);
+        await _time.Yield();
+        return confirmation;
+    }
+
+    /// <summary>Moves the end of the lease, unless the lease has ended meanwhile: another holder may have had the lock since.</summary>
+    private void RelyOn(Moment start, TimeSpan duration)
+    {
+        lock (_lock)
+        {
+            if (!_isLost && !_isReleased && Left > TimeSpan.Zero)
+            {
+                (_start, _duration) = (start, duration);
+                Set(_end, Left);
+            }
+        }
+    }
+
+    /// <summary>Whether the holder may still rely on the lock. Cancels <see cref="Lost"/> if the lease has ended.</summary>
+    private bool IsHeld()
+    {
+        lock (_lock)
+        {
+            if (!_isLost && Left > TimeSpan.Zero)
+            {
+                return !_isReleased;
+            }
+        }
+
+        Lose("it could not be renewed in time");
+        return false;
+    }
+
+    private void WatchEnd()
+    {
+        if (IsHeld())
+        {
+            lock (_lock)
+            {
+                // The timer was early, or the lease has been extended. A disposed timer ignores this.
+                Set(_end, Left);
+            }
+        }
+    }
+
+    /// <param name="reason">Why a renewing lock was lost, for the log; null to log nothing.</param>
+    private void Lose(string? reason = null)
+    {
+        bool wasHeld;
+        lock (_lock)
+        {
+            (wasHeld, _isLost) = (!_isLost && !_isReleased, true);
+            StopTimersLocked();
+        }
+
+        var logger = _calls.Engine.Seams.Logger;
+        if (wasHeld)
+        {
+            _calls.CountEnd();
+        }
+
+        try
+        {
+            _lost.Cancel();
+        }
+        catch (AggregateException exception)
+        {
+            // On a timer's thread this exception would end the process.
+            Log.LostCallbackFailed(logger, exception);
+        }
+
+        if (wasHeld && _renewal is not null && reason is not null)
+        {
+            Log.LockLost(logger, Token, reason);
+        }
+    }
+
+    /// <summary>Runs a step after all earlier steps have ended.</summary>
+    private async Task<Exception?> InTurnAsync(Func<Task<Exception?>> step)
+    {
+        var done = new TaskCompletionSource();
+        await Interlocked.Exchange(ref _lastStep, done.Task).ConfigureAwait(false);
+        try
+        {
+            return await step().ConfigureAwait(false);
+        }
+        finally
+        {
+            done.SetResult();
+        }
+    }
+
+    private void StopTimersLocked()
+    {
+        _end.Dispose();
+        _renewal?.Dispose();
+    }
+
+    /// <summary>The timer does not keep the caller's execution context, which may refer to the handle or to a finished request.</summary>
+    private ITimer CreateTimer(Action tick)
+    {
+        using var flow = ExecutionContext.SuppressFlow();
+        return _time.CreateTimer(static tick => ((Action)tick!)(), tick, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    }
+
+    private static void Set(ITimer timer, TimeSpan due) =>
+        timer.Change(TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(due.TotalMilliseconds))), Timeout.InfiniteTimeSpan);
+}

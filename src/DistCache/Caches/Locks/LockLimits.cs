@@ -1,0 +1,47 @@
+namespace DistCache.Caches;
+
+/// <summary>Checks the times that an application passes with a lock.</summary>
+internal static class LockLimits
+{
+    private static readonly TimeSpan ShortestLease = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>With a shorter lease, an ordinary garbage collection or one slow reply would lose the lock.</summary>
+    private static readonly TimeSpan ShortestRenewingLease = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan LongestLease = TimeSpan.FromHours(1);
+
+    public static void CheckLease(TimeSpan lease)
+    {
+        if (lease < ShortestLease || lease > LongestLease)
+        {
+            throw new ArgumentOutOfRangeException(
+                nameof(lease),
+                lease,
+                "A lease lasts from 10 ms to 1 hour. For longer work, use TryLockAndRenewAsync, whose lock renews itself."
+            );
+        }
+    }
+
+    public static void CheckRenewingLease(TimeSpan lease)
+    {
+        if (lease < ShortestRenewingLease || lease > LongestLease)
+        {
+            throw new ArgumentOutOfRangeException(
+                nameof(lease),
+                lease,
+                "The lease of a renewing lock lasts from 1 second to 1 hour. It only says how long the lock outlives a crash of its "
+                    + "holder, and need not be longer than the work."
+            );
+        }
+    }
+
+    /// <summary>Returns the wait, with <see cref="TimeSpan.MaxValue"/> for no limit.</summary>
+    public static TimeSpan CheckWait(TimeSpan waitAtMost) =>
+        waitAtMost == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue
+        : waitAtMost >= TimeSpan.Zero ? waitAtMost
+        : throw new ArgumentOutOfRangeException(
+            nameof(waitAtMost),
+            waitAtMost,
+            "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free."
+        );
+}

@@ -1,0 +1,333 @@
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Gives the locks that this node leads to their waiters in the order of their tickets. A queue has one place for each node with waiters,
+/// and is not replicated; see <see cref="LockWaiters"/> for the other side.
+/// <list type="number">
+/// <item>A request for a lock is refused while another node has a place with a lower ticket.</item>
+/// <item>When the lock is released or its lease ends, the leader wakes the node in the first place, and reserves the turn briefly.</item>
+/// <item>That node sends an ordinary request. The lease counts from that request, and a node that has crashed never gets the lock.</item>
+/// </list>
+/// A waiter that gives up sends no message. The leader learns of that when it tries to wake the waiter. The queue decides only who asks
+/// next: whether a lock is free is still decided by the compare-and-set.
+/// </summary>
+internal sealed class LockQueues(
+    RoutingManager routingManager,
+    LockWaiters ownWaiters,
+    EntryStore store,
+    PeerClient peerClient,
+    TimeProvider time,
+    Timeouts timeouts
+)
+{
+    /// <summary>A node that has not asked for so long has lost its waiters, or asks another leader.</summary>
+    private static readonly TimeSpan PlaceLifetime = 3 * LockWaiters.Poll;
+
+    /// <summary>The pause after a request has failed although the lock seems free. Without it, the same node would be woken at once.</summary>
+    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(50);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, LockQueue> _queues = [];
+
+    /// <summary>Whether a request acquires a lock in turn or releases one. A node of release 0.2 has no ticket, and skips the queue.</summary>
+    public static bool Concerns(CompareAndSetRequest request) => request.Ticket != 0 || request is { Remove: true, LockId.IsEmpty: false };
+
+    /// <summary>Runs a request that <see cref="Concerns"/> a queue, or refuses it because it is not its turn.</summary>
+    /// <param name="from">The caller's node.</param>
+    /// <param name="request">The request.</param>
+    /// <param name="run">Makes the change, after all changes of the key that have begun before.</param>
+    public Task<ChangeReply> LeadAsync(NodeIdentity from, CompareAndSetRequest request, Func<Task<ChangeReply>> run) =>
+        request.Remove ? ReleaseAsync(NameOf(request), run)
+        : routingManager.Current.RoleOf(Slot.Of(request.Key.Span)) == SlotRole.NonOwner ? run()
+        : AcquireAsync(from, request, run);
+
+    private static string NameOf(CompareAndSetRequest request) => Encoding.Latin1.GetString(request.Key.Span);
+
+    private async Task<ChangeReply> ReleaseAsync(string name, Func<Task<ChangeReply>> run)
+    {
+        // Wake the next waiter while the release is still being replicated. Its request then waits behind the release.
+        var release = run();
+        Advance(name, endsRest: true);
+        var reply = await release.ConfigureAwait(false);
+        Advance(name, endsRest: true);
+        return reply;
+    }
+
+    private async Task<ChangeReply> AcquireAsync(NodeIdentity from, CompareAndSetRequest request, Func<Task<ChangeReply>> run)
+    {
+        var name = NameOf(request);
+        var place = request.Waits ? Enter(name, from, request) : null;
+        if (!await IsTurnOfAsync(name, request.Ticket, place).ConfigureAwait(false))
+        {
+            Advance(name);
+            return new ChangeReply(ChangeOutcome.NotExpected, routingManager.Current.SlotMap.Hash) { IsQueued = request.Waits };
+        }
+
+        if (place is null)
+        {
+            return await run().ConfigureAwait(false);
+        }
+
+        ChangeReply? reply = null;
+        try
+        {
+            reply = await run().ConfigureAwait(false);
+            return reply with { IsQueued = true };
+        }
+        finally
+        {
+            EndRequest(place, hasLock: reply?.Outcome == ChangeOutcome.Changed, request.NextTicket);
+            Advance(name);
+        }
+    }
+
+    private Place Enter(string name, NodeIdentity from, CompareAndSetRequest request)
+    {
+        lock (_lock)
+        {
+            var queue = _queues.GetValueOrDefault(name) ?? (_queues[name] = new LockQueue(name, request.Key.ToArray()));
+
+            // A new object, so that the late reply to an earlier wake-up does not change it.
+            var place = new Place(queue, from) { Ticket = request.Ticket, SeenAt = time.GetTimestamp() };
+            queue.Places.RemoveAll(other => other.Node == from);
+            queue.Places.Add(place);
+            return place;
+        }
+    }
+
+    /// <summary>
+    /// Whether no waiter is ahead of this ticket. If the lock is free, the places ahead may belong to waiters that have given up, so their
+    /// nodes are asked first.
+    /// </summary>
+    private async ValueTask<bool> IsTurnOfAsync(string name, ulong ticket, Place? place)
+    {
+        var startedAt = time.GetTimestamp();
+        while (!TryBeginRequest(name, ticket, place))
+        {
+            Advance(name);
+            Task? wakeUp;
+            lock (_lock)
+            {
+                wakeUp = _queues.GetValueOrDefault(name)?.WakeUp?.Task;
+            }
+
+            if (wakeUp is null || time.GetElapsedTime(startedAt) > timeouts.ReplicaReply)
+            {
+                return TryBeginRequest(name, ticket, place);
+            }
+
+            await time.Rejoin(wakeUp).ConfigureAwait(false);
+        }
+
+        return true;
+    }
+
+    private bool TryBeginRequest(string name, ulong ticket, Place? place)
+    {
+        lock (_lock)
+        {
+            // A request that is running already gets the lock first anyway.
+            if (_queues.GetValueOrDefault(name)?.Places.Exists(other => other.Ticket < ticket && !other.IsAsking) == true)
+            {
+                return false;
+            }
+
+            place?.IsAsking = true;
+            return true;
+        }
+    }
+
+    private void EndRequest(Place place, bool hasLock, ulong nextTicket)
+    {
+        lock (_lock)
+        {
+            (place.IsAsking, place.WokenAt, place.SeenAt) = (false, null, time.GetTimestamp());
+            if (!hasLock)
+            {
+                place.Queue.FailedAt = HeldFor(place.Queue) is null ? time.GetTimestamp() : null;
+            }
+            else if (nextTicket == 0)
+            {
+                place.Queue.Places.Remove(place);
+            }
+            else
+            {
+                place.Ticket = nextTicket;
+            }
+        }
+    }
+
+    /// <summary>Wakes the first node of a queue if the lock is free, or else sets the time at which to look again.</summary>
+    private void Advance(string name, bool endsRest = false)
+    {
+        Place first;
+        ulong before;
+        lock (_lock)
+        {
+            if (!_queues.TryGetValue(name, out var queue))
+            {
+                return;
+            }
+
+            queue.FailedAt = endsRest ? null : queue.FailedAt;
+            if (queue.WakeUp is not null)
+            {
+                return;
+            }
+
+            queue.Places.RemoveAll(HasLapsed);
+            if (queue.Places.Count == 0)
+            {
+                queue.Timer?.Dispose();
+                _queues.Remove(name);
+                return;
+            }
+
+            first = queue.Places.MinBy(static place => place.Ticket)!;
+            if (DelayOf(queue, first) is { } delay)
+            {
+                LookAgainLocked(queue, delay);
+                return;
+            }
+
+            before = queue.Places.Min(place => place == first ? ulong.MaxValue : place.Ticket);
+            queue.WakeUp = new TaskCompletionSource();
+        }
+
+        _ = WakeAsync(first, before);
+    }
+
+    private bool HasLapsed(Place place) =>
+        !place.IsAsking
+        && (
+            time.GetElapsedTime(place.SeenAt) >= PlaceLifetime
+            || (place.WokenAt is { } at && time.GetElapsedTime(at) >= timeouts.ReplicaReply)
+        );
+
+    /// <summary>How long there is nothing to do, unless a request comes; null if the first node must be woken now.</summary>
+    private TimeSpan? DelayOf(LockQueue queue, Place first) =>
+        first.IsAsking ? LockWaiters.Poll
+        : first.WokenAt is { } wokenAt ? timeouts.ReplicaReply - time.GetElapsedTime(wokenAt)
+        : queue.FailedAt is { } failedAt && time.GetElapsedTime(failedAt) < Rest ? Rest - time.GetElapsedTime(failedAt)
+        : HeldFor(queue);
+
+    /// <summary>What is left of the lease by this node's copy of the lock; null if the lock is free.</summary>
+    private TimeSpan? HeldFor(LockQueue queue)
+    {
+        try
+        {
+            return store.Read(queue.Key, [], renew: false, out var info, out _) is LookupOutcome.Hit or LookupOutcome.TooSmall
+                ? TimeSpan.FromMilliseconds(Math.Min(info.Expiration.AbsoluteAt - time.GetUtcNow().ToUnixTimeMilliseconds(), int.MaxValue))
+                : null;
+        }
+        catch (ObjectDisposedException)
+        {
+            // The application has disposed the cache. The places lapse, and the queue ends.
+            return LockWaiters.Poll;
+        }
+    }
+
+    private void LookAgainLocked(LockQueue queue, TimeSpan delay)
+    {
+        if (queue.Timer is null)
+        {
+            using var flow = ExecutionContext.SuppressFlow();
+            queue.Timer = time.CreateTimer(_ => Advance(queue.Name), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        }
+
+        var milliseconds = Math.Clamp(Math.Ceiling(delay.TotalMilliseconds), 1, LockWaiters.Poll.TotalMilliseconds);
+        queue.Timer.Change(TimeSpan.FromMilliseconds(milliseconds), Timeout.InfiniteTimeSpan);
+    }
+
+    private async Task WakeAsync(Place place, ulong before)
+    {
+        ulong ticket = 0;
+        try
+        {
+            ticket = await SendTurnAsync(place.Node, new LockTurnRequest(place.Queue.Key, before)).ConfigureAwait(false);
+        }
+        finally
+        {
+            EndWakeUp(place, ticket, before);
+        }
+    }
+
+    /// <summary>Returns the ticket of the node's first waiter; 0 if it has none, or does not answer.</summary>
+    private async ValueTask<ulong> SendTurnAsync(NodeIdentity node, LockTurnRequest request)
+    {
+        var routing = routingManager.Current;
+        var member = routing.View.Find(node.Name);
+        if (member is null || !peerClient.IsReachable(member, routing))
+        {
+            return 0;
+        }
+
+        var reply = routing.IsSelf(member)
+            ? ownWaiters.Handle(request)
+            : await peerClient.SendAsync(member, request, routing, timeouts.ReplicaReply, CancellationToken.None).ConfigureAwait(false);
+        return (reply as LockTurnReply)?.Ticket ?? 0;
+    }
+
+    private void EndWakeUp(Place place, ulong ticket, ulong before)
+    {
+        var queue = place.Queue;
+        TaskCompletionSource wakeUp;
+        lock (_lock)
+        {
+            (wakeUp, queue.WakeUp) = (queue.WakeUp!, null);
+            if (ticket == 0)
+            {
+                queue.Places.Remove(place);
+            }
+            else
+            {
+                (place.Ticket, place.WokenAt) = (ticket, ticket <= before ? time.GetTimestamp() : null);
+            }
+        }
+
+        Advance(queue.Name);
+        wakeUp.SetResult();
+    }
+
+    private sealed class LockQueue(string name, byte[] key)
+    {
+        public string Name => name;
+
+        public byte[] Key => key;
+
+        public List<Place> Places { get; } = [];
+
+        /// <summary>The wake-up that awaits its reply. There is one at a time.</summary>
+        public TaskCompletionSource? WakeUp { get; set; }
+
+        /// <summary>When a request last failed although the lock seemed free.</summary>
+        public long? FailedAt { get; set; }
+
+        public ITimer? Timer { get; set; }
+    }
+
+    /// <summary>The first waiter of one node.</summary>
+    private sealed class Place(LockQueue queue, NodeIdentity node)
+    {
+        public LockQueue Queue => queue;
+
+        public NodeIdentity Node => node;
+
+        /// <summary>The waiter's ticket. If that waiter has given up, the node's present first waiter has a higher one.</summary>
+        public ulong Ticket { get; set; }
+
+        public long SeenAt { get; set; }
+
+        /// <summary>When the node accepted its turn, which is reserved for it until its request comes.</summary>
+        public long? WokenAt { get; set; }
+
+        /// <summary>The waiter's compare-and-set is running.</summary>
+        public bool IsAsking { get; set; }
+    }
+}

@@ -1,0 +1,183 @@
+using System.Buffers.Binary;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>The result of asking the members to confirm the holder of a lock.</summary>
+internal enum Confirmation
+{
+    Confirmed,
+
+    /// <summary>An earlier holder may still believe that it holds the lock.</summary>
+    Held,
+
+    /// <summary>Too few members have answered in time.</summary>
+    TooFewAnswers,
+
+    /// <summary>Enough members have agreed, but too many of them have only just started.</summary>
+    TooFewInformed,
+}
+
+/// <summary>One attempt to become the confirmed holder of a lock, and its renewals.</summary>
+/// <param name="Lock">The hash of the lock's key.</param>
+/// <param name="Holder">A number that no other claim has.</param>
+internal readonly record struct LockClaim(ulong Lock, ulong Holder);
+
+/// <summary>
+/// Keeps a renewing lock from having two holders, if <c>MinimumMembers</c> is above half of the nodes. The lock's entry cannot promise that:
+/// all its owners may restart, and in a partial partition two nodes may lead it. So the holder also has its lease recorded by
+/// <c>MinimumMembers</c> members (see <see cref="LockWitness"/>), and relies on the lock only while those records last. Any two such groups
+/// share a member, which refuses the second holder. docs/decisions/0021 has the argument for members that come and go.
+/// </summary>
+internal sealed class LockQuorum(
+    RoutingManager routingManager,
+    LockWitness ownWitness,
+    PeerClient peerClient,
+    BackgroundTasks tasks,
+    HybridClock clock,
+    TimeProvider time,
+    ReplicationOptions options
+)
+{
+    /// <summary>
+    /// No holder relies on one confirmation for longer, whatever its lease. So a node that has run for this long has missed no holder. It is
+    /// the same for all nodes and releases.
+    /// </summary>
+    public static readonly TimeSpan LongestConfirmation = TimeSpan.FromSeconds(30);
+
+    /// <summary>A witness's clock may run faster than the holder's by this factor.</summary>
+    private const double Drift = 1.01;
+
+    /// <summary>Whether renewing locks need confirmations.</summary>
+    public bool IsNeeded => options.MinimumMembers > 1;
+
+    /// <summary>A confirmation that takes longer does not count.</summary>
+    private TimeSpan Limit => options.Timeouts.ReplicaReply;
+
+    /// <summary>The largest number of nodes of which <c>MinimumMembers</c> is more than half.</summary>
+    public static int MostNodes(ReplicationOptions options) => (2 * options.MinimumMembers) - 1;
+
+    /// <summary>Each attempt needs a new claim, so that the withdrawal of a failed attempt cannot remove a later record.</summary>
+    public LockClaim NewClaim(ReadOnlySpan<byte> key)
+    {
+        Span<byte> moment = stackalloc byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(moment, clock.Next());
+        return new LockClaim(StableHash.Compute(key), StableHash.Compute(moment, routingManager.Current.Origin));
+    }
+
+    /// <summary>Asks all members to record the holder. After a failed first confirmation, call <see cref="WithdrawAsync"/>.</summary>
+    /// <param name="claim">The holder.</param>
+    /// <param name="duration">For how long from now the holder wants to rely on the lock.</param>
+    /// <param name="isRenewal">The holder still relies on an earlier confirmation, so that any member's record counts.</param>
+    public async Task<Confirmation> ConfirmAsync(LockClaim claim, TimeSpan duration, bool isRenewal)
+    {
+        // The routing is read first: each member that counts must have been running when the confirmation began.
+        var routing = routingManager.Current;
+        var startedAt = time.GetTimestamp();
+        var milliseconds = (int)Math.Ceiling(((Drift * duration) + Limit).TotalMilliseconds);
+        var request = new WitnessRequest(isRenewal ? WitnessAction.Renew : WitnessAction.Claim, 0, claim.Lock, claim.Holder, milliseconds);
+        var votes = await AskAllAsync(routing, request, IsEnough).ConfigureAwait(false);
+        return time.GetElapsedTime(startedAt) > Limit ? Confirmation.TooFewAnswers
+            : IsEnough(votes) ? Confirmation.Confirmed
+            : votes.Refused > 0 ? Confirmation.Held
+            : votes.Accepted >= options.MinimumMembers ? Confirmation.TooFewInformed
+            : Confirmation.TooFewAnswers;
+
+        // If all nodes that can exist agree, an earlier holder is among them.
+        bool IsEnough(Votes votes) =>
+            (isRenewal ? votes.Accepted : votes.Informed) >= options.MinimumMembers || votes.Accepted >= MostNodes(options);
+    }
+
+    /// <summary>Tells the members to forget the holder. If too few of them answer, further attempts follow in the background.</summary>
+    public async Task WithdrawAsync(LockClaim claim)
+    {
+        if (!await TryWithdrawAsync().ConfigureAwait(false))
+        {
+            tasks.Retry(nameof(LockQuorum), within: LongestConfirmation, TryWithdrawAsync);
+        }
+
+        async Task<bool> TryWithdrawAsync()
+        {
+            var request = new WitnessRequest(WitnessAction.Withdraw, 0, claim.Lock, claim.Holder, 0);
+            return IsEnough(await AskAllAsync(routingManager.Current, request, IsEnough).ConfigureAwait(false));
+        }
+
+        bool IsEnough(Votes votes) => votes.Accepted >= options.MinimumMembers;
+    }
+
+    /// <summary>A member that runs a release without witnesses; null if none is known.</summary>
+    public Member? FindOutdatedMember() =>
+        routingManager.Current.Others.FirstOrDefault(member => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Witness) == false);
+
+    /// <summary>Completes when the votes are enough, or when all members have answered or failed.</summary>
+    private Task<Votes> AskAllAsync(RoutingSnapshot routing, WitnessRequest request, Func<Votes, bool> isEnough)
+    {
+        var gate = new Lock();
+        var done = new TaskCompletionSource<Votes>();
+        var (votes, unanswered) = (default(Votes), routing.Others.Length + 1);
+        var own = ownWitness.Handle(request with { To = routing.Origin }, isOwn: true);
+        if (own is not WitnessReply)
+        {
+            // This node has just rejoined under a new identity. Other nodes rely on its record of its own holders.
+            return Task.FromResult(votes);
+        }
+
+        Count(own);
+        foreach (var member in routing.Others)
+        {
+            _ = AskAsync(member);
+        }
+
+        return done.Task;
+
+        async Task AskAsync(Member member)
+        {
+            PeerReply? reply = null;
+            try
+            {
+                var sent = request with { To = member.Record.Identity.Origin };
+                reply = await peerClient.SendAsync(member, sent, routing, Limit, CancellationToken.None).ConfigureAwait(false);
+            }
+            finally
+            {
+                Count(reply);
+            }
+        }
+
+        void Count(PeerReply? reply)
+        {
+            Votes? result;
+            lock (gate)
+            {
+                votes = reply is WitnessReply vote ? votes.With(vote) : votes;
+                result = --unanswered == 0 || isEnough(votes) ? votes : null;
+            }
+
+            if (result is { } final)
+            {
+                done.TrySetResult(final);
+            }
+        }
+    }
+
+    /// <param name="Accepted">The members that have done what was asked.</param>
+    /// <param name="Informed">The informed members among them.</param>
+    /// <param name="Refused">The members that know another holder.</param>
+    private readonly record struct Votes(int Accepted, int Informed, int Refused)
+    {
+        public Votes With(WitnessReply vote) =>
+            vote.IsAccepted
+                ? this with
+                {
+                    Accepted = Accepted + 1,
+                    Informed = Informed + (vote.IsInformed ? 1 : 0),
+                }
+                : this with
+                {
+                    Refused = Refused + 1,
+                };
+    }
+}

@@ -1,0 +1,267 @@
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// The callers on this node that wait for locks. Each has a <em>ticket</em>: the hybrid clock at its call. The waiters of one lock stand in
+/// a line, and only the first of them talks to the lock's leader, so 10,000 waiters cost no more messages than one.
+/// <see cref="LockQueues"/> is the leader's side. The tickets are kept here, so the order also survives a change of the leader.
+/// </summary>
+internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random random)
+{
+    /// <summary>
+    /// How often a first waiter asks although it was not woken. This keeps its place in the leader's queue, and makes up for a lost message.
+    /// </summary>
+    public static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
+
+    // The back-off while no leader will wake the waiter: the leader has failed, or runs release 0.2.
+    private static readonly TimeSpan FirstRetry = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan LongestRetry = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>A longer wait takes several sleeps, because a timer cannot be set to any length.</summary>
+    private static readonly TimeSpan LongestSleep = TimeSpan.FromHours(1);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, Line> _lines = [];
+
+    /// <summary>Puts a caller at the end of the lock's line. <see cref="Leave"/> must follow.</summary>
+    public Waiter Join(ReadOnlySpan<byte> key, long beganAt, TimeSpan waitAtMost)
+    {
+        var name = Encoding.Latin1.GetString(key);
+        lock (_lock)
+        {
+            var line = _lines.GetValueOrDefault(name) ?? (_lines[name] = new Line(name));
+            var waiter = new Waiter(line, clock.Next(), beganAt, waitAtMost) { HasHeard = line.IsAnswered };
+            line.Waiters.AddLast(waiter.Place);
+            return waiter;
+        }
+    }
+
+    /// <summary>
+    /// Completes with true when the waiter must ask the leader, and with false when its wait has ended. After false,
+    /// <see cref="Waiter.Failure"/> says whether the cluster failed, or another caller kept the lock.
+    /// </summary>
+    /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
+    public async ValueTask<bool> WaitForTurnAsync(Waiter waiter, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            TimeSpan sleep;
+            TaskCompletionSource<bool> signal;
+            lock (_lock)
+            {
+                if (DecideLocked(waiter, out sleep) is { } mustAsk)
+                {
+                    return mustAsk;
+                }
+
+                waiter.Signal = signal = new TaskCompletionSource<bool>();
+            }
+
+            // Only the leader's call continues at once. Other signals may come in chains of thousands, which must not nest.
+            waiter.HasSlept = true;
+            if (!await SleepAsync(signal, sleep, cancellationToken).ConfigureAwait(false))
+            {
+                await time.Yield();
+            }
+        }
+    }
+
+    /// <summary>Records the leader's answer to the first waiter, or the failure to get one.</summary>
+    public void Report(Waiter first, ChangeReply reply)
+    {
+        List<TaskCompletionSource<bool>?> signals = [];
+        lock (_lock)
+        {
+            var line = first.Line;
+            var isAnswered = reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected;
+            (line.IsAnswered, line.Failure, line.AskedAt) = (isAnswered, isAnswered ? null : reply, time.GetTimestamp());
+            line.IsQueued = isAnswered && reply.IsQueued;
+            line.Retry = line.IsQueued ? FirstRetry : Shorter(2 * line.Retry, LongestRetry);
+
+            // The jitter keeps nodes that poll from all asking at the same moment.
+            line.Pause = line.IsQueued ? Poll : line.Retry * (0.25 + (random.NextDouble() / 4));
+
+            // The waiters that have had no answer yet are at the end of the line. They share this one.
+            for (var place = line.Waiters.Last; place is { Value: { HasHeard: false } waiter }; place = place.Previous)
+            {
+                (waiter.HasHeard, waiter.Failure) = (isAnswered, waiter.Failure ?? line.Failure);
+                if (waiter != first && (!isAnswered || LeftOf(waiter) <= TimeSpan.Zero))
+                {
+                    signals.Add(waiter.Signal);
+                }
+            }
+        }
+
+        signals.ForEach(static signal => signal?.TrySetResult(false));
+    }
+
+    /// <summary>Takes a caller out of its line, whether it has the lock or not.</summary>
+    public void Leave(Waiter waiter, bool hasLock)
+    {
+        TaskCompletionSource<bool>? next = null;
+        lock (_lock)
+        {
+            var line = waiter.Line;
+            var wasFirst = line.Waiters.First == waiter.Place;
+            line.Waiters.Remove(waiter.Place);
+            if (line.Waiters.First is null)
+            {
+                _lines.Remove(line.Name);
+            }
+            else if (wasFirst)
+            {
+                // The request that took the lock has told the leader of the next waiter, if there was one at that time.
+                line.MustAsk |= !(hasLock && line.IsQueued && waiter.NextTicket != 0);
+                next = line.Waiters.First.Value.Signal;
+            }
+        }
+
+        next?.TrySetResult(false);
+    }
+
+    /// <summary>Wakes the first waiter of a lock, unless a waiter on another node is ahead of it.</summary>
+    public LockTurnReply Handle(LockTurnRequest request)
+    {
+        Waiter? first;
+        TaskCompletionSource<bool>? signal = null;
+        lock (_lock)
+        {
+            first = _lines.GetValueOrDefault(Encoding.Latin1.GetString(request.Key.Span))?.Waiters.First?.Value;
+            if (first?.Ticket <= request.Before)
+            {
+                (first.Line.MustAsk, signal) = (true, first.Signal);
+            }
+        }
+
+        signal?.TrySetResult(true);
+        return new LockTurnReply(first?.Ticket ?? 0);
+    }
+
+    /// <summary>Lets all first waiters ask again, because their locks may have a new leader, which knows nothing of them.</summary>
+    public void FollowMembers()
+    {
+        List<TaskCompletionSource<bool>?> signals = [];
+        lock (_lock)
+        {
+            foreach (var line in _lines.Values)
+            {
+                line.MustAsk = true;
+                signals.Add(line.Waiters.First!.Value.Signal);
+            }
+        }
+
+        signals.ForEach(static signal => signal?.TrySetResult(false));
+    }
+
+    /// <summary>How much longer the caller is willing to wait.</summary>
+    public TimeSpan LeftOf(Waiter waiter) => waiter.WaitAtMost - time.GetElapsedTime(waiter.BeganAt);
+
+    /// <summary>True to ask the leader, false to end the wait, null to sleep.</summary>
+    private bool? DecideLocked(Waiter waiter, out TimeSpan sleep)
+    {
+        var (line, left) = (waiter.Line, LeftOf(waiter));
+        var isFirst = line.Waiters.First == waiter.Place;
+        sleep = isFirst ? Shorter(left, line.Pause - time.GetElapsedTime(line.AskedAt)) : left;
+        if (waiter.Failure is not null)
+        {
+            return false;
+        }
+
+        if (isFirst && (line.MustAsk || sleep <= TimeSpan.Zero))
+        {
+            line.MustAsk = false;
+            waiter.NextTicket = waiter.Place.Next?.Value.Ticket ?? 0;
+            return true;
+        }
+
+        if (left <= TimeSpan.Zero && waiter.HasHeard)
+        {
+            waiter.Failure = line.Failure;
+            return false;
+        }
+
+        // However short its wait, a caller gets no "the lock is held" before the leader has said so.
+        sleep = left <= TimeSpan.Zero ? LongestSleep : Shorter(sleep, LongestSleep);
+        return null;
+    }
+
+    /// <summary>True if the leader has ended the sleep.</summary>
+    private async ValueTask<bool> SleepAsync(TaskCompletionSource<bool> signal, TimeSpan sleep, CancellationToken cancellationToken)
+    {
+        // Round up: a timer of less than a millisecond would end at once, and the caller would spin.
+        using var timer = time.CreateTimer(
+            End,
+            signal,
+            TimeSpan.FromMilliseconds(Math.Ceiling(sleep.TotalMilliseconds)),
+            Timeout.InfiniteTimeSpan
+        );
+        using var cancellation = cancellationToken.UnsafeRegister(End, signal);
+        return await signal.Task.ConfigureAwait(false);
+
+        static void End(object? signal) => ((TaskCompletionSource<bool>)signal!).TrySetResult(false);
+    }
+
+    private static TimeSpan Shorter(TimeSpan first, TimeSpan second) => first < second ? first : second;
+
+    /// <summary>One call that waits for a lock.</summary>
+    internal sealed class Waiter
+    {
+        public Waiter(Line line, ulong ticket, long beganAt, TimeSpan waitAtMost) =>
+            (Line, Ticket, BeganAt, WaitAtMost, Place) = (line, ticket, beganAt, waitAtMost, new LinkedListNode<Waiter>(this));
+
+        public Line Line { get; }
+
+        public LinkedListNode<Waiter> Place { get; }
+
+        public ulong Ticket { get; }
+
+        public long BeganAt { get; }
+
+        public TimeSpan WaitAtMost { get; }
+
+        /// <summary>The ticket of the waiter behind this one at its last request; 0 if there was none.</summary>
+        public ulong NextTicket { get; set; }
+
+        /// <summary>
+        /// The leader has said that the lock is held. From then on the waiter outlasts failures, such as a change of the leader. A caller
+        /// that arrives during an outage fails at once instead.
+        /// </summary>
+        public bool HasHeard { get; set; }
+
+        /// <summary>The failure with which the wait has ended.</summary>
+        public ChangeReply? Failure { get; set; }
+
+        /// <summary>The call may have continued on a thread of the node.</summary>
+        public bool HasSlept { get; set; }
+
+        public TaskCompletionSource<bool>? Signal { get; set; }
+    }
+
+    /// <summary>The waiters of one lock in the order of their tickets, and the result of the last request to the leader.</summary>
+    internal sealed class Line(string name)
+    {
+        public string Name => name;
+
+        public LinkedList<Waiter> Waiters { get; } = [];
+
+        public bool MustAsk { get; set; } = true;
+
+        public bool IsAnswered { get; set; }
+
+        /// <summary>The leader will wake the first waiter.</summary>
+        public bool IsQueued { get; set; }
+
+        public ChangeReply? Failure { get; set; }
+
+        public long AskedAt { get; set; }
+
+        /// <summary>The time from <see cref="AskedAt"/> to the next request.</summary>
+        public TimeSpan Pause { get; set; }
+
+        public TimeSpan Retry { get; set; } = FirstRetry;
+    }
+}
