@@ -36,7 +36,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                 reply = await attempt.ConfigureAwait(false);
                 if (waiter is not null)
                 {
-                    waiters.Report(waiter, reply);
+                    waiters.Report(waiter, reply, endsAll: engine.Locks.IsFinalFailure(reply));
                 }
 
                 if (reply.Outcome == ChangeOutcome.Changed)
@@ -45,7 +45,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                     return new CacheLock(new LockLease(this, request, reply.Version, start, lease) { Wait = (beganAt, waitAtMost) });
                 }
 
-                if (waiter is null || waiters.LeftOf(waiter) <= TimeSpan.Zero || engine.Locks.IsFinalFailure(reply))
+                if (waiter is null || waiters.LeftOf(waiter) <= TimeSpan.Zero)
                 {
                     return reply.Outcome == ChangeOutcome.NotExpected ? null : throw FailureOf(Operation.Lock, reply);
                 }

@@ -44,7 +44,7 @@ internal sealed class ChangeLeader(
         {
             if (isOpen)
             {
-                return await LeadAsync(from, change).ConfigureAwait(false);
+                return await LeadAsync(from.Name, change).ConfigureAwait(false);
             }
 
             change.SetResult(new ChangeReply(ChangeOutcome.NotMine, routingManager.Current.SlotMap.Hash));
@@ -56,14 +56,14 @@ internal sealed class ChangeLeader(
 
     /// <summary>Makes a change for a caller on this node.</summary>
     public Task<ChangeReply> RunAsync(ChangeRequest request) =>
-        LeadAsync(routingManager.Current.View.Self.Record.Identity, new PendingChange(request));
+        LeadAsync(routingManager.Current.View.Self.Name, new PendingChange(request));
 
-    private Task<ChangeReply> LeadAsync(NodeIdentity from, PendingChange change) =>
+    private Task<ChangeReply> LeadAsync(NodeName from, PendingChange change) =>
         change.Request is CompareAndSetRequest request && LockQueues.Concerns(request)
             ? LeadLockAsync(from, request, change)
             : RunAsync(change);
 
-    private async Task<ChangeReply> LeadLockAsync(NodeIdentity from, CompareAndSetRequest request, PendingChange change)
+    private async Task<ChangeReply> LeadLockAsync(NodeName from, CompareAndSetRequest request, PendingChange change)
     {
         var reply = await lockQueues.LeadAsync(from, request, () => RunAsync(change)).ConfigureAwait(false);
 

@@ -42,7 +42,7 @@ internal sealed class LockQueues(
     /// <param name="from">The caller's node.</param>
     /// <param name="request">The request.</param>
     /// <param name="run">Makes the change, after all changes of the key that have begun before.</param>
-    public Task<ChangeReply> LeadAsync(NodeIdentity from, CompareAndSetRequest request, Func<Task<ChangeReply>> run) =>
+    public Task<ChangeReply> LeadAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run) =>
         request.Remove ? ReleaseAsync(NameOf(request), run)
         : routingManager.Current.RoleOf(Slot.Of(request.Key.Span)) == SlotRole.NonOwner ? run()
         : AcquireAsync(from, request, run);
@@ -59,7 +59,7 @@ internal sealed class LockQueues(
         return reply;
     }
 
-    private async Task<ChangeReply> AcquireAsync(NodeIdentity from, CompareAndSetRequest request, Func<Task<ChangeReply>> run)
+    private async Task<ChangeReply> AcquireAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run)
     {
         var name = NameOf(request);
         var place = request.Waits ? Enter(name, from, request) : null;
@@ -87,7 +87,7 @@ internal sealed class LockQueues(
         }
     }
 
-    private Place Enter(string name, NodeIdentity from, CompareAndSetRequest request)
+    private Place Enter(string name, NodeName from, CompareAndSetRequest request)
     {
         lock (_lock)
         {
@@ -259,10 +259,10 @@ internal sealed class LockQueues(
     }
 
     /// <summary>Returns the ticket of the node's first waiter; 0 if it has none, or does not answer.</summary>
-    private async ValueTask<ulong> SendTurnAsync(NodeIdentity node, LockTurnRequest request)
+    private async ValueTask<ulong> SendTurnAsync(NodeName node, LockTurnRequest request)
     {
         var routing = routingManager.Current;
-        var member = routing.View.Find(node.Name);
+        var member = routing.View.Find(node);
         if (member is null || !peerClient.IsReachable(member, routing))
         {
             return 0;
@@ -313,11 +313,11 @@ internal sealed class LockQueues(
     }
 
     /// <summary>The first waiter of one node.</summary>
-    private sealed class Place(LockQueue queue, NodeIdentity node)
+    private sealed class Place(LockQueue queue, NodeName node)
     {
         public LockQueue Queue => queue;
 
-        public NodeIdentity Node => node;
+        public NodeName Node => node;
 
         /// <summary>The waiter's ticket. If that waiter has given up, the node's present first waiter has a higher one.</summary>
         public ulong Ticket { get; set; }

@@ -71,7 +71,10 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     }
 
     /// <summary>Records the leader's answer to the first waiter, or the failure to get one.</summary>
-    public void Report(Waiter first, ChangeReply reply)
+    /// <param name="first">The waiter that has asked.</param>
+    /// <param name="reply">The answer or the failure.</param>
+    /// <param name="endsAll">Waiting does not mend the failure, so all waiters of the lock get it.</param>
+    public void Report(Waiter first, ChangeReply reply, bool endsAll)
     {
         List<TaskCompletionSource<bool>?> signals = [];
         lock (_lock)
@@ -86,7 +89,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             line.Pause = line.IsQueued ? Poll : line.Retry * (0.25 + (random.NextDouble() / 4));
 
             // The waiters that have had no answer yet are at the end of the line. They share this one.
-            for (var place = line.Waiters.Last; place is { Value: { HasHeard: false } waiter }; place = place.Previous)
+            for (var place = line.Waiters.Last; place?.Value is { } waiter && (endsAll || !waiter.HasHeard); place = place.Previous)
             {
                 (waiter.HasHeard, waiter.Failure) = (isAnswered, waiter.Failure ?? line.Failure);
                 if (waiter != first && (!isAnswered || LeftOf(waiter) <= TimeSpan.Zero))
@@ -171,7 +174,8 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             return false;
         }
 
-        if (isFirst && (line.MustAsk || sleep <= TimeSpan.Zero))
+        // After a failure only the back-off counts. The release that follows an unknown outcome would wake this waiter at once.
+        if (isFirst && ((line.MustAsk && line.Failure is null) || sleep <= TimeSpan.Zero))
         {
             line.MustAsk = false;
             waiter.NextTicket = waiter.Place.Next?.Value.Ticket ?? 0;
