@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -19,10 +20,7 @@ public static class DistCacheExtensions
     // Only nodes compete for a key, so an update wins after a few attempts. This bound ends an update whose own function changes the entry.
     private const int MaximumAttempts = 1_000;
 
-    // The number of attempts before the back-off begins. Nearly always one of them succeeds.
-    private const int AttemptsAtOnce = 3;
-
-    private const int LongestDelayMilliseconds = 20;
+    private static readonly TimeSpan LongestBackOff = TimeSpan.FromMilliseconds(20);
 
     /// <summary>
     /// Reads an entry as an object. The result is null only if there is no entry, so a stored 0, false or null differs from a miss.
@@ -191,16 +189,11 @@ public static class DistCacheExtensions
         CancellationToken cancellationToken
     )
     {
+#pragma warning disable RS0030 // This extends any IDistCache, which offers no clock or Random. The simulation does not call it.
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
-            if (attempt >= AttemptsAtOnce)
-            {
-#pragma warning disable RS0030 // This extends any IDistCache, which offers no clock or Random. The simulation does not call it.
-                await Task.Delay(Random.Shared.Next(LongestDelayMilliseconds), cancellationToken).ConfigureAwait(false);
-#pragma warning restore RS0030
-            }
-
             var item = await cache.GetForChangeAsync(key, cancellationToken).ConfigureAwait(false);
+            var readAt = Stopwatch.GetTimestamp();
             var updated = update(item is null ? default : read(item.Value));
             var isStored = updated is null
                 ? item is null || await cache.TryRemoveAsync(key, item.Version, cancellationToken).ConfigureAwait(false)
@@ -212,8 +205,14 @@ public static class DistCacheExtensions
             {
                 return updated;
             }
+
+            // Back off for a random multiple of the time that the lost race took, so that many nodes do not keep colliding.
+            var longest = Math.Min(attempt, 16) * Stopwatch.GetElapsedTime(readAt);
+            var backOff = Random.Shared.NextDouble() * (longest < LongestBackOff ? longest : LongestBackOff);
+            await Task.Delay(backOff, cancellationToken).ConfigureAwait(false);
         }
 
+#pragma warning restore RS0030
         throw new DistCacheUnavailableException(
             $"The update was given up: the entry was changed {MaximumAttempts} times meanwhile. The update function must not write it."
         );

@@ -41,6 +41,9 @@ internal sealed record NodeStatus(
     /// <summary>The entries that it has evicted for lack of memory since its start; null from a node of release 0.2.</summary>
     public long? Evictions { get; init; }
 
+    /// <summary>The names of the cluster singletons that run on it; null if none does.</summary>
+    public string[]? Singletons { get; init; }
+
     /// <summary>The result of the search that was asked for; null from a node of release 0.2.</summary>
     public FoundKeys? Found { get; init; }
 

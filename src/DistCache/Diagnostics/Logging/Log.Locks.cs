@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
 
-// The events from 650 on: locks. A lock is named by its fencing token, because its name is a key, and keys are never logged.
+// The events from 650 on: locks and cluster singletons. A lock is named by its fencing token, because its name is a key, and keys are never logged.
 internal static partial class Log
 {
     [LoggerMessage(
@@ -23,4 +23,29 @@ internal static partial class Log
 
     [LoggerMessage(652, LogLevel.Error, "A callback that was registered with the Lost token of a lock threw an exception.")]
     public static partial void LostCallbackFailed(ILogger logger, Exception exception);
+
+    [LoggerMessage(653, LogLevel.Information, "This node starts the service \"{Service}\", with the fencing token {Token}.")]
+    public static partial void SingletonStarts(ILogger logger, string service, long token);
+
+    [LoggerMessage(654, LogLevel.Information, "This node has stopped the service \"{Service}\", because {Reason}.")]
+    public static partial void SingletonStopped(ILogger logger, string service, string reason);
+
+    [LoggerMessage(
+        655,
+        LogLevel.Error,
+        "The service \"{Service}\" threw an exception. Unless the application stops, the service starts again: on another node if one is "
+            + "waiting, or else on this node after a back-off of 1 to 60 s."
+    )]
+    public static partial void SingletonFailed(ILogger logger, string service, Exception exception);
+
+    [LoggerMessage(
+        656,
+        LogLevel.Error,
+        "The service \"{Service}\" is still running {Seconds:0.#} s after it was told to stop. Another node may start it meanwhile. "
+            + "Pass the service's stopping token to everything that it awaits."
+    )]
+    public static partial void SingletonDoesNotStop(ILogger logger, string service, double seconds);
+
+    [LoggerMessage(657, LogLevel.Warning, "This node cannot run the service \"{Service}\", and keeps trying. {Reason}")]
+    public static partial void SingletonLockRefused(ILogger logger, string service, string reason);
 }

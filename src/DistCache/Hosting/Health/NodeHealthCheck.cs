@@ -12,7 +12,7 @@ namespace DistCache.Hosting;
 internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISource> sources, IOptions<DistCacheOptions> options)
     : IHealthCheck
 {
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var reading = node.Engine.ReadStatistics();
         var alive = reading.Members.Count(member => member == MemberState.Alive);
@@ -69,7 +69,19 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             ["members"] = alive,
             ["slotsToTakeOver"] = reading.ImportingSlots,
         };
-        return Task.FromResult(new HealthCheckResult(status, description, exception: null, data));
+        if (node.Caches.Singletons.ToArray() is [_, ..] singletons && life.Phase != NodePhase.Starting)
+        {
+            var (text, nodes) = await SingletonHealth
+                .DescribeAsync(singletons, node.Engine.Entries, node.Engine.Topology.Current, cancellationToken)
+                .ConfigureAwait(false);
+            (description, data["singletons"]) = (description + text, nodes);
+            status =
+                status == HealthStatus.Healthy && singletons.Any(static runner => runner.Problem is not null)
+                    ? HealthStatus.Degraded
+                    : status;
+        }
+
+        return new HealthCheckResult(status, description, exception: null, data);
     }
 
     private string? FindDiskProblem() =>

@@ -37,6 +37,7 @@ internal sealed class StatusReader(
         var numbers = engine.ReadStatistics();
         var nearCopies = engine.NearStore?.Statistics ?? default;
         var (count, lines) = eventsAfter is { } known ? events.ReadAfter(known) : default;
+        string[] singletons = [.. caches.Singletons.Select(static runner => runner.Term?.Name).OfType<string>()];
         return new NodeStatus(
             Release,
             numbers.Entries - numbers.Tombstones,
@@ -56,6 +57,7 @@ internal sealed class StatusReader(
         )
         {
             Evictions = engine.Store.Statistics.EvictedForSize,
+            Singletons = singletons.Length > 0 ? singletons : null,
         };
     }
 }

@@ -64,6 +64,9 @@ internal sealed class NodeCaches
 
     public NodeEntrance Entrance { get; }
 
+    /// <summary>The cluster singletons that this node competes for. The host adds them when it creates its services.</summary>
+    public ConcurrentQueue<SingletonRunner> Singletons { get; } = new();
+
     /// <summary>The number of keys whose latest value is waiting to be saved to a database.</summary>
     public int PendingWrites => _sources.Sum(static source => source.Writer.Count);
 

@@ -270,7 +270,7 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     // Registers the node only once, because a second registration would override a cache that the application added later.
-    private static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
+    internal static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
         services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
 
     private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().Distributed;

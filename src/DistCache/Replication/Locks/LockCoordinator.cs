@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -20,9 +19,7 @@ internal sealed class LockCoordinator(
     /// <summary>The request that takes a lock if it is free, with a new id.</summary>
     public CompareAndSetRequest NewAcquire(byte[] key, TimeSpan lease)
     {
-        var id = new byte[sizeof(ulong) + sizeof(uint)];
-        BinaryPrimitives.WriteUInt64LittleEndian(id, clock.Next());
-        BinaryPrimitives.WriteUInt32LittleEndian(id.AsSpan(sizeof(ulong)), routingManager.Current.Origin);
+        var id = LockId.Create(clock.Next(), routingManager.Current.Origin);
         return new CompareAndSetRequest(
             key,
             ChangeCondition.Absent,

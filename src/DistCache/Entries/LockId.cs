@@ -1,0 +1,21 @@
+using System.Buffers.Binary;
+
+namespace DistCache.Entries;
+
+/// <summary>The value of a lock's entry, which identifies the call that acquired it: a clock value (8 bytes) and an origin (4 bytes).</summary>
+internal static class LockId
+{
+    private const int Length = sizeof(ulong) + sizeof(uint);
+
+    public static byte[] Create(ulong clock, uint origin)
+    {
+        var id = new byte[Length];
+        BinaryPrimitives.WriteUInt64LittleEndian(id, clock);
+        BinaryPrimitives.WriteUInt32LittleEndian(id.AsSpan(sizeof(ulong)), origin);
+        return id;
+    }
+
+    /// <summary>The origin of the holder's node; null for a lock of release 0.2, which has no id.</summary>
+    public static uint? OriginOf(ReadOnlySpan<byte> id) =>
+        id.Length == Length ? BinaryPrimitives.ReadUInt32LittleEndian(id[sizeof(ulong)..]) : null;
+}

@@ -1,0 +1,77 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Starts the runners of all cluster singletons when the application has started, and stops them as the first step of its stop. So a
+/// service has moved to another node before this node begins to hand over its entries, which can take seconds.
+/// </summary>
+internal sealed class SingletonHost : IHostedLifecycleService, IDisposable
+{
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly TimeSpan _shutdownTimeout;
+    private readonly SingletonRunner[] _runners;
+    private Task _running = Task.CompletedTask;
+    private bool _hasLifecycle;
+
+    public SingletonHost(
+        IEnumerable<SingletonRegistration> registrations,
+        NodeLife life,
+        Node node,
+        IServiceProvider services,
+        IOptions<HostOptions> host
+    )
+    {
+        // Without a usable limit the default of 30 s applies, so that a service which never stops does not block the stop for ever.
+        var (allowed, usual) = (host.Value.ShutdownTimeout, new HostOptions().ShutdownTimeout);
+        _shutdownTimeout = allowed == Timeout.InfiniteTimeSpan || allowed > TimeSpan.FromDays(1) ? usual : allowed;
+        var caches = life.Use();
+        _runners = [.. registrations.Select(one => new SingletonRunner(one, caches.Items, services, _shutdownTimeout, node.Logger))];
+        Array.ForEach(_runners, caches.Singletons.Enqueue);
+    }
+
+    public Task StartingAsync(CancellationToken cancellationToken)
+    {
+        _hasLifecycle = true;
+        return Task.CompletedTask;
+    }
+
+    public Task StartAsync(CancellationToken cancellationToken) => _hasLifecycle ? Task.CompletedTask : StartedAsync(cancellationToken);
+
+    public Task StartedAsync(CancellationToken cancellationToken)
+    {
+        // The runners do not belong to the caller that starts the host: do not pass on its execution context.
+        using var flow = ExecutionContext.SuppressFlow();
+        _running = Task.WhenAll(
+            _runners.Select(runner => Task.Run(() => runner.RunAsync(_stopping.Token), CancellationToken.None)).ToArray()
+        );
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Waits for only a part of the shutdown timeout, so that a slow service leaves time for the hand-over of the entries.</summary>
+    public Task StoppingAsync(CancellationToken cancellationToken) => StopRunnersAsync(_shutdownTimeout / 8, cancellationToken);
+
+    /// <summary>The node closes after this step, so a slow service can still release its lock.</summary>
+    public Task StopAsync(CancellationToken cancellationToken) => StopRunnersAsync(_shutdownTimeout * 5 / 8, cancellationToken);
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    /// <summary>A host may be disposed without a stop, and may be stopped after that.</summary>
+    public void Dispose() => _ = _stopping.CancelAsync();
+
+    private async Task StopRunnersAsync(TimeSpan limit, CancellationToken cancellationToken)
+    {
+        _ = _stopping.CancelAsync();
+        await _running.WaitAsync(limit, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Stops the singletons first in a host that only supports <see cref="IHostedService"/>.</summary>
+    internal sealed class WebHostStop(SingletonHost singletons) : IHostedService
+    {
+        public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StopAsync(CancellationToken cancellationToken) =>
+            singletons._hasLifecycle ? Task.CompletedTask : singletons.StopAsync(cancellationToken);
+    }
+}

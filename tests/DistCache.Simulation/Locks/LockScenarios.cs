@@ -1,0 +1,295 @@
+using System.Text;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.Locks;
+
+/// <summary>The waiters and the holder of one lock, with one fault at a time.</summary>
+public sealed class LockScenarios
+{
+    private const string Name = "job";
+
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
+
+    private CacheCluster _cluster = null!;
+
+    private Simulation Simulation => _cluster.Simulation;
+
+    [TearDown]
+    public void DisposeCluster() => _cluster.Dispose();
+
+    [Test]
+    public void Waiters_OnAllNodes_GetTheLockInTheOrderOfTheirCalls([Values] bool leaderCrashes)
+    {
+        Form(nodes: 4);
+        var leader = OwnersOfLock()[0];
+        var users = _cluster.Nodes.Where(node => !leaderCrashes || node != leader).ToArray();
+        var first = Await(CacheOf(users[0]).TryLockAsync(Name, Hour));
+        List<int> order = [];
+        var waiters = new Task[30];
+        for (var i = 0; i < waiters.Length; i++)
+        {
+            waiters[i] = TakeTurnAsync(users[Simulation.Random.Next(users.Length)], i, order);
+            Simulation.Run(Moment);
+        }
+
+        if (leaderCrashes)
+        {
+            leader.Crash(isMachineOff: true);
+            Simulation.Run(20 * Second);
+        }
+
+        Simulation.Observe(first!.DisposeAsync().AsTask());
+
+        // Less than a poll for all of them together: each is woken.
+        Simulation.RunUntil(() => waiters.All(static waiter => waiter.IsCompleted), Second / 2, "each waiter has had its turn");
+        Assert.That(order, Is.EqualTo(Enumerable.Range(0, waiters.Length)));
+    }
+
+    [Test]
+    [Category("Slow")]
+    public void TenThousandWaiters_CostOneRequestASecondForEachNode_AndAllGetTheLock()
+    {
+        Form(nodes: 3);
+        var first = Await(CacheOf(_cluster.Nodes[0]).TryLockAsync(Name, Hour));
+        List<int> order = [];
+        for (var i = 0; i < 10_000; i++)
+        {
+            Simulation.Observe(TakeTurnAsync(_cluster.Nodes[i % 3], i, order));
+            Simulation.Run(TimeSpan.FromTicks(1));
+        }
+
+        Simulation.Run(Second);
+        var requests = 0;
+        _cluster.Members.Network.Sent = (_, message) => requests += message is StampedRequest { Request: ChangeRequest } ? 1 : 0;
+        Simulation.Run(10 * Second);
+        Assert.That(requests, Is.InRange(1, 22));
+
+        Simulation.Observe(first!.DisposeAsync().AsTask());
+        Simulation.RunUntil(() => order.Count == 10_000, 60 * Second, "each waiter has had its turn");
+    }
+
+    [Test]
+    public void Waiter_ThatHasGivenUp_DoesNotKeepOthersFromTheFreeLock([Values] bool cancels, [Range(0, 2)] int node)
+    {
+        Form(nodes: 3);
+        var held = Await(CacheOf(_cluster.Nodes[0]).TryLockAsync(Name, Hour));
+        using var cancellation = new CancellationTokenSource();
+        var waiter = CacheOf(_cluster.Nodes[node]).TryLockAsync(Name, Hour, cancels ? Hour : Moment, cancellation.Token).AsTask();
+        Simulation.Run(2 * Moment);
+        cancellation.Cancel();
+        Simulation.RunUntil(() => waiter.IsCompleted, Moment, "the waiter gives up");
+
+        var release = held!.DisposeAsync().AsTask();
+        Simulation.RunUntil(() => release.IsCompleted, Moment, "the lock is released");
+
+        Assert.That(Await(CacheOf(_cluster.Nodes[1]).TryLockAsync(Name, Hour)), Is.Not.Null);
+    }
+
+    [Test]
+    public void Waiter_WhoseNodeFails_IsSkipped([Values] bool isPaused)
+    {
+        Form(nodes: 4);
+        var (owners, others) = (OwnersOfLock(), _cluster.Nodes.Except(OwnersOfLock()).ToArray());
+        var held = Await(CacheOf(owners[0]).TryLockAsync(Name, Hour));
+        _ = CacheOf(others[0]).TryLockAsync(Name, Hour, Hour).AsTask();
+        Simulation.Run(Moment);
+        var second = CacheOf(others[1]).TryLockAsync(Name, Hour, Hour).AsTask();
+        Simulation.Run(Moment);
+        (isPaused ? others[0].Pause : (Action)(() => others[0].Crash(isMachineOff: true)))();
+
+        Simulation.Observe(held!.DisposeAsync().AsTask());
+
+        Simulation.RunUntil(() => second.IsCompleted, Second / 2, "the second waiter gets the lock");
+        Assert.That(second.Result, Is.Not.Null);
+    }
+
+    [Test]
+    public void Waiter_WhoseWakeUpIsLost_GetsTheLockAtItsNextPoll()
+    {
+        Form(nodes: 3);
+        var held = Await(CacheOf(OwnersOfLock()[0]).TryLockAsync(Name, Hour));
+        var waiter = CacheOf(OwnersOfLock()[1]).TryLockAsync(Name, Hour, Hour).AsTask();
+        Simulation.Run(Moment);
+        _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: LockTurnRequest };
+
+        Simulation.Observe(held!.DisposeAsync().AsTask());
+
+        Simulation.RunUntil(() => waiter.IsCompleted, Second + Moment, "the waiter asks again");
+        Assert.That(waiter.Result, Is.Not.Null);
+    }
+
+    [Test]
+    public void Waiters_WhenTheClusterDoesNotAnswer_FailAtTheEndOfTheirWaitOrAtOnceIfTheyAreNew()
+    {
+        Form(nodes: 3, minimumMembers: 2);
+        var node = _cluster.Nodes.Except(OwnersOfLock()).Single();
+        Await(CacheOf(OwnersOfLock()[0]).TryLockAsync(Name, Hour));
+        var parked = CacheOf(node).TryLockAsync(Name, Hour, 20 * Second).AsTask();
+        Simulation.Run(Moment);
+        _cluster.Members.Isolate(node);
+        Simulation.Run(3 * Second);
+
+        var late = Enumerable.Range(0, 100).Select(_ => CacheOf(node).TryLockAsync(Name, Hour, Hour).AsTask()).ToArray();
+        Simulation.Run(3 * Second);
+        Assert.That(late.Select(static call => call.Exception?.InnerException), Is.All.InstanceOf<DistCacheUnavailableException>());
+        Assert.That(parked.IsCompleted, Is.False);
+
+        Simulation.Run(17 * Second);
+        Assert.That(parked.Exception?.InnerException, Is.InstanceOf<DistCacheUnavailableException>());
+    }
+
+    [Test]
+    public void RenewingLock_WhoseHolderCrashes_MovesWithinItsLease([Values(1, 2)] int minimumMembers)
+    {
+        Form(nodes: 3, minimumMembers);
+        var (holder, lease) = (_cluster.Nodes.Except(OwnersOfLock()).Single(), 10 * Second);
+        var held = Await(CacheOf(holder).LockAndRenewAsync(Name, lease));
+        var waiter = CacheOf(OwnersOfLock()[1]).LockAndRenewAsync(Name, lease).AsTask();
+        Simulation.Run(3 * lease);
+        Assert.That((waiter.IsCompleted, held.Lost.IsCancellationRequested), Is.EqualTo((false, false)));
+
+        holder.Crash(isMachineOff: true);
+
+        Simulation.RunUntil(() => waiter.IsCompleted, lease + Moment, "the waiter gets the lock");
+        Assert.That(waiter.Result.Token, Is.GreaterThan(held.Token));
+    }
+
+    [Test]
+    public void RenewingLock_WhoseLeaderCrashes_IsKept([Values(1, 2)] int minimumMembers)
+    {
+        Form(nodes: 3, minimumMembers);
+        var owners = OwnersOfLock();
+        var held = Await(CacheOf(_cluster.Nodes.Except(owners).Single()).LockAndRenewAsync(Name));
+
+        owners[0].Crash(isMachineOff: true);
+        Simulation.Run(70 * Second);
+
+        Assert.That(held.Lost.IsCancellationRequested, Is.False, Simulation.Describe);
+        Assert.That(Await(CacheOf(owners[1]).TryLockAndRenewAsync(Name)), Is.Null);
+    }
+
+    [Test]
+    public void Holder_PausedBeyondItsLease_HasLostTheLockAndLeavesTheNextHolderAlone([Values] bool machineSlept)
+    {
+        Form(nodes: 3);
+        var (holder, other) = (_cluster.Nodes.Except(OwnersOfLock()).Single(), OwnersOfLock()[0]);
+        var held = Await(CacheOf(holder).LockAndRenewAsync(Name, Second));
+        holder.Pause();
+        var next = Await(CacheOf(other).LockAndRenewAsync(Name, Second));
+
+        holder.Resume(machineSlept);
+
+        Assert.That(held.Lost.IsCancellationRequested);
+        Assert.That(Await(held.ExtendAsync(Hour)), Is.False);
+        Simulation.Observe(held.DisposeAsync().AsTask());
+        Simulation.Run(5 * Second);
+        Assert.That(next.Lost.IsCancellationRequested, Is.False);
+    }
+
+    /// <summary>No running node has ever heard of the holder, and no copy of the lock is left.</summary>
+    [Test]
+    public void Lock_WhoseHolderIsCutOffWhileAllOthersRestart_IsNotGrantedBeforeTheHolderHasLostIt()
+    {
+        Form(nodes: 3, minimumMembers: 2);
+        var (holder, others) = (_cluster.Nodes[2], _cluster.Nodes.Take(2).ToArray());
+        var held = Await(CacheOf(holder).LockAndRenewAsync(Name, Hour));
+        var lost = held.Lost;
+        _cluster.Members.Isolate(holder);
+        Array.ForEach(others, static node => node.Crash());
+        Array.ForEach(others, static node => node.Start());
+        Simulation.Run(15 * Second);
+
+        var refused = CacheOf(others[0]).TryLockAndRenewAsync(Name).AsTask();
+        Simulation.Run(Second);
+        Assert.That(refused.Exception?.InnerException?.Message, Does.Contain("have only just started"));
+
+        var waiter = CacheOf(others[0]).LockAndRenewAsync(Name).AsTask();
+        Simulation.RunUntil(() => waiter.IsCompleted, 20 * Second, "the new nodes grant the lock");
+        Assert.That((waiter.IsCompletedSuccessfully, lost.IsCancellationRequested), Is.EqualTo((true, true)));
+    }
+
+    /// <summary>The new nodes copy the records of the holders, so they need not wait until they have run for a lease.</summary>
+    [Test]
+    public void RenewingLocks_AfterARollingRestart_AreKeptAndGrantedAtOnce()
+    {
+        Form(nodes: 4, minimumMembers: 3);
+        Simulation.Run(31 * Second);
+        var held = Await(CacheOf(_cluster.Nodes[3]).LockAndRenewAsync(Name));
+        foreach (var node in _cluster.Nodes.Take(3))
+        {
+            node.Leave();
+            Simulation.RunUntil(() => !node.IsRunning, 10 * Second, "it leaves");
+            node.Start();
+            _cluster.Settle();
+            Simulation.Run(Second);
+        }
+
+        Assert.That(held.Lost.IsCancellationRequested, Is.False);
+        var waiter = CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name).AsTask();
+        Simulation.Run(Moment);
+        Simulation.Observe(held.DisposeAsync().AsTask());
+        Simulation.RunUntil(() => waiter.IsCompletedSuccessfully, Moment, "the waiter gets the lock");
+    }
+
+    [Test]
+    public void RenewingLock_WithTooFewUpgradedMembers_NamesAnOldNode()
+    {
+        Form(nodes: 2, minimumMembers: 2);
+        _cluster.Nodes[1].Features &= ~PeerFeatures.Witness;
+        _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: WitnessRequest };
+
+        var refused = CacheOf(_cluster.Nodes[0]).TryLockAndRenewAsync(Name).AsTask();
+        Simulation.Run(2 * Second);
+
+        Assert.That(refused.Exception?.InnerException?.Message, Does.Contain($"{_cluster.Nodes[1].Name} runs an earlier release"));
+        _cluster.Members.Network.Loses = null;
+        Simulation.Run(Second);
+        Assert.That(Await(CacheOf(_cluster.Nodes[0]).TryLockAsync(Name, Second)), Is.Not.Null, "the failed call left no lock");
+    }
+
+    [Test]
+    public void Holders_OnBothSidesOfASplit_HaveDifferentTokensAndOneLosesWhenItHeals()
+    {
+        Form(nodes: 2);
+        var first = Await(CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name));
+        _cluster.Members.Isolate(_cluster.Nodes[1]);
+        Simulation.Run(40 * Second);
+        var second = Await(CacheOf(_cluster.Nodes[1]).LockAndRenewAsync(Name));
+        Assert.That((first.Lost.IsCancellationRequested, first.Token == second.Token), Is.EqualTo((false, false)));
+
+        _cluster.Members.Network.Heal();
+        _cluster.Settle();
+        Simulation.Run(11 * Second);
+
+        Assert.That(first.Lost.IsCancellationRequested, Is.Not.EqualTo(second.Lost.IsCancellationRequested));
+    }
+
+    private static IDistCache CacheOf(SimulatedNode node) => CacheCluster.CacheOf(node).Caches.Items;
+
+    private static async Task TakeTurnAsync(SimulatedNode node, int number, List<int> order)
+    {
+        await using var held = await CacheOf(node).LockAndRenewAsync(Name);
+        order.Add(number);
+    }
+
+    private void Form(int nodes, int minimumMembers = 1) =>
+        _cluster = new CacheCluster(nodes, options: new ReplicationOptions { MinimumMembers = minimumMembers }).Form();
+
+    private SimulatedNode[] OwnersOfLock()
+    {
+        var routing = CacheCluster.CacheOf(_cluster.Nodes[0]).Engine.Routing.Current;
+        var owners = routing.SlotMap.Owners(Slot.Of([EntryKey.LockMark, .. Encoding.UTF8.GetBytes(Name)])).ToArray();
+        return [.. owners.Select(owner => _cluster.Nodes.First(node => node.Name == routing[owner].Name.ToString()))];
+    }
+
+    private T Await<T>(ValueTask<T> call)
+    {
+        var task = call.AsTask();
+        Simulation.RunUntil(() => task.IsCompleted, 3 * Second, "the call ends");
+        return task.GetAwaiter().GetResult();
+    }
+}

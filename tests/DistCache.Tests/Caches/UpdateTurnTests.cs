@@ -1,0 +1,101 @@
+using DistCache.Protocol;
+using DistCache.TestHarness;
+using DistCache.Tests.Cancellation;
+using DistCache.Tests.Replication;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace DistCache.Tests.Caches;
+
+/// <summary>Updates of one key on one node take turns.</summary>
+[CancelAfter(Patience.Milliseconds)]
+internal sealed class UpdateTurnTests
+{
+    [TestCase(3, 1_000)]
+    [TestCase(6, 10_000, Category = "Slow")]
+    public async Task Updates_AtTheSameTimeOnAllNodes_AllSucceedWithFewAttempts(int nodes, int updates, CancellationToken token)
+    {
+        await using var cluster = await TestCluster.StartAsync(nodes, cancellationToken: token);
+        var attempts = 0;
+
+        var sums = await Task.WhenAll(
+            Enumerable
+                .Range(0, updates)
+                .Select(i =>
+                    Task.Run(async () => await cluster[i % nodes].Services.GetRequiredService<IDistCache>().UpdateAsync<int>("n", AddOne))
+                )
+        );
+
+        Assert.That(sums.Order(), Is.EqualTo(Enumerable.Range(1, updates)));
+
+        // Each success makes at most one attempt of each other node fail.
+        Assert.That(attempts, Is.AtMost(nodes * updates));
+
+        int AddOne(int sum)
+        {
+            Interlocked.Increment(ref attempts);
+            return sum + 1;
+        }
+    }
+
+    [Test]
+    public async Task Update_ThatWaitsBehindABlockedFunction_CanBeCancelledOrGoesOnAfterAWhile(CancellationToken token)
+    {
+        using var cluster = new InMemoryCluster("a");
+        var cache = new InMemoryApplication(cluster.Nodes[0]).Items;
+        using var blocked = new SemaphoreSlim(0);
+        using var goOn = new ManualResetEventSlim();
+        var first = Task.Run(async () => await cache.UpdateAsync<int>("n", Block), token);
+        await blocked.WaitAsync(token);
+        using var cancellation = new CancellationTokenSource();
+        var cancelled = cache.UpdateAsync<int>("n", static sum => sum + 10, cancellationToken: cancellation.Token).AsTask();
+        var third = cache.UpdateAsync<int>("n", static sum => sum + 100, cancellationToken: token).AsTask();
+
+        await cancellation.CancelAsync();
+        await Assert.ThatAsync(() => cancelled, Throws.InstanceOf<OperationCanceledException>());
+        Assert.That(third.IsCompleted, Is.False);
+
+        cluster.Time.Advance(4 * cluster.Options.Timeout);
+        Assert.That(await third.WaitAsync(token), Is.EqualTo(100));
+        goOn.Set();
+        Assert.That(await first, Is.EqualTo(101));
+
+        int Block(int sum)
+        {
+            blocked.Release();
+            goOn.Wait(token);
+            return sum + 1;
+        }
+    }
+
+    [Test]
+    public async Task Updates_WhoseFirstGetsNoAnswer_DoNotWaitForEachOthersTimeOuts(CancellationToken token)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var key = System.Text.Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[1]));
+        var cache = new InMemoryApplication(cluster.Nodes[0]).Items;
+        var sent = 0;
+        cluster.Hold = (_, _, request) =>
+            request is ChangeRequest && Interlocked.Increment(ref sent) > 0 ? Task.Delay(Timeout.Infinite, token) : null;
+        var updates = Enumerable.Range(0, 20).Select(_ => cache.UpdateAsync<int>(key, static sum => sum + 1).AsTask()).ToArray();
+        await Wait.UntilAsync(() => Volatile.Read(ref sent) == 1);
+
+        cluster.Time.Advance(cluster.Options.Timeout);
+
+        await Wait.UntilAsync(() => updates.Count(static update => update.IsCompleted) + Volatile.Read(ref sent) > updates.Length);
+        Assert.That(updates[0].Exception?.InnerException, Is.InstanceOf<DistCacheUnavailableException>());
+    }
+
+    [Test]
+    public async Task Update_InsideTheFunctionOfAnother_DoesNotWaitForIt(CancellationToken token)
+    {
+        using var cluster = new InMemoryCluster("a");
+        var cache = new InMemoryApplication(cluster.Nodes[0]).Items;
+
+        var sum = await Task.Run(async () => await cache.UpdateAsync<int>("n", AddOne), token).WaitAsync(token);
+
+        Assert.That(sum, Is.EqualTo(11));
+
+        int AddOne(int before) =>
+            (before == 0 ? cache.UpdateAsync<int>("n", static _ => 10).AsTask().GetAwaiter().GetResult() : before) + 1;
+    }
+}
