@@ -73,6 +73,24 @@ public sealed class LockScenarios
     }
 
     [Test]
+    public void Waiter_OnADistantNode_IsNotOvertakenByACallerAtTheLeader([Values] bool callerWaits)
+    {
+        Form(nodes: 3);
+        var (leader, distant) = (OwnersOfLock()[0], _cluster.Nodes.Except(OwnersOfLock()).Single());
+        _cluster.Members.Network[distant.Address, leader.Address] = new Link(Moment, Moment);
+        var held = Await(CacheOf(leader).TryLockAsync(Name, Hour));
+        var waiter = CacheOf(distant).TryLockAsync(Name, Hour, Hour).AsTask();
+        Simulation.Run(2 * Moment);
+
+        var release = held!.DisposeAsync().AsTask();
+        Simulation.RunUntil(() => release.IsCompleted, Moment, "the lock is released");
+
+        Assert.That(Await(CacheOf(leader).TryLockAsync(Name, Hour, callerWaits ? Second : default)), Is.Null);
+        Simulation.RunUntil(() => waiter.IsCompleted, 3 * Moment, "the waiter gets the lock");
+        Assert.That(waiter.Result, Is.Not.Null);
+    }
+
+    [Test]
     public void Waiter_ThatHasGivenUp_DoesNotKeepOthersFromTheFreeLock([Values] bool cancels, [Range(0, 2)] int node)
     {
         Form(nodes: 3);
@@ -233,6 +251,29 @@ public sealed class LockScenarios
         Simulation.Run(Moment);
         Simulation.Observe(held.DisposeAsync().AsTask());
         Simulation.RunUntil(() => waiter.IsCompletedSuccessfully, Moment, "the waiter gets the lock");
+    }
+
+    [Test]
+    public void Lock_OfWhichOnlyCopiedRecordsAreLeft_IsNotGrantedAgain()
+    {
+        Form(nodes: 5, minimumMembers: 3);
+        Simulation.Run(Second);
+        var (holder, others) = (_cluster.Nodes[4], _cluster.Nodes.Take(4).ToArray());
+        var held = Await(CacheOf(holder).LockAndRenewAsync(Name));
+        foreach (var node in others)
+        {
+            node.Crash();
+            node.Start();
+            Simulation.Run(1.5 * Second);
+        }
+
+        _cluster.Members.Isolate(holder);
+        Simulation.Run(12 * Second);
+        Array.ForEach(others, static node => CacheCluster.CacheOf(node).Store.Clear());
+
+        Assert.That(Await(CacheOf(others[0]).TryLockAndRenewAsync(Name)), Is.Null);
+        Assert.That(held.Lost.IsCancellationRequested, Is.False);
+        Assert.That(Await(CacheOf(others[0]).TryLockAsync(Name, Second)), Is.Not.Null, "only the records have protected the holder");
     }
 
     [Test]
