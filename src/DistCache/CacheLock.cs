@@ -39,25 +39,20 @@ public sealed class CacheLock : IAsyncDisposable
     public ValueTask DisposeAsync() => Lease.ReleaseAsync();
 }
 
-/// <summary>The state behind a <see cref="CacheLock"/>. Timers refer only to this object, so a forgotten lock can be collected.</summary>
+// The state behind a CacheLock. Timers refer only to this object, so a forgotten lock can be collected.
 internal interface ILockLease
 {
     long Token { get; }
 
     CancellationToken Lost { get; }
 
-    /// <summary>What is left of the wait of the call that acquired the lock.</summary>
+    // What is left of the wait of the call that acquired the lock.
     TimeSpan WaitLeft { get; }
 
     ValueTask<bool> ExtendAsync(TimeSpan lease, CancellationToken cancellationToken);
 
-    /// <summary>
-    /// Turns a new lock with a fixed lease into a renewing one. False if the lock is lost, or if an earlier holder has kept it until the end
-    /// of the wait.
-    /// </summary>
-    /// <param name="handle">The renewals end when this object has been collected.</param>
-    /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <exception cref="DistCacheUnavailableException">Too few members have confirmed the lock until the end of the wait.</exception>
+    // Turns a new lock with a fixed lease into a renewing one, whose renewals end when the handle has been collected. False if the caller
+    // must release the lock, and may then wait for it again. Throws if too few members have confirmed the lock by the end of the wait.
     ValueTask<bool> TryBeginRenewalsAsync(CacheLock handle, CancellationToken cancellationToken);
 
     ValueTask ReleaseAsync();

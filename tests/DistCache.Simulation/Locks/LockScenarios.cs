@@ -283,13 +283,29 @@ public sealed class LockScenarios
         _cluster.Nodes[1].Features &= ~PeerFeatures.Witness;
         _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: WitnessRequest };
 
-        var refused = CacheOf(_cluster.Nodes[0]).TryLockAndRenewAsync(Name).AsTask();
+        var refused = CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name).AsTask();
         Simulation.Run(2 * Second);
 
         Assert.That(refused.Exception?.InnerException?.Message, Does.Contain($"{_cluster.Nodes[1].Name} runs an earlier release"));
         _cluster.Members.Network.Loses = null;
         Simulation.Run(Second);
         Assert.That(Await(CacheOf(_cluster.Nodes[0]).TryLockAsync(Name, Second)), Is.Not.Null, "the failed call left no lock");
+    }
+
+    [Test]
+    public void Waiter_ThatReachesTheLeaderButTooFewWitnesses_LeavesTheLockToOthers()
+    {
+        Form(nodes: 5, minimumMembers: 3);
+        Simulation.Run(Second);
+        var (leader, cutOff) = (OwnersOfLock()[0], _cluster.Nodes.Except(OwnersOfLock()).First());
+        _cluster.Members.Cut([cutOff], _cluster.Nodes.Except([cutOff, leader]));
+        var first = CacheOf(cutOff).LockAndRenewAsync(Name).AsTask();
+        Simulation.Run(Moment);
+
+        var second = CacheOf(leader).LockAndRenewAsync(Name).AsTask();
+
+        Simulation.RunUntil(() => second.IsCompletedSuccessfully, 5 * Second, "the second waiter gets the lock");
+        Assert.That(first.IsCompletedSuccessfully, Is.False);
     }
 
     [Test]

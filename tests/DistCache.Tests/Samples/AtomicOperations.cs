@@ -1,6 +1,4 @@
 using System.Text.Json.Serialization;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -10,19 +8,11 @@ namespace DistCache.Tests.Samples;
 /// <summary>The samples of docs/atomic-operations.md, line by line: <see cref="SampleTests"/> compares them, and the compiler reads them.</summary>
 internal static class AtomicOperations
 {
-    public static void LimitRate(WebApplication app, IDistCache cache)
+    public static async Task<bool> CountFailureAsync(IDistCache cache, string user)
     {
-        app.Use(async (context, next) =>
-        {
-            var minute = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(1) };
-            if (await cache.IncrementAsync($"requests:{context.Connection.RemoteIpAddress}", whenCreated: minute) > 100)
-            {
-                context.Response.StatusCode = StatusCodes.Status429TooManyRequests;
-                return;
-            }
-
-            await next(context);
-        });
+        var hour = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromHours(1) };
+        bool needsCaptcha = await cache.IncrementAsync($"failed-sign-ins:{user}", whenCreated: hour) > 3;
+        return needsCaptcha;
     }
 
     public static async Task RunOnceAsync(IDistCache cache, Func<Task> SendReportAsync)
@@ -31,20 +21,6 @@ internal static class AtomicOperations
         if (await cache.TrySetAsync($"report:{DateTime.UtcNow:yyyy-MM-dd}", Array.Empty<byte>(), CacheVersion.None, day) is not null)
         {
             await SendReportAsync();
-        }
-    }
-
-    public static async Task LockAsync(IDistCache cache, IDatabase database, Func<CancellationToken, Task<int>> MakeInvoicesAsync)
-    {
-        await using var held = await cache.TryLockAsync("billing", lease: TimeSpan.FromSeconds(30), waitAtMost: TimeSpan.FromSeconds(5));
-        if (held is not null)
-        {
-            var invoices = await MakeInvoicesAsync(held.Lost);
-            var rows = await database.ExecuteAsync("UPDATE billing SET invoices = @invoices, token = @token WHERE token <= @token", new { invoices, token = held.Token });
-            if (rows == 0)
-            {
-                throw new InvalidOperationException("A later holder of the lock has already written the invoices.");
-            }
         }
     }
 
@@ -61,12 +37,6 @@ internal static class AtomicOperations
         services.AddDistCache(configuration.GetSection("DistCache"));
         services.AddKeyedDistCache("catalog", keyPrefix: "catalog:");
     }
-}
-
-/// <summary>As Dapper has it.</summary>
-internal interface IDatabase
-{
-    Task<int> ExecuteAsync(string command, object parameters);
 }
 
 [JsonSerializable(typeof(List<string>))]

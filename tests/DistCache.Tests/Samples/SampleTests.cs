@@ -6,7 +6,8 @@ namespace DistCache.Tests.Samples;
 /// <summary>What users copy from the docs compiles and does what the page says.</summary>
 internal sealed class SampleTests
 {
-    [TestCase("AtomicOperations.cs", "atomic-operations.md", 5)]
+    [TestCase("AtomicOperations.cs", "atomic-operations.md", 4)]
+    [TestCase("Locks.cs", "locks.md", 2)]
     [TestCase("DatabaseSample.cs", "database.md", 6)]
     [TestCase("SerializationSample.cs", "serialization.md", 1)]
     public void Samples_OnThePage_AreThoseThatCompile(string file, string page, int count)

@@ -146,9 +146,16 @@ internal sealed class LockLease : ILockLease
             }
 
             _ = _quorum.WithdrawAsync(claim);
-            if (WaitLeft <= TimeSpan.Zero)
+            var isUnanswered = confirmation == Confirmation.TooFewAnswers;
+            if (WaitLeft <= TimeSpan.Zero || (isUnanswered && _quorum.LacksUpgradedMembers))
             {
                 return confirmation == Confirmation.Held ? false : throw _calls.FailureOf(confirmation);
+            }
+
+            if (isUnanswered && retry == LongestRetry)
+            {
+                // This node may reach the lock's leader and too few others. A waiter on another node may do better.
+                return false;
             }
 
             await _time.DelayAsync(retry, cancellationToken).ConfigureAwait(false);
@@ -300,19 +307,23 @@ internal sealed class LockLease : ILockLease
             _calls.CountEnd();
         }
 
-        try
-        {
-            _lost.Cancel();
-        }
-        catch (AggregateException exception)
-        {
-            // On a timer's thread this exception would end the process.
-            Log.LostCallbackFailed(logger, exception);
-        }
-
+        _ = CancelLostAsync();
         if (wasHeld && _renewal is not null && reason is not null)
         {
             Log.LockLost(logger, Token, reason);
+        }
+    }
+
+    /// <summary>The token is cancelled at once. Its callbacks run on another thread, because they may wait for the release.</summary>
+    private async Task CancelLostAsync()
+    {
+        try
+        {
+            await _time.CancelAsync(_lost).ConfigureAwait(false);
+        }
+        catch (AggregateException exception)
+        {
+            Log.LostCallbackFailed(_calls.Engine.Seams.Logger, exception);
         }
     }
 

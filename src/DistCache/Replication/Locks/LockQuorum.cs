@@ -54,6 +54,10 @@ internal sealed class LockQuorum(
     /// <summary>Whether renewing locks need confirmations.</summary>
     public bool IsNeeded => options.MinimumMembers > 1;
 
+    /// <summary>So many members run a release without witnesses that the others cannot confirm a lock.</summary>
+    public bool LacksUpgradedMembers =>
+        routingManager.Current.Others is var others && others.Count(IsOutdated) is > 0 and var outdated && 1 + others.Length - outdated < options.MinimumMembers;
+
     /// <summary>A confirmation that takes longer does not count.</summary>
     private TimeSpan Limit => options.Timeouts.ReplicaReply;
 
@@ -110,7 +114,9 @@ internal sealed class LockQuorum(
 
     /// <summary>A member that runs a release without witnesses; null if none is known.</summary>
     public Member? FindOutdatedMember() =>
-        routingManager.Current.Others.FirstOrDefault(member => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Witness) == false);
+        routingManager.Current.Others.FirstOrDefault(IsOutdated);
+
+    private bool IsOutdated(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Witness) == false;
 
     /// <summary>Completes when the votes are enough, or when all members have answered or failed.</summary>
     private Task<Votes> AskAllAsync(RoutingSnapshot routing, WitnessRequest request, Func<Votes, bool> isEnough)

@@ -105,7 +105,21 @@ internal sealed class LockLeaseTests
         _cluster.Time.Advance(10 * Second);
 
         Assert.That(lost.IsCancellationRequested);
-        Assert.That(_log.Lines, Has.One.Contains("is gone or has another holder").And.One.Contains("threw an exception"));
+        await Wait.UntilAsync(() => _log.Lines.Any(static line => line.Contains("threw an exception", StringComparison.Ordinal)));
+        Assert.That(_log.Lines, Has.One.Contains("is gone or has another holder"));
+    }
+
+    [Test]
+    public async Task LostCallback_ThatWaitsForTheRelease_Ends(CancellationToken token)
+    {
+        var held = await _cache.LockAndRenewAsync("job", 30 * Second, token);
+        var released = new TaskCompletionSource<bool>();
+        held.Lost.Register(() => released.SetResult(held.DisposeAsync().AsTask().Wait(Patience.Time / 2)));
+        _cluster.Nodes[0].Store.Clear();
+
+        _cluster.Time.Advance(10 * Second);
+
+        Assert.That(await released.Task.WaitAsync(token), Is.True);
     }
 
     [Test]
