@@ -34,6 +34,8 @@ internal sealed class SourceCode
         "Microsoft.Win32",
         "Grpc",
         "MessagePack",
+        "DistributedLock.Core",
+        "ZiggyCreatures.FusionCache",
         "netstandard",
     ];
 

@@ -21,7 +21,7 @@ internal sealed class SnippetTests
         global using System.Threading;
         global using System.Threading.Tasks;
         global using DistCache;
-        global using FusionCacheBackplane;
+        global using Medallion.Threading;
         global using Microsoft.AspNetCore.Builder;
         global using Microsoft.AspNetCore.Http;
         global using Microsoft.AspNetCore.OutputCaching;
@@ -56,12 +56,7 @@ internal sealed class SnippetTests
     private static readonly Lazy<CSharpCompilation> WithoutSnippet = new(static () =>
         CSharpCompilation.Create(
             "Snippet",
-            [
-                CSharpSyntaxTree.ParseText(Application),
-                CSharpSyntaxTree.ParseText(
-                    File.ReadAllText(RepositoryRoot.Combine("samples", "FusionCacheBackplane", "DistCacheBackplane.cs"))
-                ),
-            ],
+            [CSharpSyntaxTree.ParseText(Application)],
             ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!)
                 .Split(Path.PathSeparator)
                 .Select(static path => MetadataReference.CreateFromFile(path))

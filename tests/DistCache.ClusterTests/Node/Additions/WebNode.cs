@@ -1,12 +1,10 @@
 using DistCache.OutputCache;
-using FusionCacheBackplane;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.Extensions.Caching.Hybrid;
-using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using ZiggyCreatures.Caching.Fusion;
@@ -53,16 +51,13 @@ internal static class WebNode
     /// <summary>What a page or a value says if it is made for this request.</summary>
     public const string MadeHeader = "X-Made";
 
-    private static void AddFusionCache(IServiceCollection services)
-    {
-        var copies = new MemoryCache(new MemoryCacheOptions());
+    private static void AddFusionCache(IServiceCollection services) =>
         services
             .AddFusionCache()
-            .WithMemoryCache(copies)
             .WithSerializer(new FusionCacheSystemTextJsonSerializer())
             .WithRegisteredDistributedCache()
-            .WithBackplane(provider => new DistCacheBackplane(provider.GetRequiredService<DistCacheCluster>(), copies));
-    }
+            .WithDistCacheBackplane()
+            .WithDistCacheDistributedLocker();
 
     /// <summary>Pages whose render ends when the test says so.</summary>
     private static void MapHeldPages(WebApplication app)

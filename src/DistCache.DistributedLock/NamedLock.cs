@@ -1,0 +1,49 @@
+using Medallion.Threading;
+
+namespace DistCache.DistributedLock;
+
+/// <summary>
+/// A renewing lock with the conventions of the DistributedLock library: a wrong time-out throws at the call, whereas a cancellation or an
+/// elapsed time-out ends the task.
+/// </summary>
+internal sealed class NamedLock(IDistCache cache, string name, TimeSpan? lease) : IDistributedLock
+{
+    private readonly string _nameInCluster = LockNames.ToNameInCluster(name);
+
+    public string Name => name;
+
+    public ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
+        TimeSpan timeout = default,
+        CancellationToken cancellationToken = default
+    ) => TryLockAsync(ToWait(timeout), cancellationToken);
+
+    public ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
+        TimeSpan? timeout = null,
+        CancellationToken cancellationToken = default
+    ) => LockAsync(ToWait(timeout ?? Timeout.InfiniteTimeSpan), cancellationToken);
+
+    public IDistributedSynchronizationHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
+        TryAcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
+
+    public IDistributedSynchronizationHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
+        AcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
+
+    /// <summary>The library counts a time-out in whole milliseconds, as an <see cref="int"/>.</summary>
+    private static TimeSpan ToWait(TimeSpan timeout) =>
+        (long)timeout.TotalMilliseconds is >= Timeout.Infinite and <= int.MaxValue and var milliseconds
+            ? TimeSpan.FromMilliseconds(milliseconds)
+            : throw new ArgumentOutOfRangeException(
+                nameof(timeout),
+                timeout,
+                "Pass a time-out from zero to int.MaxValue milliseconds (24 days), or Timeout.InfiniteTimeSpan to wait without a limit."
+            );
+
+    private async ValueTask<IDistributedSynchronizationHandle> LockAsync(TimeSpan wait, CancellationToken cancellationToken) =>
+        await TryLockAsync(wait, cancellationToken).ConfigureAwait(false)
+        ?? throw new TimeoutException($"The lock did not become free within the time-out of {wait}.");
+
+    private async ValueTask<IDistributedSynchronizationHandle?> TryLockAsync(TimeSpan wait, CancellationToken cancellationToken) =>
+        await cache.TryLockAndRenewAsync(_nameInCluster, wait, lease, cancellationToken).ConfigureAwait(false) is { } held
+            ? new LockHandle(held)
+            : null;
+}

@@ -1,0 +1,102 @@
+using Medallion.Threading;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using static DistCache.Integrations.Tests.Calls;
+
+namespace DistCache.Integrations.Tests;
+
+/// <summary>The shared cases on three nodes, and what only DistCache offers.</summary>
+[Category("Slow")]
+internal sealed class DistCacheLockProviderTests : LockProviderCases
+{
+    private TestCluster<IHost> _cluster = null!;
+
+    [OneTimeSetUp]
+    public async Task StartAsync()
+    {
+        _cluster = await TestCluster.StartAsync(3, static services =>
+            services
+                .AddDistCacheDistributedLock(Lease)
+                .AddKeyedDistCache("tenant", "tenant:")
+                .Configure<DistCacheOptions>(static options => options.Memory.MaximumKeyBytes = 256)
+        );
+        Providers = [.. _cluster.Nodes.Select(ProviderOf)];
+    }
+
+    [OneTimeTearDown]
+    public async Task StopAsync() => await _cluster.DisposeAsync();
+
+    [Test]
+    public async Task GetFencingToken_OfSuccessiveHolders_Rises()
+    {
+        var (name, tokens) = (NewName(), new List<long>());
+        foreach (var provider in Providers)
+        {
+            await using var handle = await provider.AcquireLockAsync(name);
+            tokens.Add(handle.GetFencingToken());
+        }
+
+        Assert.That(tokens, Is.Ordered.And.Unique);
+    }
+
+    [Test]
+    public async Task GetFencingToken_OfSeveralLocksOrAfterDisposal_Throws()
+    {
+        await using var several = await Providers[0].AcquireAllLocksAsync([NewName(), NewName()]);
+        Assert.That(several.GetFencingToken, Throws.ArgumentException.With.Message.Contains("single lock"));
+
+        var disposed = await Providers[0].AcquireLockAsync(NewName());
+        await disposed.DisposeAsync();
+        Assert.That(disposed.GetFencingToken, Throws.TypeOf<ObjectDisposedException>());
+    }
+
+    /// <summary>During an upgrade, two releases of the package must agree on these names.</summary>
+    [TestCase(200, null)]
+    [TestCase(201, "sha256:c3c5341496a657eba2957cea7a62e38afff86438d5b31fb1f78505331c081cfd")]
+    public async Task Lock_ByItsDocumentedName_ExcludesCallersOfIDistCache(int letters, string? hash)
+    {
+        var name = new string('x', letters);
+        await using var handle = await Providers[0].AcquireLockAsync(name);
+        Assert.That(await _cluster[1].Services.GetRequiredService<IDistCache>().TryLockAsync(hash ?? name, Lease), Is.Null);
+        if (hash is not null)
+        {
+            await using var namedLikeTheHash = await Providers[2].TryAcquireLockAsync(hash);
+            Assert.That(namedLikeTheHash, Is.Not.Null);
+        }
+    }
+
+    [Test]
+    public async Task Provider_OfAKeyedCache_HasItsOwnLocks()
+    {
+        var name = NewName().PadRight(200, 'x');
+        var keyed = _cluster.Nodes.Select(static node => new DistCacheLockProvider(
+            node.Services.GetRequiredKeyedService<IDistCache>("tenant")
+        ));
+        await using var plain = await Providers[0].AcquireLockAsync(name);
+        await using var ofTenant = await keyed.First().TryAcquireLockAsync(name);
+        Assert.That(ofTenant, Is.Not.Null);
+        Assert.That(await keyed.Last().TryAcquireLockAsync(name), Is.Null);
+    }
+
+    [Test]
+    public async Task StoppedNode_ThrowsOnAcquireButNotOnDispose()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, static services => services.AddDistCacheDistributedLock());
+        var provider = ProviderOf(cluster[0]);
+        var handle = await provider.AcquireLockAsync("held");
+        await cluster[0].Application.StopAsync();
+
+        Assert.That(handle.Dispose, Throws.Nothing);
+        await Assert.ThatAsync(() => provider.TryAcquireLockAsync("free").AsTask(), Throws.TypeOf<DistCacheUnavailableException>());
+        await Assert.ThatAsync(() => provider.AcquireLockAsync("free").AsTask(), Throws.TypeOf<DistCacheUnavailableException>());
+    }
+
+    protected override async Task<(IDistributedLockProvider Provider, Func<Task> Disconnect)> AddInstanceAsync()
+    {
+        var node = await _cluster.AddNodeAsync();
+        return (ProviderOf(node), () => _cluster.StopNodeAsync(node));
+    }
+
+    private static IDistributedLockProvider ProviderOf(TestNode<IHost> node) =>
+        node.Services.GetRequiredService<IDistributedLockProvider>();
+}
