@@ -29,8 +29,11 @@ internal sealed class ClonedLibrary : IDisposable
         await DotNet.PackAsync(Project, Feed, _version);
     }
 
-    public Task PackRedisAsync() =>
-        DotNet.PackAsync(Path.Combine(Root, "src", "DistCache.Redis", "DistCache.Redis.csproj"), Feed, _version);
+    /// <summary>Adds a further package of the repository to the local feed, unless the feed has it.</summary>
+    public Task PackAsync(string name) =>
+        File.Exists(Path.Combine(Feed, $"{name}.{_version}.nupkg"))
+            ? Task.CompletedTask
+            : DotNet.PackAsync(Path.Combine(Root, "src", name, $"{name}.csproj"), Feed, _version);
 
     /// <summary>The value that MSBuild computes for a property of a project in the clone.</summary>
     public async Task<string> ReadPropertyAsync(string project, string name) =>
@@ -81,9 +84,9 @@ internal sealed class ClonedLibrary : IDisposable
     /// An application that takes the package from a local folder. It is unpacked in a folder of its own, so that nothing of it stays in the user's package cache. That
     /// cache has the packages that the library itself needs, because these tests were built with them.
     /// </summary>
-    public ReadmeSample ReferToPackage() =>
+    public ReadmeSample ReferToPackages(params string[] names) =>
         new(
-            $"""<PackageReference Include="DistCache" Version="{_version}" />""",
+            string.Concat(names.Select(name => $"""<PackageReference Include="{name}" Version="{_version}" />""")),
             $"-p:RestoreSources={Feed}",
             $"-p:RestorePackagesPath={Path.Combine(_folder.FullName, "packages")}",
             $"-p:RestoreFallbackFolders={DotNet.PackageCache}"

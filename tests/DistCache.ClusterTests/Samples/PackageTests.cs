@@ -4,6 +4,27 @@ namespace DistCache.ClusterTests;
 [Category("Processes")]
 internal sealed class PackageTests
 {
+    /// <summary>Uses both integrations, and prints whether each one works.</summary>
+    private const string IntegrationsProgram = """
+        using DistCache;
+        using Medallion.Threading;
+        using ZiggyCreatures.Caching.Fusion;
+
+        var builder = Host.CreateEmptyApplicationBuilder(settings: null);
+        builder.Services.AddDistCache().AddDistCacheDistributedLock();
+        builder.Services.AddFusionCache().WithDistCacheBackplane().WithDistCacheDistributedLocker();
+        using var host = builder.Build();
+        var provider = host.Services;
+
+        var locks = provider.GetRequiredService<IDistributedLockProvider>();
+        await using var handle = await locks.AcquireLockAsync("job");
+        Console.WriteLine($"token: {handle.GetFencingToken() > 0}, held: {await locks.TryAcquireLockAsync("job") is null}");
+
+        var cache = provider.GetRequiredService<IFusionCache>();
+        var isLocked = await cache.GetOrSetAsync("key", async token => await locks.TryAcquireLockAsync("key:lock", default, token) is null);
+        Console.WriteLine($"backplane: {cache.HasBackplane}, locked: {isLocked}");
+        """;
+
     private readonly ClonedLibrary _library = new();
     private readonly List<SampleInstance> _instances = [];
     private readonly DirectoryInfo _keyFolder = Directory.CreateTempSubdirectory("distcache-keys-");
@@ -57,8 +78,33 @@ internal sealed class PackageTests
     [Test]
     public async Task RedisPackage_DependsOnExactlyItsOwnVersionOfTheCore()
     {
-        await _library.PackRedisAsync();
+        await _library.PackAsync("DistCache.Redis");
         Assert.That(_library.ReadDependencies("DistCache.Redis"), Does.Contain($"DistCache [{_library.Version}]"));
+    }
+
+    /// <summary>They use only the public API, so any later version of the core will do (docs/decisions/0022).</summary>
+    [TestCase("DistCache.DistributedLock", "DistributedLock.Core 1.0.9")]
+    [TestCase("DistCache.FusionCache", "ZiggyCreatures.FusionCache 2.9.0")]
+    public async Task IntegrationPackage_DependsOnTheCoreAndOneLibrary(string package, string library)
+    {
+        await _library.PackAsync(package);
+        Assert.That(
+            _library.ReadDependencies(package),
+            Is.EquivalentTo([$"DistCache {_library.Version}", library, "Microsoft.AspNetCore.App"])
+        );
+    }
+
+    [Test]
+    public async Task Program_ThatUsesOnlyTheIntegrationPackages_Runs()
+    {
+        await _library.PackAsync("DistCache.DistributedLock");
+        await _library.PackAsync("DistCache.FusionCache");
+        using var sample = _library.ReferToPackages("DistCache.DistributedLock", "DistCache.FusionCache");
+        await sample.BuildAsync(IntegrationsProgram);
+        Assert.That(
+            (await ChildProcess.RunAsync(Programs.DotNet, [sample.Assembly])).EnsureSuccess().Output,
+            Is.EqualTo("token: True, held: True\nbackplane: True, locked: True\n")
+        );
     }
 
     [TestCase("src/DistCache/DistCache.csproj", ExpectedResult = false)]
@@ -69,7 +115,7 @@ internal sealed class PackageTests
     [Test]
     public async Task WebProject_ThatUsesTheLibrary_SharesACacheBetweenThreeProcesses([Values] bool asPackage)
     {
-        using var sample = asPackage ? _library.ReferToPackage() : _library.ReferToProject();
+        using var sample = asPackage ? _library.ReferToPackages("DistCache") : _library.ReferToProject();
         await sample.BuildAsync();
         for (var i = 0; i < 3; i++)
         {

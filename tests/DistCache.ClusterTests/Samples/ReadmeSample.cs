@@ -68,11 +68,12 @@ internal sealed class ReadmeSample(string library, params string[] switches) : I
         return found[0][language.Length..];
     }
 
-    public async Task BuildAsync()
+    /// <param name="program">Replaces the sample of the README.</param>
+    public async Task BuildAsync(string? program = null)
     {
         var project = Path.Combine(_project.FullName, $"{AssemblyName}.csproj");
         File.WriteAllText(project, _projectText);
-        File.WriteAllText(Path.Combine(_project.FullName, "Program.cs"), BlockOf("csharp", "WebApplication.CreateBuilder"));
+        File.WriteAllText(Path.Combine(_project.FullName, "Program.cs"), program ?? BlockOf("csharp", "WebApplication.CreateBuilder"));
         File.WriteAllText(Path.Combine(_project.FullName, "CopiesCheck.cs"), CopiesCheck);
 
         // A new project has no files of others above it. MSBuild looks no further than these, and a project that this one refers to keeps its own.
