@@ -110,6 +110,24 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
         );
     }
 
+    [Test]
+    public async Task Notification_ThatFusionCacheFailsToHandle_IsLogged()
+    {
+        var log = new FakeLogCollector();
+        var instance = (
+            await StartAsync(builder =>
+                builder
+                    .WithMemoryCache(new WrappedMemoryCache { FailsRemovals = true })
+                    .Services.AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
+            )
+        )[1];
+        var removal = BackplaneMessage.ToByteArray(BackplaneMessage.CreateForEntryRemove("other", "key", 7));
+        await _cluster[0].Cluster.PublishAsync($"{instance.Cache.CacheName}.Backplane:v2", removal);
+        await Wait.UntilAsync(() =>
+            log.GetSnapshot().Any(static record => record is { Category: "DistCache.FusionCache", Id.Id: 2, Exception: IOException })
+        );
+    }
+
     /// <summary>An application that has copied the backplane of release 0.2 uses this channel and this encoding too.</summary>
     [Test]
     public async Task Channel_HasTheNameAndEncodingOfFusionCache_AndSurvivesAMalformedMessage()
@@ -204,11 +222,13 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
     {
         private readonly MemoryCache _inner = new(new MemoryCacheOptions());
 
+        public bool FailsRemovals { get; init; }
+
         public bool TryGetValue(object key, out object? value) => _inner.TryGetValue(key, out value);
 
         public ICacheEntry CreateEntry(object key) => _inner.CreateEntry(key);
 
-        public void Remove(object key) => _inner.Remove(key);
+        public void Remove(object key) => _inner.Remove(FailsRemovals ? throw new IOException("The test fails this removal.") : key);
 
         public void Dispose() => _inner.Dispose();
     }
