@@ -17,16 +17,16 @@ public sealed class CacheLock : IAsyncDisposable
 
     /// <summary>
     /// Cancelled when another caller may hold the lock: at the end of a fixed lease, a tenth of the lease before the end of a lease that
-    /// could not be renewed, and at once if an extension or a renewal finds that the lock is gone. A process that was paused for longer than
-    /// the lease finds this property cancelled when it continues.
+    /// could not be renewed, and at once if an extension or a renewal finds that the lock is gone. A process that was paused for longer
+    /// than the lease finds this property cancelled when it continues.
     /// </summary>
     public CancellationToken Lost => Lease.Lost;
 
     internal ILockLease Lease { get; }
 
     /// <summary>
-    /// Makes the lease last for at least this time from now. The lease never becomes shorter. A renewing lock also uses the longer lease for
-    /// its later renewals.
+    /// Makes the lease last for at least this time from now. The lease never becomes shorter. A renewing lock also uses the longer lease
+    /// for its later renewals.
     /// </summary>
     /// <param name="lease">The time, 10 ms to 1 hour.</param>
     /// <param name="cancellationToken">Cancels the wait. The lease may still be extended.</param>

@@ -25,7 +25,9 @@ internal sealed class RunningUpdate : IDisposable
     /// <summary>Call it from the asynchronous method that makes the update.</summary>
     public static RunningUpdate Begin() => Flowing.Value = new RunningUpdate();
 
-    /// <summary>Completes when the update may read the key. An update inside another one takes no turn: it could wait for its caller.</summary>
+    /// <summary>
+    /// Completes when the update may read the key. An update inside another one takes no turn: it could wait for its caller.
+    /// </summary>
     public async ValueTask WaitForTurnAsync(UpdateTurns turns, byte[] key, TimeProvider time, CancellationToken cancellationToken)
     {
         UpdateTurns.Turn turn;

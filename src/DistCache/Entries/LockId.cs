@@ -2,7 +2,9 @@ using System.Buffers.Binary;
 
 namespace DistCache.Entries;
 
-/// <summary>The value of a lock's entry, which identifies the call that acquired it: a clock value (8 bytes) and an origin (4 bytes).</summary>
+/// <summary>
+/// The value of a lock's entry, which identifies the call that acquired it: a clock value (8 bytes) and an origin (4 bytes).
+/// </summary>
 internal static class LockId
 {
     private const int Length = sizeof(ulong) + sizeof(uint);

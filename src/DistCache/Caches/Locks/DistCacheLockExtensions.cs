@@ -13,15 +13,14 @@ public static class DistCacheLockExtensions
     private static readonly TimeSpan DefaultLease = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Acquires a lock that renews itself; null if other holders kept it for the whole wait. Dispose the result to release the lock, and stop
-    /// working when its <see cref="CacheLock.Lost"/> is cancelled.
+    /// Acquires a lock that renews itself; null if other holders kept it for the whole wait. Dispose the result to release the lock, and
+    /// stop working when its <see cref="CacheLock.Lost"/> is cancelled.
     /// </summary>
     /// <param name="cache">The cache.</param>
     /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>
     /// <param name="waitAtMost">
-    /// How long to wait for other holders; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit. Waiters get the lock
-    /// in the order of their calls.
-    /// </param>
+    /// How long to wait for other holders; by default not at all. <see cref="Timeout.InfiniteTimeSpan"/> sets no limit. Waiters get the
+    /// lock in the order of their calls. </param>
     /// <param name="lease">
     /// How long the lock outlives a crash of this process, 1 second to 1 hour; null for 30 seconds. It does not limit the work.
     /// </param>

@@ -12,7 +12,9 @@ namespace DistCache.Caches;
 /// </summary>
 internal sealed class LockLease : ILockLease
 {
-    /// <summary>The part of its lease on which the holder of a renewing lock relies. The rest allows for a late timer and for drift.</summary>
+    /// <summary>
+    /// The part of its lease on which the holder of a renewing lock relies. The rest allows for a late timer and for drift.
+    /// </summary>
     private const double ReliedOn = 0.9;
 
     /// <summary>A lease is renewed after this part of it, which leaves time for the cluster to replace a failed leader.</summary>

@@ -2,7 +2,8 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Diagnostics;
 
-// The events from 650 on: locks and cluster singletons. A lock is named by its fencing token, because its name is a key, and keys are never logged.
+// The events from 650 on: locks and cluster singletons. A lock is named by its fencing token, because its name is a key, and keys are never
+// logged.
 internal static partial class Log
 {
     [LoggerMessage(

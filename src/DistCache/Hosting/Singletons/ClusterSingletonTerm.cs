@@ -14,8 +14,8 @@ public sealed class ClusterSingletonTerm
     public string Name { get; }
 
     /// <summary>
-    /// The fencing token, which is higher than that of each earlier term. Send it with each write to a database, and let the database refuse
-    /// a token that is lower than one it has seen.
+    /// The fencing token, which is higher than that of each earlier term. Send it with each write to a database, and let the database
+    /// refuse a token that is lower than one it has seen.
     /// </summary>
     public long Token => _held.Token;
 

@@ -38,7 +38,9 @@ internal static class HostedServiceRun
         await WorkOf(service).ConfigureAwait(false);
     }
 
-    /// <summary>A service whose work returns keeps its term, as a hosted service stays started. Otherwise it would run again at once.</summary>
+    /// <summary>
+    /// A service whose work returns keeps its term, as a hosted service stays started. Otherwise it would run again at once.
+    /// </summary>
     private static async Task WaitForEndAsync(IHostedService service, CancellationToken end)
     {
         // Continue on another thread: the token is cancelled by a timer of the lock, and the service's stop may block.

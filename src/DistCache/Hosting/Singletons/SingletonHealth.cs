@@ -4,7 +4,9 @@ using DistCache.Entries;
 
 namespace DistCache.Hosting;
 
-/// <summary>Finds out on which nodes the cluster singletons run, for the health check. The lock of a service names its holder's node.</summary>
+/// <summary>
+/// Finds out on which nodes the cluster singletons run, for the health check. The lock of a service names its holder's node.
+/// </summary>
 internal static class SingletonHealth
 {
     /// <summary>A readiness probe usually has 1 s, and must not fail because the owner of a lock is slow.</summary>

@@ -49,7 +49,9 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable
         return Task.CompletedTask;
     }
 
-    /// <summary>Waits for only a part of the shutdown timeout, so that a slow service leaves time for the hand-over of the entries.</summary>
+    /// <summary>
+    /// Waits for only a part of the shutdown timeout, so that a slow service leaves time for the hand-over of the entries.
+    /// </summary>
     public Task StoppingAsync(CancellationToken cancellationToken) => StopRunnersAsync(_shutdownTimeout / 8, cancellationToken);
 
     /// <summary>The node closes after this step, so a slow service can still release its lock.</summary>

@@ -3,7 +3,9 @@ namespace DistCache.Hosting;
 /// <summary>Carries the term into the scope in which a cluster singleton runs.</summary>
 internal sealed class SingletonScope
 {
-    /// <summary>The key under which the services are registered, so that no other registration of the same type is used or replaced.</summary>
+    /// <summary>
+    /// The key under which the services are registered, so that no other registration of the same type is used or replaced.
+    /// </summary>
     public static readonly object ServiceKey = new();
 
     private ClusterSingletonTerm? _term;

@@ -65,7 +65,9 @@ internal sealed record CompareAndSetRequest(
     /// </summary>
     public bool IsExpendable { get; init; }
 
-    /// <summary>For a request that acquires a lock, the caller's place in the order of the waiters: lower is earlier. Otherwise 0.</summary>
+    /// <summary>
+    /// For a request that acquires a lock, the caller's place in the order of the waiters: lower is earlier. Otherwise 0.
+    /// </summary>
     public ulong Ticket { get; init; }
 
     /// <summary>If the lock is held, the caller wants a <see cref="LockTurnRequest"/> when its turn comes.</summary>

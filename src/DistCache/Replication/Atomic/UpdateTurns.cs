@@ -4,8 +4,8 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Lets this node's read-modify-write updates of one key take turns, so that only nodes compete for the compare-and-set. Without turns, each
-/// success makes all other running updates fail. A turn is no lock: an update without one is just as correct.
+/// Lets this node's read-modify-write updates of one key take turns, so that only nodes compete for the compare-and-set. Without turns,
+/// each success makes all other running updates fail. A turn is no lock: an update without one is just as correct.
 /// </summary>
 internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
 {
@@ -17,7 +17,9 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
     /// <summary>An update that begins no attempt for this long has a function that blocks. The next update does not wait for it.</summary>
     private TimeSpan LongestAttempt => 2 * timeouts.Operation;
 
-    /// <summary>Puts an update at the end of the key's line. It may begin when the turn's task has completed. <see cref="End"/> must follow.</summary>
+    /// <summary>
+    /// Puts an update at the end of the key's line. It may begin when the turn's task has completed. <see cref="End"/> must follow.
+    /// </summary>
     public Turn Join(ReadOnlySpan<byte> key)
     {
         var hash = StableHash.Compute(key);

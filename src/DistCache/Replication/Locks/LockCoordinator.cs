@@ -5,8 +5,8 @@ using DistCache.Routing;
 namespace DistCache.Replication;
 
 /// <summary>
-/// Acquires, extends and releases locks, and leaves no orphaned lock behind. A lock is an entry whose value is the id of the call that acquired it.
-/// So a call that was cancelled or got no answer can release its lock without knowing whether it holds the lock.
+/// Acquires, extends and releases locks, and leaves no orphaned lock behind. A lock is an entry whose value is the id of the call that
+/// acquired it. So a call that was cancelled or got no answer can release its lock without knowing whether it holds the lock.
 /// </summary>
 internal sealed class LockCoordinator(
     RoutingManager routingManager,

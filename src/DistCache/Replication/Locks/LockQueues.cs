@@ -29,13 +29,17 @@ internal sealed class LockQueues(
     /// <summary>A node that has not asked for so long has lost its waiters, or asks another leader.</summary>
     private static readonly TimeSpan PlaceLifetime = 3 * LockWaiters.Poll;
 
-    /// <summary>The pause after a request has failed although the lock seems free. Without it, the same node would be woken at once.</summary>
+    /// <summary>
+    /// The pause after a request has failed although the lock seems free. Without it, the same node would be woken at once.
+    /// </summary>
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(50);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, LockQueue> _queues = [];
 
-    /// <summary>Whether a request acquires a lock in turn or releases one. A node of release 0.2 has no ticket, and skips the queue.</summary>
+    /// <summary>
+    /// Whether a request acquires a lock in turn or releases one. A node of release 0.2 has no ticket, and skips the queue.
+    /// </summary>
     public static bool Concerns(CompareAndSetRequest request) => request.Ticket != 0 || request is { Remove: true, LockId.IsEmpty: false };
 
     /// <summary>Runs a request that <see cref="Concerns"/> a queue, or refuses it because it is not its turn.</summary>

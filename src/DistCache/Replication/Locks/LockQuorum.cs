@@ -27,8 +27,8 @@ internal enum Confirmation
 internal readonly record struct LockClaim(ulong Lock, ulong Holder);
 
 /// <summary>
-/// Keeps a renewing lock from having two holders, if <c>MinimumMembers</c> is above half of the nodes. The lock's entry cannot promise that:
-/// all its owners may restart, and in a partial partition two nodes may lead it. So the holder also has its lease recorded by
+/// Keeps a renewing lock from having two holders, if <c>MinimumMembers</c> is above half of the nodes. The lock's entry cannot promise
+/// that: all its owners may restart, and in a partial partition two nodes may lead it. So the holder also has its lease recorded by
 /// <c>MinimumMembers</c> members (see <see cref="LockWitness"/>), and relies on the lock only while those records last. Any two such groups
 /// share a member, which refuses the second holder. docs/decisions/0021 has the argument for members that come and go.
 /// </summary>
@@ -43,8 +43,8 @@ internal sealed class LockQuorum(
 )
 {
     /// <summary>
-    /// No holder relies on one confirmation for longer, whatever its lease. So a node that has run for this long has missed no holder. It is
-    /// the same for all nodes and releases.
+    /// No holder relies on one confirmation for longer, whatever its lease. So a node that has run for this long has missed no holder. It
+    /// is the same for all nodes and releases.
     /// </summary>
     public static readonly TimeSpan LongestConfirmation = TimeSpan.FromSeconds(30);
 
@@ -56,7 +56,9 @@ internal sealed class LockQuorum(
 
     /// <summary>So many members run a release without witnesses that the others cannot confirm a lock.</summary>
     public bool LacksUpgradedMembers =>
-        routingManager.Current.Others is var others && others.Count(IsOutdated) is > 0 and var outdated && 1 + others.Length - outdated < options.MinimumMembers;
+        routingManager.Current.Others is var others
+        && others.Count(IsOutdated) is > 0 and var outdated
+        && 1 + others.Length - outdated < options.MinimumMembers;
 
     /// <summary>A confirmation that takes longer does not count.</summary>
     private TimeSpan Limit => options.Timeouts.ReplicaReply;
@@ -113,8 +115,7 @@ internal sealed class LockQuorum(
     }
 
     /// <summary>A member that runs a release without witnesses; null if none is known.</summary>
-    public Member? FindOutdatedMember() =>
-        routingManager.Current.Others.FirstOrDefault(IsOutdated);
+    public Member? FindOutdatedMember() => routingManager.Current.Others.FirstOrDefault(IsOutdated);
 
     private bool IsOutdated(Member member) => peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Witness) == false;
 

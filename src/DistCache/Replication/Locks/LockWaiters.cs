@@ -12,7 +12,8 @@ namespace DistCache.Replication;
 internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random random)
 {
     /// <summary>
-    /// How often a first waiter asks although it was not woken. This keeps its place in the leader's queue, and makes up for a lost message.
+    /// How often a first waiter asks although it was not woken. This keeps its place in the leader's queue, and makes up for a lost
+    /// message.
     /// </summary>
     public static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
 
