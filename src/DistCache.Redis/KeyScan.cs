@@ -69,7 +69,7 @@ internal static class KeyScan
         void Collect(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value)
         {
             if (
-                !EntryKey.IsPinned(key)
+                !EntryKey.IsReserved(key)
                 && pattern?.Matches(key) != false
                 && (type is null || RedisValue.Read(value.ToArray()).TypeName == type)
             )
@@ -83,7 +83,7 @@ internal static class KeyScan
     public static long CountOwn(IEntries entries)
     {
         var count = 0L;
-        entries.ScanHere((key, _, _) => count += EntryKey.IsPinned(key) ? 0 : 1, onlyAsPrimary: true);
+        entries.ScanHere((key, _, _) => count += EntryKey.IsReserved(key) ? 0 : 1, onlyAsPrimary: true);
         return count;
     }
 }

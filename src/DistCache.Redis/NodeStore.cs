@@ -191,6 +191,11 @@ internal sealed class NodeStore(
         {
             throw new RedisException("ERR a key cannot begin with the byte FF, which locks have");
         }
+
+        if (EntryKey.IsRateLimit(key))
+        {
+            throw new RedisException("ERR a key cannot begin with the bytes FC 72 61 74 65 FC, which rate limits have");
+        }
     }
 
     /// <summary>

@@ -49,7 +49,12 @@ internal sealed class SimulatedNode(
 
     /// <summary>What its release understands.</summary>
     public PeerFeatures Features { get; set; } =
-        PeerFeatures.Batches | PeerFeatures.Changes | PeerFeatures.NearCopies | PeerFeatures.Roster | PeerFeatures.Witness;
+        PeerFeatures.Batches
+        | PeerFeatures.Changes
+        | PeerFeatures.NearCopies
+        | PeerFeatures.Roster
+        | PeerFeatures.RateLimits
+        | PeerFeatures.Witness;
 
     /// <summary>The address that it tells the others, where that is not its own.</summary>
     public PeerAddress? Advertised { get; set; }

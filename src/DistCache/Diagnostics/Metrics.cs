@@ -219,6 +219,22 @@ internal static class Metrics
 
     public static void PendingWritesChanged(string source, int change) => Count(PendingWrites, change, Tag("source", source));
 
+    // Rate limits
+
+    private static readonly Counter<long> RateLimitDecisions = Meter.CreateCounter<long>(
+        "distcache.ratelimit.decisions",
+        "{decision}",
+        "Calls for permits, by limit, result and the source of the decision."
+    );
+
+    public static void RateLimitDecided(string limit, bool isAcquired, string source)
+    {
+        if (RateLimitDecisions.Enabled)
+        {
+            Count(RateLimitDecisions, 1, Tag("limit", limit), Tag("result", isAcquired ? "acquired" : "refused"), Tag("source", source));
+        }
+    }
+
     // Hosting
 
     /// <summary>The nodes of this process. They are read when a listener collects the gauges.</summary>

@@ -48,6 +48,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
         );
         router.AddAwaited<IncrementRequest>(LeadAsync, SenderIsNotStale);
         router.AddAwaited<CompareAndSetRequest>(LeadAsync, SenderIsNotStale);
+        router.AddAwaited<PermitRequest>(LeadAsync, SenderIsNotStale);
         router.AddAwaited<ChangeCopyRequest>(
             (_, copy) => replicaWrites.AfterDropsAsync(copy.Entry.Key.Span, replicaWrites.Handle(copy)),
             SenderIsNotStale

@@ -33,6 +33,18 @@ internal static class EntryKey
     public static ReadOnlySpan<byte> NoticeMark => [LockMark, 0xFD];
 
     /// <summary>
+    /// The prefix of the key of a rate limit's bucket. UTF-8 never contains the first byte. The other bytes are there for Redis clients,
+    /// whose binary keys may begin with any byte but FF.
+    /// </summary>
+    public static ReadOnlySpan<byte> RateLimitMark => [0xFC, (byte)'r', (byte)'a', (byte)'t', (byte)'e', 0xFC];
+
+    /// <summary>Whether the key belongs to the bucket of a rate limit.</summary>
+    public static bool IsRateLimit(ReadOnlySpan<byte> key) => key.Length > 0 && key[0] == RateLimitMark[0] && key.StartsWith(RateLimitMark);
+
+    /// <summary>Whether the key is not the application's. Such keys are not cleared, listed or reported as written.</summary>
+    public static bool IsReserved(ReadOnlySpan<byte> key) => IsPinned(key) || IsRateLimit(key);
+
+    /// <summary>
     /// Whether the key belongs to a lock, a source record or a notice. Such entries are never evicted or cleared by prefix.
     /// </summary>
     public static bool IsPinned(ReadOnlySpan<byte> key) => key.Length > 0 && key[0] == LockMark;

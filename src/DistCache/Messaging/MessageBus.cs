@@ -240,7 +240,7 @@ internal sealed class MessageBus
     /// </summary>
     private void ReportWrite(ReadOnlySpan<byte> key, bool hasEnded)
     {
-        if (EntryKey.IsPinned(key))
+        if (EntryKey.IsReserved(key))
         {
             return;
         }

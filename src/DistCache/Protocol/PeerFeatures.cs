@@ -24,6 +24,9 @@ internal enum PeerFeatures : ulong
     /// <summary>The node keeps a roster of saved files; see <see cref="RosterRequest"/>.</summary>
     Roster = 16,
 
+    /// <summary>The node leads the buckets of rate limits; see <see cref="PermitRequest"/>.</summary>
+    RateLimits = 32,
+
     /// <summary>The node records the holders of renewing locks; see <see cref="WitnessRequest"/>.</summary>
     Witness = 64,
 }

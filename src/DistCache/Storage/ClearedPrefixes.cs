@@ -79,7 +79,7 @@ internal sealed class ClearedPrefixes(long lifetime, int maximum = ClearedPrefix
     public bool TryFind(ReadOnlySpan<byte> key, out EntryVersion version)
     {
         version = default;
-        if (IsEmpty || EntryKey.IsPinned(key))
+        if (IsEmpty || EntryKey.IsReserved(key))
         {
             return false;
         }

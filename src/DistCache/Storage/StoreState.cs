@@ -45,6 +45,7 @@ internal sealed class StoreState : IDisposable
     private readonly Func<IEntryJournal?>? _journal;
     private int _recordCount;
     private long _pinnedBytes;
+    private long _rateLimitBytes;
     private long _ranAt;
     private long _tombstonesStayUntil;
 
@@ -98,6 +99,11 @@ internal sealed class StoreState : IDisposable
 
     /// <summary>The number of source records in all shards.</summary>
     public int RecordCount => Volatile.Read(ref _recordCount);
+
+    /// <summary>The bytes of the buckets of rate limits in all shards.</summary>
+    public long RateLimitBytes => Volatile.Read(ref _rateLimitBytes);
+
+    public void CountRateLimit(long bytes) => Interlocked.Add(ref _rateLimitBytes, bytes);
 
     public void CountPinned(ReadOnlySpan<byte> key, int sign, long bytes)
     {

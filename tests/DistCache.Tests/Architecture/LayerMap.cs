@@ -93,6 +93,7 @@ internal static class LayerMap
         ["Hybrid"] = [.. Entrance, "Serialization"],
         ["OutputCache"] = [.. Entrance, "Hybrid"],
         ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait"],
+        ["RateLimiting"] = Entrance,
         ["Hosting"] =
         [
             .. Basics,
@@ -111,6 +112,7 @@ internal static class LayerMap
             "Hybrid",
             "OutputCache",
             "Sources",
+            "RateLimiting",
         ],
 
         // The dashboard searches for keys, and shows values without the headers of the features.
@@ -128,6 +130,8 @@ internal static class LayerMap
         // Beyond the entrance, the port reads certificate files as the peer port does.
         [Redis] = [.. Entrance, "Caches.NodeEntrance", "Transport.ServerCertificate"],
         ["DistCache.Testing"] = [PublicTypes],
+        ["DistCache.DistributedLock"] = [PublicTypes],
+        ["DistCache.FusionCache"] = [PublicTypes],
     };
 
     private static readonly string[] PublicNamespaces =

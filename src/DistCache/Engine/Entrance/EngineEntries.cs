@@ -27,6 +27,10 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
 
     public bool HoldsRecords => engine.Store.HasRecords;
 
+    public bool HasStarted => _gate.IsOpen;
+
+    public Member? FindMemberWithout(PeerFeatures feature) => engine.Changes.FindOutdatedMember(feature);
+
     public async ValueTask<EntryRead> ReadAsync(ReadOnlyMemory<byte> key, ReadMode mode, CancellationToken cancellationToken)
     {
         if (!_gate.IsOpen && !mode.IsPassive && await _gate.WaitAsync(cancellationToken).ConfigureAwait(false) is { } failure)

@@ -31,6 +31,12 @@ internal interface IEntries
     /// <summary>This node holds records of unfinished writes to databases. Cheaper than a scan that finds none.</summary>
     bool HoldsRecords { get; }
 
+    /// <summary>The node has joined, so an operation does not wait for its start.</summary>
+    bool HasStarted { get; }
+
+    /// <summary>The first live member that is known not to support a feature; null if there is none.</summary>
+    Member? FindMemberWithout(PeerFeatures feature);
+
     /// <summary>
     /// Reads an entry from this node's memory, from a near copy or from its owners. "No answer" is a result, not an exception.
     /// </summary>

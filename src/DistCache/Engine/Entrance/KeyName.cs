@@ -54,7 +54,7 @@ internal readonly ref struct KeyName
             Name = key[PagePrefix.Length..];
             Kind = Name.Contains((byte)1) ? KeyKind.Internal : KeyKind.OutputCache;
         }
-        else if (key.StartsWith(RenderClaimPrefix))
+        else if (key.StartsWith(RenderClaimPrefix) || EntryKey.IsRateLimit(key))
         {
             Kind = KeyKind.Internal;
         }

@@ -243,6 +243,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
                 | PeerFeatures.Changes
                 | PeerFeatures.NearCopies
                 | PeerFeatures.Roster
+                | PeerFeatures.RateLimits
                 | PeerFeatures.Witness
                 | persistence,
             Tls = cluster.Tls is { IsOn: true } tls ? new TlsCredentials(tls, _time, Logger) : null,

@@ -32,14 +32,14 @@ internal sealed class ChangeCoordinator(
 {
     private static readonly TimeSpan FilesPoll = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The first member that is known not to support changes; null if there is none.</summary>
-    public Member? FindOutdatedMember()
+    /// <summary>The first member that is known not to support a feature; null if there is none.</summary>
+    public Member? FindOutdatedMember(PeerFeatures feature = PeerFeatures.Changes)
     {
         var routing = routingManager.Current;
-        return peerClient.AllUnderstand(PeerFeatures.Changes, routing)
+        return peerClient.AllUnderstand(feature, routing)
             ? null
             : routing.LiveMembers.FirstOrDefault(member =>
-                !routing.IsSelf(member) && peerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false
+                !routing.IsSelf(member) && peerClient.FeaturesOf(member)?.HasFlag(feature) == false
             );
     }
 

@@ -43,6 +43,7 @@ internal static class ChangeFunction
         {
             IncrementRequest increment => Increment(increment, held, version, now),
             CompareAndSetRequest set => CompareAndSet(set, held, version, now),
+            PermitRequest permits => PermitFunction.Apply(permits, held, version, now),
             _ => throw new ArgumentException($"{request.GetType().Name} is no change.", nameof(request)),
         };
 

@@ -91,7 +91,14 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
     private void Depart(uint handle)
     {
         ref var header = ref _memory.Header(handle);
-        if (!state.IsConfirmed(header.Shape.Slot, header.Clock) && !header.Shape.IsTombstone)
+
+        // The bucket of a rate limit needs no tombstone: an older copy only refills, and expires. With many partitions, their tombstones
+        // would displace those of the application's entries.
+        if (
+            !state.IsConfirmed(header.Shape.Slot, header.Clock)
+            && !header.Shape.IsTombstone
+            && !EntryKey.IsRateLimit(store.Index.KeyOf(handle))
+        )
         {
             if (_unwritten.Count < MaximumUnwritten)
             {

@@ -23,6 +23,11 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     private const int NewRecordPercent = 5;
 
     /// <summary>
+    /// Clients can invent partition keys, so a node leads no new bucket of a rate limit while the buckets take this share of its budget.
+    /// </summary>
+    private const int RateLimitPercent = 10;
+
+    /// <summary>
     /// Serializes the writes of source records, so that concurrent writes cannot exceed the limit together. Lock order: this lock comes
     /// before <c>_gatherLock</c> and the shards' locks.
     /// </summary>
@@ -85,8 +90,8 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     }
 
     /// <summary>
-    /// Whether there is room for a value. Only values that cannot be evicted are limited. A value that replaces another value needs room
-    /// only for the difference in length.
+    /// Whether there is room for a value. Only rate limits and values that cannot be evicted are limited. A value that replaces another
+    /// value needs room only for the difference in length.
     /// </summary>
     private bool Fits(Shard shard, in EntryWrite write, Admission admission)
     {
@@ -98,6 +103,10 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
                 : admission == Admission.New ? NewRecordPercent
                 : RecordPercent;
             room = (state.SizeLimit * percent / 100) - state.PinnedBytes;
+        }
+        else if (admission == Admission.New && EntryKey.IsRateLimit(write.Key))
+        {
+            room = (state.SizeLimit * RateLimitPercent / 100) - state.RateLimitBytes;
         }
 
         // The lock of a source record is exempt. Without the lock, the record could never be saved, and so would never free its memory.

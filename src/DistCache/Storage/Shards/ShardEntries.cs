@@ -349,6 +349,10 @@ internal sealed class ShardEntries
         {
             _state.CountPinned(Index.KeyOf(handle), sign, header.Shape.TotalBytes);
         }
+        else if (!header.Shape.IsTombstone && EntryKey.IsRateLimit(Index.KeyOf(handle)))
+        {
+            _state.CountRateLimit(sign * (long)header.Shape.TotalBytes);
+        }
 
         if (header.Shape.IsTombstone)
         {

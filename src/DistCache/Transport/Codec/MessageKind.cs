@@ -60,6 +60,7 @@ internal enum MessageKind : uint
     ChangeReply = 65,
     CompareAndSet = 66,
     ChangeCopy = 68,
+    Permit = 70,
 
     // ClearFormats
     Clear = 72,

@@ -188,6 +188,24 @@ internal sealed class MessageCodecTests
     }
 
     [Test]
+    public void Permit_Encoded_HasTheBytesOfTheProtocol() =>
+        Assert.That(
+            Convert.ToHexString(Encode(SampleMessages.Requests().OfType<PermitRequest>().Single())),
+            Is.EqualTo(
+                "9C46CE00011170CF112233445566778892CF0123456789ABCDEFCEFEDCBA98C4036B6579"
+                    + "64CE23C3460014930100CD012C02CFFFFFFFFFFFFFFFFFCFFFFFFFFFFFFFFFFF"
+            )
+        );
+
+    [TestCase(0, 1)]
+    [TestCase(1, 0)]
+    public void Permit_WithoutARate_IsMalformed(int permits, long periodTicks)
+    {
+        var request = SampleMessages.Requests().OfType<PermitRequest>().Single() with { Rate = new PermitRate(permits, periodTicks) };
+        Assert.That(() => Decode(Encode(request), out _), Throws.TypeOf<ProtocolViolationException>());
+    }
+
+    [Test]
     public void Member_FromBeforeItsWaitWasTold_IsRead()
     {
         const string Earlier =

@@ -63,6 +63,11 @@ internal static class SampleMessages
             yield return request;
         }
 
+        yield return new PermitRequest(Bytes("key"), new PermitRate(100, 600_000_000), 20, [1, 0, 300], 2, Table)
+        {
+            Id = Version,
+            Deadline = ulong.MaxValue,
+        };
         yield return new IncrementRequest(Bytes("key"), long.MinValue, Remaining, Table) { Id = Version, Deadline = ulong.MaxValue };
         yield return new CompareAndSetRequest(
             Bytes("key"),

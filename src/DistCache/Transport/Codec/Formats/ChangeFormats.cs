@@ -81,6 +81,37 @@ internal static class ChangeFormats
                 };
             }
         ),
+        MessageFormat.Request<PermitRequest>(
+            MessageKind.Permit,
+            answeredBy: MessageKind.ChangeReply,
+            write: (ref writer, request) =>
+                writer
+                    .Write(request.Id)
+                    .Write(request.Key.Span)
+                    .Write(request.Rate.Permits)
+                    .Write(request.Rate.PeriodTicks)
+                    .Write(request.Burst)
+                    .List(request.Counts, static (ref writer, count) => writer.Write(count))
+                    .Write(request.Batch)
+                    .Write(request.SlotMapHash)
+                    .Write(request.Deadline),
+            read: (ref reader) =>
+            {
+                var id = reader.ReadVersion();
+                return new(
+                    Key: reader.ReadKey(),
+                    Rate: ReadRate(ref reader),
+                    Burst: reader.ReadInt32(),
+                    Counts: reader.ReadList(static (ref reader) => reader.ReadInt32(), PermitRequest.MaximumCounts),
+                    Batch: reader.ReadInt32(),
+                    SlotMapHash: reader.ReadUInt64()
+                )
+                {
+                    Id = id,
+                    Deadline = reader.ReadUInt64(),
+                };
+            }
+        ),
         MessageFormat.Reply<ChangeReply>(
             MessageKind.ChangeReply,
             write: (ref writer, reply) =>
@@ -119,4 +150,9 @@ internal static class ChangeFormats
                 )
         ),
     ];
+
+    private static PermitRate ReadRate(ref BodyReader reader) =>
+        new PermitRate(reader.ReadInt32(), reader.ReadInt64()) is { Permits: > 0, PeriodTicks: > 0 } rate
+            ? rate
+            : throw ProtocolViolationException.Malformed("A rate limit needs permits and a period above 0.");
 }

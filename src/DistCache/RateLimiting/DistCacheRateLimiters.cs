@@ -1,0 +1,67 @@
+using System.Threading.RateLimiting;
+using DistCache.RateLimiting;
+
+namespace DistCache;
+
+/// <summary>
+/// Applies rate limits across all nodes of the cluster. <c>AddDistCacheRateLimiter</c> registers this service. No call fails because of
+/// the cluster: while the cluster does not answer, each node allows its share of the limit.
+/// </summary>
+/// <remarks>
+/// A partition key, such as a user's name or an address, may be any string of any length. Keys are compared ordinally. Null is the same
+/// partition as the empty string.
+/// </remarks>
+public sealed class DistCacheRateLimiters
+{
+    private readonly PartitionTable _table;
+
+    internal DistCacheRateLimiters(PermitSource source) => _table = new PartitionTable(source);
+
+    /// <summary>
+    /// Takes permits from a partition's bucket, all or none. The call does not wait for the bucket to refill: a refused lease has the
+    /// metadata <see cref="MetadataName.RetryAfter"/>, unless the limit is zero.
+    /// </summary>
+    /// <param name="limit">The limit.</param>
+    /// <param name="partitionKey">Whose permits are counted.</param>
+    /// <param name="permitCount">The number of permits, at most the limit's burst. 0 only asks whether a permit is available.</param>
+    /// <param name="cancellationToken">Ends the wait for the cluster. The permits may be taken all the same.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The number of permits is negative or above the burst.</exception>
+    public ValueTask<RateLimitLease> AcquireAsync(
+        DistCacheRateLimit limit,
+        string? partitionKey,
+        int permitCount = 1,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(limit);
+        limit.CheckCount(permitCount);
+        return cancellationToken.IsCancellationRequested
+            ? ValueTask.FromCanceled<RateLimitLease>(cancellationToken)
+            : _table.Get(PartitionId.Of(limit, partitionKey), limit.Name).AcquireAsync(permitCount, cancellationToken);
+    }
+
+    /// <summary>
+    /// Creates the <see cref="RateLimiter"/> of one partition. Take permits with its <c>AcquireAsync</c>: its <c>AttemptAcquire</c> cannot
+    /// wait for the cluster, and never takes a permit.
+    /// </summary>
+    /// <param name="limit">The limit.</param>
+    /// <param name="partitionKey">Whose permits are counted. Omit it for one bucket that all callers share.</param>
+    public RateLimiter Create(DistCacheRateLimit limit, string? partitionKey = null)
+    {
+        ArgumentNullException.ThrowIfNull(limit);
+        return new PartitionLimiter(_table, limit, PartitionId.Of(limit, partitionKey), isTransient: false);
+    }
+
+    /// <summary>
+    /// Describes a partition for <see cref="PartitionedRateLimiter.Create"/>. In ASP.NET Core, <c>HttpContext.GetRateLimitPartition</c>
+    /// does the same. The result's key is a hash, which differs between limits.
+    /// </summary>
+    /// <param name="limit">The limit. It may differ from call to call, for example by the user's plan.</param>
+    /// <param name="partitionKey">Whose permits are counted.</param>
+    public RateLimitPartition<string> GetPartition(DistCacheRateLimit limit, string? partitionKey)
+    {
+        ArgumentNullException.ThrowIfNull(limit);
+        var id = PartitionId.Of(limit, partitionKey);
+        return new RateLimitPartition<string>(id.ToString(), _ => new PartitionLimiter(_table, limit, id, isTransient: true));
+    }
+}

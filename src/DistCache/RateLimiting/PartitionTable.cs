@@ -1,0 +1,46 @@
+using System.Collections.Concurrent;
+
+namespace DistCache.RateLimiting;
+
+/// <summary>
+/// The partitions that this node has used recently, in two generations. When the young generation is full, it becomes the old one, and
+/// the partitions that were not used since the last such turn are forgotten. That loses no count of the cluster: the next call of a
+/// forgotten partition asks its leader.
+/// </summary>
+internal sealed class PartitionTable(PermitSource source)
+{
+    /// <summary>The partitions in one generation. Both generations together take about 10 MB of the heap.</summary>
+    public const int GenerationSize = 16_384;
+
+    private readonly Lock _lock = new();
+    private volatile ConcurrentDictionary<PartitionId, Partition> _young = new();
+    private ConcurrentDictionary<PartitionId, Partition> _old = new();
+    private int _youngCount;
+
+    public TimeProvider Time => source.Time;
+
+    public Partition Get(PartitionId id, string limitName)
+    {
+        if (_young.TryGetValue(id, out var partition))
+        {
+            return partition;
+        }
+
+        lock (_lock)
+        {
+            if (_young.TryGetValue(id, out partition))
+            {
+                return partition;
+            }
+
+            partition = _old.TryRemove(id, out var used) ? used : new Partition(id, limitName, source);
+            if (_youngCount == GenerationSize)
+            {
+                (_old, _young, _youngCount) = (_young, new(), 0);
+            }
+
+            _youngCount++;
+            return _young[id] = partition;
+        }
+    }
+}

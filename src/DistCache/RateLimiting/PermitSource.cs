@@ -1,0 +1,204 @@
+using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
+using DistCache.Engine;
+using DistCache.Entries;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.RateLimiting;
+
+/// <summary>
+/// Sends requests for permits to the leaders of their buckets, and turns each failure into "no answer". It has a circuit breaker for each
+/// primary: after one failure no caller waits for that primary, and a probe in the background finds out when its buckets work again.
+/// </summary>
+internal sealed class PermitSource : IDisposable
+{
+    public static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>A circuit breaker that no caller has met for this long is forgotten, which ends its probes.</summary>
+    private static readonly TimeSpan BreakerLifetime = TimeSpan.FromMinutes(10);
+
+    /// <summary>A cluster that has answered with fewer members for this long has been scaled down.</summary>
+    private static readonly TimeSpan MemberMemory = TimeSpan.FromMinutes(1);
+
+    private static readonly TimeSpan WarningInterval = TimeSpan.FromMinutes(1);
+
+    private readonly Lock _lock = new();
+    private readonly IEntries _entries;
+    private readonly ITopology _topology;
+    private readonly ReplicationOptions _options;
+    private readonly ILogger _logger;
+    private readonly LogThrottle _unansweredWarnings;
+    private readonly LogThrottle _upgradeWarnings;
+    private readonly LogThrottle _memoryWarnings;
+    private ImmutableDictionary<NodeName, Breaker> _breakers = ImmutableDictionary<NodeName, Breaker>.Empty;
+    private volatile int _mostMembers;
+    private volatile bool _hasFewerMembers;
+    private long _fewerSince;
+    private volatile bool _isDisposed;
+
+    public PermitSource(IEntries entries, ITopology topology, ReplicationOptions options, TimeProvider time, ILogger logger)
+    {
+        (_entries, _topology, _options, Time, _logger) = (entries, topology, options, time, logger);
+        _unansweredWarnings = new LogThrottle(WarningInterval, time);
+        _upgradeWarnings = new LogThrottle(WarningInterval, time);
+        _memoryWarnings = new LogThrottle(WarningInterval, time);
+        topology.Changed += CountMembers;
+        CountMembers();
+    }
+
+    public TimeProvider Time { get; }
+
+    /// <summary>The largest recent number of members. It does not fall while the cluster gives no answers.</summary>
+    public int RecentMembers => Math.Max(_mostMembers, _options.MinimumMembers);
+
+    /// <summary>Returns the amount that the bucket held before the request; null if the cluster gave no answer. Never throws.</summary>
+    public async ValueTask<long?> TakeAsync(PermitRequest request)
+    {
+        if (_entries.FindMemberWithout(PeerFeatures.RateLimits) is { } outdated)
+        {
+            WarnOfRelease(outdated.Name);
+            return null;
+        }
+
+        var primary = PrimaryOf(request);
+        if (_breakers.TryGetValue(primary, out var breaker))
+        {
+            breaker.MetAt = Time.GetTimestamp();
+            return null;
+        }
+
+        var (reply, failure) = await SendAsync(request).ConfigureAwait(false);
+        switch (reply?.Outcome)
+        {
+            case ChangeOutcome.Changed or ChangeOutcome.NotExpected:
+                ForgetFormerMembers();
+                return Math.Clamp(reply.Number, 0, request.Burst * PermitRate.Unit);
+            case ChangeOutcome.NotUpgraded:
+                WarnOfRelease(_entries.FindMemberWithout(PeerFeatures.RateLimits)?.Name ?? primary);
+                return null;
+            case ChangeOutcome.TooLarge:
+                if (_memoryWarnings.TryPass())
+                {
+                    Log.RateLimitMemoryFull(_logger, primary.ToString(), RecentMembers);
+                }
+
+                return null;
+            default:
+                breaker = new Breaker { MetAt = Time.GetTimestamp() };
+                if (ImmutableInterlocked.TryAdd(ref _breakers, primary, breaker))
+                {
+                    WarnOfFailure(primary, reply, failure);
+                    _ = ProbeAsync(primary, breaker, request with { Counts = [], Batch = 0 });
+                }
+
+                return null;
+        }
+    }
+
+    public void Dispose()
+    {
+        _isDisposed = true;
+        _topology.Changed -= CountMembers;
+    }
+
+    private NodeName PrimaryOf(PermitRequest request) => _topology.Current.PrimaryOf(Slot.Of(request.Key.Span)).Name;
+
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "No failure may fail a request.")]
+    private async ValueTask<(ChangeReply? Reply, Exception? Failure)> SendAsync(PermitRequest request)
+    {
+        try
+        {
+            // An atomic operation has its own time-out. This longer one ends the wait for a node that is still joining.
+            var change = _entries.ChangeAsync(request, ChangeMode.ContinuesInline, CancellationToken.None);
+            var reply = change.IsCompleted || _entries.HasStarted ? change : new(change.AsTask().WaitAsync(2 * _options.Timeout, Time));
+            return (await reply.ConfigureAwait(false), null);
+        }
+        catch (Exception failure)
+        {
+            return (null, failure);
+        }
+    }
+
+    /// <summary>Asks for no permits, once a second, until the bucket has a leader that answers.</summary>
+    private async Task ProbeAsync(NodeName primary, Breaker breaker, PermitRequest probe)
+    {
+        while (true)
+        {
+            await Time.DelayAsync(ProbeInterval, CancellationToken.None).ConfigureAwait(false);
+            if (_isDisposed || PrimaryOf(probe) != primary || Time.GetElapsedTime(breaker.MetAt) > BreakerLifetime)
+            {
+                break;
+            }
+
+            var (reply, failure) = await SendAsync(probe).ConfigureAwait(false);
+            if (reply?.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected or ChangeOutcome.NotUpgraded)
+            {
+                break;
+            }
+
+            WarnOfFailure(primary, reply, failure);
+        }
+
+        ImmutableInterlocked.TryRemove(ref _breakers, primary, out _);
+    }
+
+    private void WarnOfRelease(NodeName member)
+    {
+        if (_upgradeWarnings.TryPass())
+        {
+            Log.RateLimitNotUpgraded(_logger, member.ToString(), RecentMembers);
+        }
+    }
+
+    private void WarnOfFailure(NodeName primary, ChangeReply? reply, Exception? failure)
+    {
+        if (!_isDisposed && _unansweredWarnings.TryPass())
+        {
+            var reason = reply?.Outcome switch
+            {
+                null => "this node is not running or has not joined yet",
+                ChangeOutcome.TooFewMembers => "fewer members than Replication.MinimumMembers are reachable",
+                _ => "the owners did not answer within Replication.Timeout",
+            };
+            Log.RateLimitUnanswered(_logger, primary.ToString(), reason, RecentMembers, failure);
+        }
+    }
+
+    private void CountMembers()
+    {
+        lock (_lock)
+        {
+            var count = _topology.Current.LiveMembers.Length;
+            _fewerSince = _hasFewerMembers ? _fewerSince : Time.GetTimestamp();
+            (_hasFewerMembers, _mostMembers) = (count < _mostMembers, Math.Max(count, _mostMembers));
+        }
+    }
+
+    private void ForgetFormerMembers()
+    {
+        if (!_hasFewerMembers)
+        {
+            return;
+        }
+
+        lock (_lock)
+        {
+            if (_hasFewerMembers && Time.GetElapsedTime(_fewerSince) >= MemberMemory)
+            {
+                (_hasFewerMembers, _mostMembers) = (false, _topology.Current.LiveMembers.Length);
+            }
+        }
+    }
+
+    private sealed class Breaker
+    {
+        /// <summary>When a caller last skipped the primary.</summary>
+        public long MetAt
+        {
+            get => Volatile.Read(ref field);
+            set => Volatile.Write(ref field, value);
+        }
+    }
+}

@@ -1,0 +1,81 @@
+using System.Buffers.Binary;
+using DistCache.Entries;
+using DistCache.Protocol;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Computes the next state of a rate limit's token bucket, at the key's leader. A full bucket has no entry. Otherwise the entry expires at
+/// the moment at which the bucket is full again, and its value is, in little-endian order:
+/// <code>
+/// 8 bytes: the amount that was missing at the write   4 bytes: PermitRate.Permits   8 bytes: PermitRate.PeriodTicks
+/// </code>
+/// The value contains no date. The time since the write follows from the expiration, which travels between nodes as a duration. So a new
+/// leader computes the same amount, whatever its wall clock says.
+/// </summary>
+internal static class PermitFunction
+{
+    private const int PermitsAt = sizeof(long);
+    private const int PeriodAt = PermitsAt + sizeof(int);
+    private const int ValueBytes = PeriodAt + sizeof(long);
+
+    /// <inheritdoc cref="ChangeFunction.Apply"/>
+    public static (ChangeState Next, ChangeOutcome Outcome, long Number) Apply(
+        PermitRequest request,
+        in ChangeState held,
+        EntryVersion version,
+        long now
+    )
+    {
+        var (missing, mustRewrite) = Read(held, request.Rate, now);
+
+        // After the burst was lowered, more can be missing than the bucket holds. That debt stays, and shrinks at the stored rate.
+        var before = Math.Max(0, (request.Burst * PermitRate.Unit) - missing);
+        var amount = before;
+        for (var i = 0; i < request.Counts.Count; i++)
+        {
+            PermitRequest.TryTake(ref amount, request.Counts[i]);
+        }
+
+        request.TakeBatch(ref amount);
+        if (amount == before && !mustRewrite)
+        {
+            return (held, ChangeOutcome.NotExpected, before);
+        }
+
+        missing += before - amount;
+        var value = new byte[ValueBytes];
+        BinaryPrimitives.WriteInt64LittleEndian(value, missing);
+        BinaryPrimitives.WriteInt32LittleEndian(value.AsSpan(PermitsAt), request.Rate.Permits);
+        BinaryPrimitives.WriteInt64LittleEndian(value.AsSpan(PeriodAt), request.Rate.PeriodTicks);
+        var fullAt = new Expiration(now + request.Rate.MillisecondsFor(missing), 0);
+        return (new ChangeState(version, Exists: true, fullAt, value), ChangeOutcome.Changed, before);
+    }
+
+    /// <summary>
+    /// Returns the amount that is missing now, and whether even a refusal must write the entry. It must if the request has a higher rate,
+    /// or if the wall clock was set back: the bucket would otherwise refill too slowly, or not until the clock has caught up.
+    /// </summary>
+    private static (long Missing, bool MustRewrite) Read(in ChangeState held, PermitRate requested, long now)
+    {
+        var value = held.Value.Span;
+        if (!held.Exists || value.Length != ValueBytes)
+        {
+            return (0, false);
+        }
+
+        var written = BinaryPrimitives.ReadInt64LittleEndian(value);
+        var rate = new PermitRate(
+            BinaryPrimitives.ReadInt32LittleEndian(value[PermitsAt..]),
+            BinaryPrimitives.ReadInt64LittleEndian(value[PeriodAt..])
+        );
+        if (written is <= 0 or > int.MaxValue * PermitRate.Unit || rate.Permits <= 0 || rate.PeriodTicks <= 0)
+        {
+            return (0, false);
+        }
+
+        var elapsed = (Int128)rate.MillisecondsFor(written) - held.Expiration.AbsoluteAt + now;
+        var missing = Math.Max(0, written - rate.AmountIn(long.CreateSaturating(elapsed * TimeSpan.TicksPerMillisecond)));
+        return (missing, missing > 0 && (elapsed < 0 || requested.IsFasterThan(rate)));
+    }
+}

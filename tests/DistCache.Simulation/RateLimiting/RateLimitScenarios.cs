@@ -1,0 +1,62 @@
+using DistCache.Entries;
+using DistCache.RateLimiting;
+using DistCache.Simulation.Replication;
+
+namespace DistCache.Simulation.RateLimiting;
+
+/// <summary>The effects of faults that docs/rate-limits.md lists.</summary>
+public sealed class RateLimitScenarios
+{
+    /// <summary>One permit returns each minute.</summary>
+    private static readonly DistCacheRateLimit Limit = new("api", 10, TimeSpan.FromMinutes(10));
+
+    [Test]
+    public void Leader_ThatEnds_IsFollowedByOneThatKnowsTheBucket_WhateverItsClock([Values(-1, 1)] int hoursOff, [Values] bool crashes)
+    {
+        using var cluster = new CacheCluster(3);
+        var leader = cluster.Nodes[0];
+        leader.ClockError = TimeSpan.FromHours(hoursOff);
+        cluster.Form();
+        var caller = CacheCluster.CacheOf(cluster.Nodes[1]);
+        var (limiters, view) = (RateLimitSwarm.LimitersOf(caller), caller.Engine.Topology.Current);
+        var key = Enumerable
+            .Range(0, 100)
+            .Select(static number => $"user{number}")
+            .First(key => view.PrimaryOf(Slot.Of(PartitionId.Of(Limit, key).ToEntryKey())).Name.ToString() == leader.Name);
+        Assert.That(CountAcquired(cluster, limiters, key, 7), Is.EqualTo(7));
+
+        (crashes ? () => leader.Crash() : (Action)(() => leader.Leave()))();
+        cluster.Simulation.Run(TimeSpan.FromSeconds(90));
+
+        // The other node knows nothing of the bucket, so the new leader decides.
+        Assert.That(CountAcquired(cluster, RateLimitSwarm.LimitersOf(CacheCluster.CacheOf(cluster.Nodes[2])), key, 10), Is.EqualTo(4));
+    }
+
+    [TestCase(1, 10)]
+    [TestCase(2, 4)]
+    public void Split_OfOneNode_GivesItTheLimitOrItsShare(int minimumMembers, int expected)
+    {
+        using var cluster = new CacheCluster(3, options: new ReplicationOptions { MinimumMembers = minimumMembers }).Form();
+        var limiters = cluster.Nodes.Select(static node => RateLimitSwarm.LimitersOf(CacheCluster.CacheOf(node))).ToArray();
+        cluster.Members.Isolate(cluster.Nodes[0]);
+        cluster.Simulation.Run(TimeSpan.FromMinutes(2));
+        Assert.That(CountAcquired(cluster, limiters[0], "ann", 20), Is.EqualTo(expected));
+        Assert.That(CountAcquired(cluster, limiters[1], "ann", 20) + CountAcquired(cluster, limiters[2], "ann", 20), Is.EqualTo(10));
+    }
+
+    [Test]
+    public void Node_ThatHasNotJoined_DecidesAloneAfterTwoTimeOuts()
+    {
+        using var cluster = new CacheCluster(1).Form();
+        var cache = CacheCluster.CacheOf(cluster.Nodes[0]);
+        cache.Engine.Gate.Close(static () => new TaskCompletionSource().Task);
+        Assert.That(CountAcquired(cluster, RateLimitSwarm.LimitersOf(cache), "ann", 20), Is.EqualTo(10));
+    }
+
+    private static int CountAcquired(CacheCluster cluster, DistCacheRateLimiters limiters, string key, int calls)
+    {
+        var leases = Enumerable.Range(0, calls).Select(_ => limiters.AcquireAsync(Limit, key).AsTask()).ToArray();
+        cluster.Simulation.RunUntil(() => leases.All(static lease => lease.IsCompleted), 2.1 * cluster.Options.Timeout, "the calls end");
+        return leases.Count(static lease => lease.Result.IsAcquired);
+    }
+}

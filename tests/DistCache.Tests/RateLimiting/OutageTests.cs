@@ -1,0 +1,102 @@
+using DistCache.Protocol;
+using DistCache.RateLimiting;
+
+namespace DistCache.Tests.RateLimiting;
+
+internal sealed class OutageTests
+{
+    private static readonly DistCacheRateLimit Limit = new("api", 10, TimeSpan.FromHours(1));
+
+    [Test]
+    public async Task SilentLeader_CostsOneTimeOut_AndThenTheNodeAllowsItsShareWithoutWaiting()
+    {
+        using var nodes = new LimitedCluster();
+        await SilenceAsync(nodes);
+        var requests = nodes.Requests;
+        var key = nodes.KeyLedBy(1, Limit, skip: 1);
+        var calls = Enumerable.Range(0, 20).Select(_ => nodes[0].AcquireAsync(Limit, key).AsTask()).ToArray();
+        Assert.That(calls.Select(static call => call.IsCompletedSuccessfully), Is.All.True);
+        Assert.That((calls.Count(static call => call.Result.IsAcquired), nodes.Requests), Is.EqualTo((4, requests)));
+        Assert.That(LimitedCluster.RetryAfterOf(await calls[^1]), Is.EqualTo(TimeSpan.FromMinutes(15)));
+        Assert.That(nodes.Log.Select(static line => (line.Id.Id, line.Message.Contains("leader is b"))), Is.EqualTo([(660, true)]));
+    }
+
+    [Test]
+    public async Task SilentLeader_DoesNotAffectTheBucketsOfOtherLeaders()
+    {
+        using var nodes = new LimitedCluster();
+        await SilenceAsync(nodes);
+        Assert.That(await nodes.CountAcquiredAsync(Limit, nodes.KeyLedBy(2, Limit), 20, node: 0), Is.EqualTo(10));
+    }
+
+    [Test]
+    public async Task SilentLeader_GivesNoShareToAPartitionThatIsKnownToBeEmpty()
+    {
+        using var nodes = new LimitedCluster();
+        var key = nodes.KeyLedBy(1, Limit, skip: 1);
+        await nodes[0].AcquireAsync(Limit, key, 9);
+        await SilenceAsync(nodes);
+        Assert.That(await nodes.CountAcquiredAsync(Limit, key, 20, node: 0), Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task SilentLeader_CallForMoreThanTheShare_PassesOnce()
+    {
+        using var nodes = new LimitedCluster();
+        await SilenceAsync(nodes);
+        var key = nodes.KeyLedBy(1, Limit, skip: 1);
+        Assert.That((await nodes[0].AcquireAsync(Limit, key, 6)).IsAcquired, Is.True);
+        Assert.That((await nodes[0].AcquireAsync(Limit, key)).IsAcquired, Is.False);
+    }
+
+    [Test]
+    public async Task Leader_ThatAnswersAgain_IsFoundByTheProbe()
+    {
+        using var nodes = new LimitedCluster();
+        await SilenceAsync(nodes);
+        var key = nodes.KeyLedBy(1, Limit, skip: 1);
+        await nodes[1].AcquireAsync(Limit, key, 10);
+        await Wait.UntilAsync(
+            () =>
+            {
+                nodes.Time.Advance(PermitSource.ProbeInterval);
+                return nodes[0].AcquireAsync(Limit, key, 0).AsTask() is { IsCompleted: true, Result.IsAcquired: false };
+            },
+            "the leader's refusal"
+        );
+        Assert.That(await nodes.CountAcquiredAsync(Limit, nodes.KeyLedBy(1, Limit, skip: 2), 20, node: 0), Is.EqualTo(10));
+    }
+
+    [Test]
+    public async Task MemberOfAnEarlierRelease_GetsNoRequest_AndIsNamedOnce()
+    {
+        using var nodes = new LimitedCluster();
+        nodes.Cluster.Features = PeerFeatures.Changes;
+        Assert.That((await nodes.CountAcquiredAsync(Limit, "ann", 20, node: 0), nodes.Requests), Is.EqualTo((4, 0)));
+        Assert.That(nodes.Log.Select(static line => (line.Id.Id, line.Message.Contains("member b"))), Is.EqualTo([(661, true)]));
+
+        nodes.Cluster.Features |= PeerFeatures.RateLimits;
+        Assert.That(await nodes.CountAcquiredAsync(Limit, "bob", 20, node: 0), Is.EqualTo(10));
+    }
+
+    [Test]
+    public async Task LeaderOfAnEarlierRelease_WhoseFeaturesAreNotKnownYet_IsNamed()
+    {
+        using var nodes = new LimitedCluster();
+        nodes.Cluster.Features = null;
+        nodes.Cluster.Fault = static (_, _, request) => request is PermitRequest ? new PeerFault(FaultKind.Unsupported, "Test.") : null;
+        Assert.That(await nodes.CountAcquiredAsync(Limit, nodes.KeyLedBy(2, Limit), 20, node: 0), Is.EqualTo(4));
+        Assert.That(nodes.Log.Select(static line => (line.Id.Id, line.Message.Contains("member c"))), Is.EqualTo([(661, true)]));
+    }
+
+    /// <summary>Holds all requests for permits, and lets one call of node 0 to node 1 run into its time-out.</summary>
+    private static async Task SilenceAsync(LimitedCluster nodes)
+    {
+        nodes.HoldRequests = new TaskCompletionSource().Task;
+        var call = nodes[0].AcquireAsync(Limit, nodes.KeyLedBy(1, Limit)).AsTask();
+        Assert.That(call.IsCompleted, Is.False);
+        nodes.Time.Advance(nodes.Cluster.Options.Timeout);
+        Assert.That((await call.WaitAsync(Patience.Time)).IsAcquired, Is.True);
+        nodes.HoldRequests = null;
+    }
+}
