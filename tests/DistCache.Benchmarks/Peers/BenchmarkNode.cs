@@ -13,6 +13,8 @@ internal sealed class BenchmarkNode : IDisposable
 
     private BenchmarkNode(IHost host) => _host = host;
 
+    public IServiceProvider Services => _host.Services;
+
     public IBufferDistributedCache Cache => (IBufferDistributedCache)_host.Services.GetRequiredService<IDistributedCache>();
 
     public IDistCache Items => _host.Services.GetRequiredService<IDistCache>();
@@ -68,6 +70,7 @@ internal sealed class BenchmarkNode : IDisposable
                 options.Cluster.Seeds.Add($"127.0.0.1:{port}");
             }
         });
+        builder.Services.AddDistCacheRateLimiter();
         var host = builder.Build();
         await host.StartAsync();
         return new BenchmarkNode(host);

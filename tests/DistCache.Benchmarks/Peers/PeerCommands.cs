@@ -7,6 +7,8 @@ internal static class PeerCommands
         ["get"] = arguments => GetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["set"] = arguments => SetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["change"] = arguments => ChangeNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["limits"] = arguments => LimitNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["locks"] = arguments => LockNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["versus"] = arguments =>
             (arguments.Has("near") ? NearNumbers.RunAsync(arguments) : VersusNumbers.RunAsync(arguments)).GetAwaiter().GetResult(),
         ["copied"] = arguments => NearWriteNumbers.RunAsync(arguments).GetAwaiter().GetResult(),

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.DependencyInjection;
+using StackExchange.Redis;
 
 namespace DistCache.Benchmarks.Peers;
 
@@ -23,6 +24,12 @@ internal sealed partial class RedisSide : IDisposable
 
     /// <summary>As clients are told it.</summary>
     public string Address => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{_port}");
+
+    public static RedisSide Start() =>
+        TryStart()
+        ?? throw new InvalidOperationException(
+            "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
+        );
 
     /// <summary>Null where there is none on this machine.</summary>
     public static RedisSide? TryStart()
@@ -46,6 +53,13 @@ internal sealed partial class RedisSide : IDisposable
     {
         ThreadPool.SetMinThreads(Environment.ProcessorCount + 1, 1);
         return new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = Address).BuildServiceProvider();
+    }
+
+    /// <summary>A connection of StackExchange.Redis. The pool gets one more thread, as in <see cref="CreateClient"/>.</summary>
+    public ConnectionMultiplexer Connect()
+    {
+        ThreadPool.SetMinThreads(Environment.ProcessorCount + 1, 1);
+        return ConnectionMultiplexer.Connect(Address);
     }
 
     /// <summary>Gets a second, by <c>redis-benchmark</c>.</summary>

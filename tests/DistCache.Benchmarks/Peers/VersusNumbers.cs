@@ -27,10 +27,7 @@ internal static class VersusNumbers
             .Select(static count => int.Parse(count, CultureInfo.InvariantCulture))
             .ToArray();
         var only = arguments.Text("only", "sets,gets").Split(',');
-        using var redis = RedisSide.TryStart()
-            ?? throw new InvalidOperationException(
-                "There is no redis-server on this machine: install it, with Debian by \"apt-get install redis-server\"."
-            );
+        using var redis = RedisSide.Start();
         await using var services = redis.CreateClient();
         var theirs = services.GetRequiredService<IDistributedCache>();
 
