@@ -22,6 +22,14 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public async Task SilentReplica_DelaysNoCall()
+    {
+        using var nodes = new LimitedCluster();
+        nodes.Cluster.Silent.UnionWith(nodes.Cluster.Nodes.Skip(1));
+        Assert.That(await nodes.CountAcquiredAsync(Limit, nodes.KeyLedBy(0, Limit), 20, node: 0).WaitAsync(Patience.Time), Is.EqualTo(10));
+    }
+
+    [Test]
     public async Task SilentLeader_DoesNotAffectTheBucketsOfOtherLeaders()
     {
         using var nodes = new LimitedCluster();

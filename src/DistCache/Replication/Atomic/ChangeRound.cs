@@ -175,6 +175,13 @@ internal sealed class ChangeRound(
     /// </summary>
     private int CopiesNeeded(RoutingSnapshot routing)
     {
+        // Each request of an application waits for its permit, so a permit does not wait for the replicas. If the leader crashes, the
+        // permits whose copies had not left yet are granted again.
+        if (batch[0].Request is PermitRequest)
+        {
+            return 1;
+        }
+
         var alive = routing.LiveMembers.Count(member =>
             routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack)
         );
