@@ -21,6 +21,7 @@
         or starts-with($name, 'DistCache.Partitioning.')
         or starts-with($name, 'DistCache.Persistence.')
         or starts-with($name, 'DistCache.Protocol.')
+        or starts-with($name, 'DistCache.RateLimiting.')
         or starts-with($name, 'DistCache.Replication.')
         or starts-with($name, 'DistCache.Restart.')
         or starts-with($name, 'System.Text.RegularExpressions.Generated.')

@@ -1,5 +1,4 @@
 using DistCache.Protocol;
-using DistCache.TestHarness;
 using DistCache.Tests.Cancellation;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.DependencyInjection;

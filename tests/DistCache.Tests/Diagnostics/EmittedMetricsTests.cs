@@ -49,17 +49,21 @@ internal sealed class EmittedMetricsTests
             seed: null,
             configure: static options => options.Cluster.Name = "test",
             add: static services =>
-                services.AddSourcedCache<int, string>(
-                    "names",
-                    static (_, _, _) => default,
-                    static (_, _, _, _, _) => default,
-                    static (_, _, _, _) => default,
-                    static options => options.Write = SourceWrite.Behind
-                )
+                services
+                    .AddDistCacheRateLimiter()
+                    .AddSourcedCache<int, string>(
+                        "names",
+                        static (_, _, _) => default,
+                        static (_, _, _, _, _) => default,
+                        static (_, _, _, _) => default,
+                        static options => options.Write = SourceWrite.Behind
+                    )
         );
         await first.StartAsync(token);
         await first.Services.GetRequiredService<SourcedCache<int, string>>().SetAsync(1, "one", token);
         await first.Services.Cache().RemoveAsync("removed", token);
+        var limit = new DistCacheRateLimit("api", 1, TimeSpan.FromSeconds(1));
+        await first.Services.GetRequiredService<DistCacheRateLimiters>().AcquireAsync(limit, "ann", 1, token);
 
         using var second = NodeRegistration.BuildHost(first.Services.Address(), configure: static options => options.Cluster.Name = "test");
         var (node, cache) = (second.Services.GetRequiredService<Node>(), second.Services.Cache());

@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using DistCache.Protocol;
-using DistCache.TestHarness;
 using DistCache.Tests.Cancellation;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;

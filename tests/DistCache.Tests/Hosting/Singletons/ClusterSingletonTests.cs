@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using DistCache.Hosting;
-using DistCache.TestHarness;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
