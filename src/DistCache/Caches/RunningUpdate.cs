@@ -38,7 +38,9 @@ internal sealed class RunningUpdate : IDisposable
                 return;
             }
 
-            turn = (_place ??= (turns, turns.Join(key))).Turn;
+            // An update that was dismissed from its line and has lost a race since then knows that the cluster answers, and lines up again.
+            _place = _place is { Turn.IsDismissed: false } ? _place : (turns, turns.Join(key));
+            turn = _place.Value.Turn;
         }
 
         if (!turn.Task.IsCompleted)

@@ -108,6 +108,40 @@ public sealed class LockScenarios
     }
 
     [Test]
+    public void Waiter_ThatIsCancelledJustBeforeTheRelease_DoesNotKeepOthersFromTheFreeLock()
+    {
+        Form(nodes: 1);
+        var cache = CacheOf(_cluster.Nodes[0]);
+        var held = Await(cache.TryLockAsync(Name, Hour));
+        using var cancellation = new CancellationTokenSource();
+        _ = cache.TryLockAsync(Name, Hour, Hour, cancellation.Token).AsTask();
+
+        cancellation.Cancel();
+        Simulation.Observe(held!.DisposeAsync().AsTask());
+
+        Assert.That(Await(cache.TryLockAsync(Name, Hour)), Is.Not.Null);
+    }
+
+    /// <summary>The first caller gets the entry. Its claims are lost, the entry is lost too, and a second holder comes and goes.</summary>
+    [Test]
+    public void Holder_WhoseConfirmationIsLate_HasAHigherTokenThanTheHolderBefore()
+    {
+        Form(nodes: 3, minimumMembers: 2);
+        Simulation.Run(Second);
+        _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: WitnessRequest };
+        var late = CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name).AsTask();
+        Simulation.Run(Moment);
+        _cluster.Members.Network.Loses = null;
+        Array.ForEach(OwnersOfLock(), static node => CacheCluster.CacheOf(node).Store.Clear());
+        var between = Await(CacheOf(_cluster.Nodes[1]).LockAndRenewAsync(Name));
+        Simulation.Observe(between.DisposeAsync().AsTask());
+
+        Simulation.RunUntil(() => late.IsCompleted, Second, "the first caller is confirmed");
+
+        Assert.That(late.Result.Token, Is.GreaterThan(between.Token));
+    }
+
+    [Test]
     public void Waiter_WhoseNodeFails_IsSkipped([Values] bool isPaused)
     {
         Form(nodes: 4);
@@ -158,6 +192,20 @@ public sealed class LockScenarios
 
         Simulation.Run(17 * Second);
         Assert.That(parked.Exception?.InnerException, Is.InstanceOf<DistCacheUnavailableException>());
+    }
+
+    [Test]
+    public void Waiter_ForAnInternalLock_FailsWhenTheClusterDoes()
+    {
+        Form(nodes: 3, minimumMembers: 2);
+        var locks = CacheCluster.CacheOf(_cluster.Nodes[0]).Caches.Items.NoticesWithPrefix("redis-move:");
+        Await(locks.TryLockAsync(Name, Hour));
+        var waiter = locks.TryLockAsync(Name, Hour, Hour).AsTask();
+        Simulation.Run(Moment);
+
+        _cluster.Members.Isolate(_cluster.Nodes[0]);
+
+        Simulation.RunUntil(() => waiter.IsFaulted, 3 * Second, "the waiter fails");
     }
 
     [Test]
@@ -309,20 +357,23 @@ public sealed class LockScenarios
     }
 
     [Test]
-    public void Holders_OnBothSidesOfASplit_HaveDifferentTokensAndOneLosesWhenItHeals()
+    public void Holders_OnBothSidesOfASplit_LeaveTheLockToTheHigherTokenWhenItHeals([Values(0, 3, 6, 9)] int seconds)
     {
         Form(nodes: 2);
         var first = Await(CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name));
         _cluster.Members.Isolate(_cluster.Nodes[1]);
-        Simulation.Run(40 * Second);
+        Simulation.Run((40 + seconds) * Second);
         var second = Await(CacheOf(_cluster.Nodes[1]).LockAndRenewAsync(Name));
         Assert.That((first.Lost.IsCancellationRequested, first.Token == second.Token), Is.EqualTo((false, false)));
 
+        Simulation.Run(seconds * Second);
         _cluster.Members.Network.Heal();
         _cluster.Settle();
-        Simulation.Run(11 * Second);
+        Simulation.Run(21 * Second);
 
-        Assert.That(first.Lost.IsCancellationRequested, Is.Not.EqualTo(second.Lost.IsCancellationRequested));
+        // The protected resource has seen the higher token, and would refuse the first holder for ever.
+        Assert.That(second.Token, Is.GreaterThan(first.Token));
+        Assert.That((first.Lost.IsCancellationRequested, second.Lost.IsCancellationRequested), Is.EqualTo((true, false)));
     }
 
     private static IDistCache CacheOf(SimulatedNode node) => CacheCluster.CacheOf(node).Caches.Items;

@@ -85,6 +85,30 @@ internal sealed class UpdateTurnTests
     }
 
     [Test]
+    public async Task Updates_AfterOneHasFailed_TakeTurnsAgain(CancellationToken token)
+    {
+        using var cluster = new InMemoryCluster("a", "b");
+        var key = System.Text.Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[1]));
+        var cache = new InMemoryApplication(cluster.Nodes[0]).Items;
+        var (sent, queued, allHaveRead) = (0, new TaskCompletionSource(), new TaskCompletionSource());
+        cluster.Hold = (_, _, request) =>
+            request is not ChangeRequest ? null
+            : Interlocked.Increment(ref sent) is var number && number == 1 ? queued.Task
+            : number <= 100 ? allHaveRead.Task
+            : Task.Delay(1, token);
+        cluster.Replied = reply => reply is ChangeReply && sent == 1 ? new ChangeReply(ChangeOutcome.TooFewMembers, 0) : reply;
+        var updates = Enumerable.Range(0, 100).Select(_ => cache.UpdateAsync<int>(key, static sum => sum + 1).AsTask()).ToArray();
+
+        queued.SetResult();
+        await Wait.UntilAsync(() => Volatile.Read(ref sent) == 100);
+        allHaveRead.SetResult();
+        await Task.WhenAll(updates.Skip(1)).WaitAsync(token);
+
+        Assert.That(updates[0].IsFaulted);
+        Assert.That(sent, Is.AtMost(200), "each update has lost at most one race");
+    }
+
+    [Test]
     public async Task Update_InsideTheFunctionOfAnother_DoesNotWaitForIt(CancellationToken token)
     {
         using var cluster = new InMemoryCluster("a");

@@ -16,17 +16,23 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
 
     public CacheEngine Engine => engine;
 
+    /// <summary>
+    /// False for the locks of database writes and Redis commands. Their callers have not chosen the wait, so they fail as quickly as any
+    /// other operation.
+    /// </summary>
+    private bool WaitersOutlastFailures => observer.Use != CacheUse.Internal;
+
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
         var beganAt = _time.GetTimestamp();
         await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         var waiters = engine.LockWaiters;
-        var waiter = waitAtMost > TimeSpan.Zero ? waiters.Join(key, beganAt, waitAtMost) : null;
+        var waiter = waitAtMost > TimeSpan.Zero ? waiters.Join(key, beganAt, waitAtMost, cancellationToken) : null;
         var (reply, hasWaited) = (default(ChangeReply), false);
         try
         {
-            while (waiter is null || await waiters.WaitForTurnAsync(waiter, cancellationToken).ConfigureAwait(false))
+            while (waiter is null || await waiters.WaitForTurnAsync(waiter).ConfigureAwait(false))
             {
                 // Each attempt has its own id, because a failed attempt is released in the background.
                 var request = engine.Locks.NewAcquire(key, lease, waiter);
@@ -36,7 +42,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                 reply = await attempt.ConfigureAwait(false);
                 if (waiter is not null)
                 {
-                    waiters.Report(waiter, reply, endsAll: engine.Locks.IsFinalFailure(reply));
+                    waiters.Report(waiter, reply, failureEndsAll: !WaitersOutlastFailures || engine.Locks.IsFinal(reply));
                 }
 
                 if (reply.Outcome == ChangeOutcome.Changed)
@@ -73,6 +79,22 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
         await EngineEntries
             .LeaveLeaderAsync(ObserveAsync(Operation.ExtendLock, acquire.Key, () => engine.Locks.ExtendAsync(acquire, version)), _time)
             .ConfigureAwait(false);
+
+    /// <summary>
+    /// Finds out whether a lock has a holder from before this one, which happens when a split brain heals. Returns the version of that
+    /// holder's entry, or null.
+    /// </summary>
+    public async ValueTask<EntryVersion?> FindEarlierHolderAsync(CompareAndSetRequest acquire)
+    {
+        var read = await engine
+            .Entries.ReadAsync(acquire.Key, new ReadMode { WithValue = true, IsPassive = true }, default)
+            .ConfigureAwait(false);
+        await _time.Yield();
+
+        // A call makes its id before it gets the lock, so the id of the next holder can be older than ours by up to one time-out.
+        var before = HybridClock.Subtract(LockId.ClockOf(acquire.Value.Span)!.Value, 2 * engine.Options.Replication.Timeout);
+        return read.IsHit && LockId.ClockOf(read.Value.Span) < before ? read.Version : null;
+    }
 
     /// <summary>Releases a lock. A failed release is retried in the background. At the latest, the lock ends with its lease.</summary>
     public async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, LockClaim? claim)

@@ -20,6 +20,7 @@ internal sealed class LockLease : ILockLease
     /// <summary>A lease is renewed after this part of it, which leaves time for the cluster to replace a failed leader.</summary>
     private const double RenewedAfter = 1.0 / 3;
 
+    private static readonly TimeSpan Century = TimeSpan.FromDays(36_500);
     private static readonly TimeSpan FirstRetry = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan LongestRetry = TimeSpan.FromMilliseconds(200);
 
@@ -54,7 +55,7 @@ internal sealed class LockLease : ILockLease
         Set(_end, Left);
     }
 
-    public long Token { get; }
+    public long Token { get; private set; }
 
     public CancellationToken Lost
     {
@@ -70,7 +71,13 @@ internal sealed class LockLease : ILockLease
 
     public TimeSpan WaitLeft => Wait.AtMost - _time.GetElapsedTime(Wait.BeganAt);
 
-    private TimeSpan Left => _duration - _start.AgeBy(_time);
+    private TimeSpan Left => IsEndless ? _duration : _duration - _start.AgeBy(_time);
+
+    /// <summary>
+    /// Without peers and files a lock ends with its process, so a renewing lock needs no end. Then it also survives a debugger, and a test
+    /// that advances the application's clock.
+    /// </summary>
+    private bool IsEndless => _renewal is not null && _calls.Engine.Seams is { MayHavePeers: false, Disk: null };
 
     /// <summary>The time within which a renewing lock must be renewed.</summary>
     private TimeSpan Period => _quorum.IsNeeded && _lease > LockQuorum.LongestConfirmation ? LockQuorum.LongestConfirmation : _lease;
@@ -98,6 +105,11 @@ internal sealed class LockLease : ILockLease
             _renewal = CreateTimer(() => _ = RenewAsync(weakHandle));
             Set(_end, Left);
             Set(_renewal, (RenewedAfter * Period) - _start.AgeBy(_time));
+        }
+
+        if (IsEndless)
+        {
+            await InTurnAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
         }
 
         return IsHeld();
@@ -141,6 +153,14 @@ internal sealed class LockLease : ILockLease
             cancellationToken.ThrowIfCancellationRequested();
             var claim = _quorum.NewClaim(_acquire.Key.Span);
             var confirmation = await ConfirmAsync(claim, _start, isRenewal: false).ConfigureAwait(false);
+            if (confirmation == Confirmation.Confirmed)
+            {
+                // Another holder may have come and gone since the entry was locked. The replies have advanced the clock beyond its token,
+                // and the second round advances the witnesses' clocks beyond this one.
+                Token = _quorum.NewToken();
+                confirmation = await ConfirmAsync(claim, _start, isRenewal: true).ConfigureAwait(false);
+            }
+
             if (confirmation == Confirmation.Confirmed)
             {
                 _claim = claim;
@@ -204,12 +224,12 @@ internal sealed class LockLease : ILockLease
 
         // Noted before the request: if its outcome is unknown, a failed release must be retried for as long as this lease.
         lease = isRenewing && _lease > lease ? _lease : lease;
-        _acquire = LockCoordinator.WithLease(_acquire, lease);
+        _acquire = LockCoordinator.WithLease(_acquire, IsEndless ? Century : lease);
         var start = Moment.Now(_time);
         ChangeReply reply;
         try
         {
-            reply = await _calls.ExtendAsync(_acquire, _version).ConfigureAwait(false);
+            reply = await ExtendEntryAsync().ConfigureAwait(false);
         }
         catch (ObjectDisposedException)
         {
@@ -240,6 +260,23 @@ internal sealed class LockLease : ILockLease
 
         RelyOn(start, isRenewing ? ReliedOn * Period : lease);
         return null;
+    }
+
+    /// <summary>
+    /// After a split brain a renewing lock may have two holders, and the entry of either may survive. The later holder takes the entry
+    /// back, because the protected resource has seen its token, and would refuse the earlier holder for as long as that one renews.
+    /// </summary>
+    private async Task<ChangeReply> ExtendEntryAsync()
+    {
+        var reply = await _calls.ExtendAsync(_acquire, _version).ConfigureAwait(false);
+        return
+            reply.Outcome == ChangeOutcome.NotExpected
+            && _renewal is not null
+            && !_quorum.IsNeeded
+            && await _calls.FindEarlierHolderAsync(_acquire).ConfigureAwait(false) is { } earlier
+            && IsHeld()
+            ? await _calls.ExtendAsync(_acquire, earlier).ConfigureAwait(false)
+            : reply;
     }
 
     private async Task<Confirmation> ConfirmAsync(LockClaim claim, Moment start, bool isRenewal)

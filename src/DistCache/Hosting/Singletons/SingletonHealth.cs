@@ -64,7 +64,7 @@ internal static class SingletonHealth
         var holder = topology.LiveMembers.FirstOrDefault(member => member.Record.Identity.Origin == origin)?.Name.ToString();
         var sentence =
             holder is not null ? $"runs on {holder}"
-            : read.IsHit ? "was running on a node that is gone, and moves when that node's lease ends"
+            : read.IsHit ? "is locked by a node that is gone or has rejoined, and moves if that node's lease ends"
             : read.Status is ReadStatus.Miss or ReadStatus.Removed ? "is not running"
             : "may be running, but the owner of its lock did not answer";
         return (holder, sentence);

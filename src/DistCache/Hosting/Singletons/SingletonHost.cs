@@ -7,7 +7,7 @@ namespace DistCache.Hosting;
 /// Starts the runners of all cluster singletons when the application has started, and stops them as the first step of its stop. So a
 /// service has moved to another node before this node begins to hand over its entries, which can take seconds.
 /// </summary>
-internal sealed class SingletonHost : IHostedLifecycleService, IDisposable
+internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private readonly TimeSpan _shutdownTimeout;
@@ -60,6 +60,16 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>A host may be disposed without a stop, and may be stopped after that.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        // After a stop, a service that is still running has had its time.
+        if (!_stopping.IsCancellationRequested)
+        {
+            await StopAsync(CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Only a provider without a host is disposed synchronously.</summary>
     public void Dispose() => _ = _stopping.CancelAsync();
 
     private async Task StopRunnersAsync(TimeSpan limit, CancellationToken cancellationToken)

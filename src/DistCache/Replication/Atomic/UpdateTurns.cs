@@ -53,7 +53,7 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
         lock (_lock)
         {
             var line = turn.Line;
-            if (turn.Place.List is null)
+            if (turn.IsDismissed)
             {
                 return;
             }
@@ -102,6 +102,9 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
         public Line Line { get; }
 
         public LinkedListNode<Turn> Place { get; }
+
+        /// <summary>The update is no longer in the line, because another update has failed or because this one has stalled.</summary>
+        public bool IsDismissed => Place.List is null;
 
         /// <summary>Records that the update begins another attempt.</summary>
         public void NoteAttempt() => Line.HasMoved = true;

@@ -101,9 +101,9 @@ internal sealed class LockCoordinator(
         return reply;
     }
 
-    /// <summary>Whether a request has failed in a way that waiting does not mend.</summary>
-    public bool IsFinalFailure(ChangeReply reply) =>
-        reply.Outcome is not (ChangeOutcome.Changed or ChangeOutcome.NotExpected) && IsFinal(reply);
+    /// <summary>False for a failure that another attempt may mend.</summary>
+    public bool IsFinal(ChangeReply reply) =>
+        runningWrites.IsClosed || reply.Outcome is not (ChangeOutcome.Unknown or ChangeOutcome.Refused or ChangeOutcome.TooFewMembers);
 
     private static RemainingTime RemainingOf(TimeSpan lease) => new((long)Math.Ceiling(lease.TotalMilliseconds), 0, 0);
 
@@ -114,7 +114,4 @@ internal sealed class LockCoordinator(
         tasks.Retry(nameof(LockCoordinator), within: TimeSpan.FromMilliseconds(acquire.Remaining.Absolute), async () =>
             IsFinal(await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false))
         );
-
-    private bool IsFinal(ChangeReply reply) =>
-        runningWrites.IsClosed || reply.Outcome is not (ChangeOutcome.Unknown or ChangeOutcome.Refused or ChangeOutcome.TooFewMembers);
 }

@@ -112,8 +112,13 @@ internal sealed class LockQueues(
     private async ValueTask<bool> IsTurnOfAsync(string name, ulong ticket, Place? place)
     {
         var startedAt = time.GetTimestamp();
-        while (!TryBeginRequest(name, ticket, place))
+        for (var isFirstLook = true; !TryBeginRequest(name, ticket, place); isFirstLook = false)
         {
+            if (isFirstLook)
+            {
+                EndReservation(name);
+            }
+
             Advance(name);
             Task? wakeUp;
             lock (_lock)
@@ -132,12 +137,20 @@ internal sealed class LockQueues(
         return true;
     }
 
+    /// <summary>Lets the leader ask a woken node again, because its waiter may have given up after it accepted the turn.</summary>
+    private void EndReservation(string name)
+    {
+        lock (_lock)
+        {
+            _queues.GetValueOrDefault(name)?.Places.ForEach(static place => place.WokenAt = null);
+        }
+    }
+
     private bool TryBeginRequest(string name, ulong ticket, Place? place)
     {
         lock (_lock)
         {
-            // A request that is running already gets the lock first anyway.
-            if (_queues.GetValueOrDefault(name)?.Places.Exists(other => other.Ticket < ticket && !other.IsAsking) == true)
+            if (_queues.GetValueOrDefault(name)?.Places.Exists(other => other.Ticket < ticket) == true)
             {
                 return false;
             }

@@ -74,6 +74,9 @@ internal sealed class LockQuorum(
         return new LockClaim(StableHash.Compute(key), StableHash.Compute(moment, routingManager.Current.Origin));
     }
 
+    /// <summary>A fencing token above every clock value that this node has seen.</summary>
+    public long NewToken() => (long)clock.Next(routingManager.Current.TokenLane);
+
     /// <summary>Asks all members to record the holder. After a failed first confirmation, call <see cref="WithdrawAsync"/>.</summary>
     /// <param name="claim">The holder.</param>
     /// <param name="duration">For how long from now the holder wants to rely on the lock.</param>

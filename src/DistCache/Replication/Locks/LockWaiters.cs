@@ -28,13 +28,17 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     private readonly Dictionary<string, Line> _lines = [];
 
     /// <summary>Puts a caller at the end of the lock's line. <see cref="Leave"/> must follow.</summary>
-    public Waiter Join(ReadOnlySpan<byte> key, long beganAt, TimeSpan waitAtMost)
+    public Waiter Join(ReadOnlySpan<byte> key, long beganAt, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
         var name = Encoding.Latin1.GetString(key);
         lock (_lock)
         {
             var line = _lines.GetValueOrDefault(name) ?? (_lines[name] = new Line(name));
-            var waiter = new Waiter(line, clock.Next(), beganAt, waitAtMost) { HasHeard = line.IsAnswered };
+            var waiter = new Waiter(line, clock.Next(), beganAt, waitAtMost)
+            {
+                HasHeard = line.IsAnswered,
+                Cancellation = cancellationToken,
+            };
             line.Waiters.AddLast(waiter.Place);
             return waiter;
         }
@@ -45,11 +49,11 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     /// <see cref="Waiter.Failure"/> says whether the cluster failed, or another caller kept the lock.
     /// </summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
-    public async ValueTask<bool> WaitForTurnAsync(Waiter waiter, CancellationToken cancellationToken)
+    public async ValueTask<bool> WaitForTurnAsync(Waiter waiter)
     {
         while (true)
         {
-            cancellationToken.ThrowIfCancellationRequested();
+            waiter.Cancellation.ThrowIfCancellationRequested();
             TimeSpan sleep;
             TaskCompletionSource<bool> signal;
             lock (_lock)
@@ -64,7 +68,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
 
             // Only the leader's call continues at once. Other signals may come in chains of thousands, which must not nest.
             waiter.HasSlept = true;
-            if (!await SleepAsync(signal, sleep, cancellationToken).ConfigureAwait(false))
+            if (!await SleepAsync(signal, sleep, waiter.Cancellation).ConfigureAwait(false))
             {
                 await time.Yield();
             }
@@ -74,8 +78,8 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     /// <summary>Records the leader's answer to the first waiter, or the failure to get one.</summary>
     /// <param name="first">The waiter that has asked.</param>
     /// <param name="reply">The answer or the failure.</param>
-    /// <param name="endsAll">Waiting does not mend the failure, so all waiters of the lock get it.</param>
-    public void Report(Waiter first, ChangeReply reply, bool endsAll)
+    /// <param name="failureEndsAll">All waiters of the lock get a failure, also those that have had an answer before.</param>
+    public void Report(Waiter first, ChangeReply reply, bool failureEndsAll)
     {
         List<TaskCompletionSource<bool>?> signals = [];
         lock (_lock)
@@ -90,7 +94,11 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             line.Pause = line.IsQueued ? Poll : line.Retry * (0.25 + (random.NextDouble() / 4));
 
             // The waiters that have had no answer yet are at the end of the line. They share this one.
-            for (var place = line.Waiters.Last; place?.Value is { } waiter && (endsAll || !waiter.HasHeard); place = place.Previous)
+            for (
+                var place = line.Waiters.Last;
+                place?.Value is { } waiter && ((failureEndsAll && !isAnswered) || !waiter.HasHeard);
+                place = place.Previous
+            )
             {
                 (waiter.HasHeard, waiter.Failure) = (isAnswered, waiter.Failure ?? line.Failure);
                 if (waiter != first && (!isAnswered || LeftOf(waiter) <= TimeSpan.Zero))
@@ -134,7 +142,9 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         TaskCompletionSource<bool>? signal = null;
         lock (_lock)
         {
-            first = _lines.GetValueOrDefault(Encoding.Latin1.GetString(request.Key.Span))?.Waiters.First?.Value;
+            // A cancelled waiter leaves its line a moment later, and would not use the turn.
+            var line = _lines.GetValueOrDefault(Encoding.Latin1.GetString(request.Key.Span));
+            first = line?.Waiters.FirstOrDefault(static waiter => !waiter.Cancellation.IsCancellationRequested);
             if (first?.Ticket <= request.Before)
             {
                 (first.Line.MustAsk, signal) = (true, first.Signal);
@@ -227,6 +237,8 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         public long BeganAt { get; }
 
         public TimeSpan WaitAtMost { get; }
+
+        public CancellationToken Cancellation { get; init; }
 
         /// <summary>The ticket of the waiter behind this one at its last request; 0 if there was none.</summary>
         public ulong NextTicket { get; set; }

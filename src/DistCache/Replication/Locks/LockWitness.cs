@@ -27,7 +27,6 @@ internal sealed class LockWitness(
     private static readonly PeerFault OtherIncarnation = new(FaultKind.Failed, "The request is for another incarnation of this node.");
 
     private readonly Lock _lock = new();
-    private readonly long _startedAt = time.GetTimestamp();
 
     /// <summary>The records by the hash of the lock's key. A lock has several only after a failed claim or a lost withdrawal.</summary>
     private readonly Dictionary<ulong, List<Record>> _records = [];
@@ -41,7 +40,11 @@ internal sealed class LockWitness(
     private int _sweepAt = SmallestSweep;
     private bool _hasCopied;
 
-    private bool IsInformed => _hasCopied || time.GetElapsedTime(_startedAt) > LockQuorum.LongestConfirmation + CopyInterval;
+    /// <summary>When this node began to join. A process that waited for its port has missed the holders of that time.</summary>
+    private long? _startedAt;
+
+    private bool IsInformed =>
+        _hasCopied || (_startedAt is { } startedAt && time.GetElapsedTime(startedAt) > LockQuorum.LongestConfirmation + CopyInterval);
 
     /// <summary>
     /// The first copy waits this long too. A holder may have counted this node's earlier incarnation for a confirmation that was still
@@ -52,13 +55,14 @@ internal sealed class LockWitness(
     /// <summary>Begins to copy the records of the other members.</summary>
     public void Start()
     {
+        lock (_lock)
+        {
+            _startedAt = time.GetTimestamp();
+            _withdrawn = options.MinimumMembers > 1 ? ([], []) : null;
+        }
+
         if (options.MinimumMembers > 1)
         {
-            lock (_lock)
-            {
-                _withdrawn = ([], []);
-            }
-
             _ = tasks.RepeatAsync(nameof(LockWitness), CopyInterval, CopyAsync, isDone: EndRound);
         }
     }

@@ -149,6 +149,20 @@ internal sealed class LockLeaseTests
         Assert.That(await _cache.TryLockAsync("job", Second, cancellationToken: token), Is.Not.Null);
     }
 
+    [Test]
+    public async Task RenewingLock_OnALocalCacheWhoseTestMovesTheClock_IsKept(CancellationToken token)
+    {
+        var clock = new ManualTime();
+        await using var services = new ServiceCollection().AddSingleton<TimeProvider>(clock).AddDistCache().BuildServiceProvider();
+        var cache = services.GetRequiredService<IDistCache>();
+        await using var held = await cache.LockAndRenewAsync("job", cancellationToken: token);
+
+        clock.Advance(TimeSpan.FromDays(400));
+
+        Assert.That(held.Lost.IsCancellationRequested, Is.False);
+        Assert.That(await cache.TryLockAsync("job", Second, cancellationToken: token), Is.Null);
+    }
+
     [TestCase(999)]
     [TestCase(3_600_001)]
     [TestCase(-1)]

@@ -128,6 +128,30 @@ internal sealed class ClusterSingletonTests
     }
 
     [Test]
+    [Category("Slow")]
+    public async Task Host_ThatIsDisposedWithoutAStop_StillHandsItsServiceOver(CancellationToken token)
+    {
+        _journal.Work = async stopping =>
+        {
+            await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            // The service takes longer to stop than the node.
+            await Task.Delay(TimeSpan.FromSeconds(_journal.Runs.Count == 1 ? 2 : 0), CancellationToken.None);
+        };
+        var host = await StartAsync<Worker>(Hour, token);
+        await Wait.UntilAsync(() => _journal.Runs.Count == 1);
+
+        using var other = await StartAsync<Worker>(Hour, token, seed: host.Services.Address());
+        await Wait.UntilAsync(async () => (await other.Services.HealthAsync(token)).Status == HealthStatus.Healthy);
+
+        host.Dispose();
+
+        await Wait.UntilAsync(() => _journal.Runs.Count == 2, timeout: Patience.Time / 2);
+        Assert.That(_journal.Lines, Is.EqualTo(["runs", "ends", "disposed", "runs"]));
+        await other.StopAsync(token);
+    }
+
+    [Test]
     public async Task Service_WhoseWorkReturns_KeepsItsTerm(CancellationToken token)
     {
         _journal.Work = static _ => Task.CompletedTask;
