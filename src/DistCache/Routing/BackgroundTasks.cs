@@ -80,6 +80,10 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
                 delay = 2 * delay < LongestRetryDelay ? 2 * delay : LongestRetryDelay;
             }
         }
+        catch (OperationCanceledException) when (Stopping.IsCancellationRequested)
+        {
+            // The node stops.
+        }
         catch (ObjectDisposedException)
         {
             // The application has disposed the cache.

@@ -27,6 +27,21 @@ public sealed class BackgroundTasksTests
     }
 
     [Test]
+    public void Retry_ThatTheStopCancels_IsNoError()
+    {
+        var log = new Membership.LineLogger();
+        var tasks = new BackgroundTasks(new ManualTime(), log);
+
+        tasks.Retry("a part", TimeSpan.FromSeconds(1), () =>
+        {
+            tasks.Stop();
+            return Task.FromCanceled<bool>(tasks.Stopping);
+        });
+
+        Assert.That(log.Lines, Is.Empty);
+    }
+
+    [Test]
     public void Rounds_StartedWithoutAnExecutionContext_RunUntilTheNodeStops()
     {
         var time = new ManualTime();

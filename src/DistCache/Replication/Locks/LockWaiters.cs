@@ -94,11 +94,8 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             line.Pause = line.IsQueued ? Poll : line.Retry * (0.25 + (random.NextDouble() / 4));
 
             // The waiters that have had no answer yet are at the end of the line. They share this one.
-            for (
-                var place = line.Waiters.Last;
-                place?.Value is { } waiter && ((failureEndsAll && !isAnswered) || !waiter.HasHeard);
-                place = place.Previous
-            )
+            var endsAll = failureEndsAll && !isAnswered;
+            for (var place = line.Waiters.Last; place?.Value is { } waiter && (endsAll || !waiter.HasHeard); place = place.Previous)
             {
                 (waiter.HasHeard, waiter.Failure) = (isAnswered, waiter.Failure ?? line.Failure);
                 if (waiter != first && (!isAnswered || LeftOf(waiter) <= TimeSpan.Zero))
