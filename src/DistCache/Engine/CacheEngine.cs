@@ -28,7 +28,7 @@ internal sealed class CacheEngine : IDisposable
 
         // Memory. Without peers and files nothing can bring a removed entry back, so no tombstones are needed.
         Budget = MemoryBudget.Of(options, seams.MayHavePeers);
-        var tombstoneLifetime = seams.MayHavePeers || seams.Disk is not null ? replication.TombstoneLifetime : TimeSpan.Zero;
+        var tombstoneLifetime = seams.EntriesOutliveProcess ? replication.TombstoneLifetime : TimeSpan.Zero;
         Store = new EntryStore(Budget.ForEntries, options.Memory.Eviction, time, logger, seams.StoreLayout, tombstoneLifetime);
         NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
 

@@ -39,6 +39,9 @@ internal sealed record EngineSeams(
     /// <summary>Where entries are saved; null if they are not.</summary>
     public IDisk? Disk { get; init; }
 
+    /// <summary>The entries can outlive this process, on other nodes or in files.</summary>
+    public bool EntriesOutliveProcess => MayHavePeers || Disk is not null;
+
     /// <summary>The application's name, which the saved files carry.</summary>
     public string Application { get; init; } = "";
 

@@ -77,7 +77,7 @@ internal sealed class LockLease : ILockLease
     /// Without peers and files a lock ends with its process, so a renewing lock needs no end. Then it also survives a debugger, and a test
     /// that advances the application's clock.
     /// </summary>
-    private bool IsEndless => _renewal is not null && _calls.Engine.Seams is { MayHavePeers: false, Disk: null };
+    private bool IsEndless => _renewal is not null && !_calls.Engine.Seams.EntriesOutliveProcess;
 
     /// <summary>The time within which a renewing lock must be renewed.</summary>
     private TimeSpan Period => _quorum.IsNeeded && _lease > LockQuorum.LongestConfirmation ? LockQuorum.LongestConfirmation : _lease;
