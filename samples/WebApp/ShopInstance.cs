@@ -20,6 +20,9 @@ internal static class ShopInstance
 
     private const int LongestName = 60;
 
+    /// <summary>For each client address, at all instances together.</summary>
+    public static DistCacheRateLimit PriceChanges { get; } = new("price-changes", permits: 20, TimeSpan.FromMinutes(1));
+
     public static async Task RunAsync(string[] args)
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { Args = args, ContentRootPath = AppContext.BaseDirectory });
@@ -55,6 +58,8 @@ internal static class ShopInstance
                 options.Expiration = TimeSpan.FromHours(1);
             }
         );
+        builder.Services.AddClusterSingleton<FeaturePicker>(FeaturePicker.Name, FeaturePicker.Lease);
+        AddRateLimit(builder.Services);
 
         await using var app = builder.Build();
         var cluster = app.Services.GetRequiredService<DistCacheCluster>();
@@ -77,10 +82,14 @@ internal static class ShopInstance
         app.UseForwardedHeaders(new ForwardedHeadersOptions { ForwardedHeaders = ForwardedHeaders.XForwardedFor });
         app.UseStaticFiles();
         app.UseAuthorization();
+
+        // After UseForwardedHeaders. Otherwise all visitors would have the address of the front door, and would share one limit.
+        app.UseRateLimiter();
         app.UseOutputCache();
         app.UseSession();
         MapPage(app, number);
         MapPrices(app);
+        MapFeature(app);
         MapBasket(app);
         MapDashboard(app);
 
@@ -96,7 +105,19 @@ internal static class ShopInstance
         await app.WaitForShutdownAsync();
     }
 
-    private static ClusterMember Self(DistCacheCluster cluster) => cluster.View.Members.Single(static member => member.IsSelf);
+    public static ClusterMember Self(DistCacheCluster cluster) => cluster.View.Members.Single(static member => member.IsSelf);
+
+    private static void AddRateLimit(IServiceCollection services)
+    {
+        services.AddDistCacheRateLimiter();
+        services.AddRateLimiter(static options =>
+        {
+            options.RejectWithRetryAfter();
+            options.AddPolicy(PriceChanges.Name, static context =>
+                context.GetRateLimitPartition(PriceChanges, context.Connection.RemoteIpAddress?.ToString())
+            );
+        });
+    }
 
     /// <summary>One instance makes the page, and all serve it until a price changes.</summary>
     private static void MapPage(WebApplication app, int number) =>
@@ -125,18 +146,25 @@ internal static class ShopInstance
     {
         app.MapGet("/api/prices", static (Catalogue catalogue, CancellationToken token) => catalogue.ReadAllAsync(token));
         app.MapPost(
-            "/api/prices/{id}",
-            static async Task<Results<Ok<int>, NotFound, BadRequest>> (
-                string id,
-                PriceChange change,
-                Catalogue catalogue,
-                CancellationToken token
-            ) =>
-                Math.Abs((long)change.By) > PriceChange.Most ? TypedResults.BadRequest()
-                : await catalogue.ChangePriceAsync(id, change.By, token) is { } cents ? TypedResults.Ok(cents)
-                : TypedResults.NotFound()
-        );
+                "/api/prices/{id}",
+                static async Task<Results<Ok<int>, NotFound, BadRequest>> (
+                    string id,
+                    PriceChange change,
+                    Catalogue catalogue,
+                    CancellationToken token
+                ) =>
+                    Math.Abs((long)change.By) > PriceChange.Most ? TypedResults.BadRequest()
+                    : await catalogue.ChangePriceAsync(id, change.By, token) is { } cents ? TypedResults.Ok(cents)
+                    : TypedResults.NotFound()
+            )
+            .RequireRateLimiting(PriceChanges.Name);
     }
+
+    /// <summary>Every instance can read what the one <see cref="FeaturePicker"/> has stored.</summary>
+    private static void MapFeature(WebApplication app) =>
+        app.MapGet("/api/featured", static async Task<Results<Ok<Feature>, NoContent>> (IDistCache cache, CancellationToken token) =>
+            await cache.GetAsync<Feature>(FeaturePicker.Name, token) is { } item ? TypedResults.Ok(item.Value) : TypedResults.NoContent()
+        );
 
     /// <summary>The basket is in the visitor's session, which each instance can read.</summary>
     private static void MapBasket(WebApplication app)

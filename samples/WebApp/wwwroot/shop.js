@@ -97,6 +97,20 @@ async function follow(till) {
     }
 }
 
+// Any instance can say what is featured. The last answer stays on the page while none does.
+async function followFeature() {
+    for (;;) {
+        const feature = document.hidden ? null : await fetch("/api/featured").then(response => response.json()).catch(() => null);
+        if (packets.has(feature?.id)) {
+            packets.forEach((packet, id) => find(".featured", packet).hidden = id !== feature.id);
+            const instance = feature.pickedBy.replace("instance-", "Instance ");
+            find("#picker").textContent = `${instance} picks the featured packet, with the fencing token ${feature.token}.`;
+        }
+
+        await new Promise(resolve => setTimeout(resolve, interval));
+    }
+}
+
 // A running instance can be killed, and a silent one can be restarted.
 function showControls(till) {
     const possible = till.dataset.busy ? "" : till.classList.contains("silent") ? "restart" : "kill";
@@ -120,18 +134,20 @@ async function control(till, button) {
 
 // Shows what came back, or that the shop did not take it.
 async function send(path, body, showResult) {
-    let isTaken = false;
+    let problem = "The shop did not answer. Please try again.";
     try {
         const response = await fetch(path, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
-        isTaken = response.ok;
-        if (isTaken) {
+        if (response.ok) {
             showResult(await response.json());
+            problem = "";
+        } else if (response.status === 429) {
+            problem = `Your address has changed too many prices. Try again in ${response.headers.get("Retry-After")} s.`;
         }
     } catch {
-        isTaken = false;
+        // The problem is shown below.
     }
 
-    find("#problem").textContent = isTaken ? "" : "The shop did not answer. Please try again.";
+    find("#problem").textContent = problem;
 }
 
 function showBasket({ name, packets }) {
@@ -158,4 +174,5 @@ if (served) {
 
 watch(watched);
 tills.forEach(follow);
+followFeature();
 send("/api/basket", {}, showBasket);

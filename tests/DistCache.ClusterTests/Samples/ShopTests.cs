@@ -1,6 +1,9 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Globalization;
 using System.Net;
 using System.Net.Http.Json;
+using System.Net.Sockets;
 using Microsoft.Playwright;
 using Npgsql;
 
@@ -78,6 +81,102 @@ internal sealed class ShopTests
         await page.GetByLabel($"Kill instance {number}").ClickAsync(new() { Trial = true });
         await page.GetByLabel("Raise the price by 10 cents").ClickAsync();
         await WaitForPricesAsync(page, "€2.50");
+    }
+
+    [Test]
+    public async Task Page_ShowsTheFeaturePickerMovingAfterAKill_AndExplainsTheRateLimit()
+    {
+        await using var chromium = await Chromium.StartAsync();
+        await using var shop = new Shop();
+        var url = await shop.WaitForUrlAsync();
+        await using var context = await chromium.Browser.NewContextAsync();
+        context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
+        var (dashboard, page) = (await context.NewPageAsync(), await context.NewPageAsync());
+        await dashboard.GotoAsync($"{url}/distcache");
+        await dashboard.GetByText("3 alive").WaitForAsync();
+        await page.GotoAsync(url);
+
+        var first = await WaitForPickerAsync(except: null);
+        var featured = await page.Locator(".packet:has(.featured:visible)").GetAttributeAsync("data-id");
+        await page.Locator($".packet:not([data-id='{featured}']) .featured:visible").WaitForAsync();
+
+        await page.GetByLabel($"Kill instance {first.Instance}").ClickAsync();
+        var second = await WaitForPickerAsync(except: first.Instance);
+        Assert.That(second.Token, Is.GreaterThan(first.Token));
+        await Chromium.TakePictureAsync(dashboard, "shop-dashboard-singleton");
+
+        await Wait.UntilAsync(
+            async () =>
+            {
+                var click = () => page.GetByLabel("Raise the price by 10 cents").ClickAsync();
+                return (await page.RunAndWaitForResponseAsync(click, "**/api/prices/tomato")).Status == 429;
+            },
+            "a price change is refused"
+        );
+        var problem = page.GetByRole(AriaRole.Alert).Filter(new() { HasText = "too many prices" });
+        Assert.That(await problem.TextContentAsync(), Does.Match(@"Try again in [1-3] s\.$"));
+        await Chromium.TakePictureAsync(page, "shop-limited");
+
+        // The shop's page and the member's row in the dashboard name the same instance.
+        async Task<(string Instance, long Token)> WaitForPickerAsync(string? except)
+        {
+            string[] words = [];
+            await Wait.UntilAsync(
+                async () =>
+                {
+                    words = (await page.Locator("#picker").TextContentAsync())!.TrimEnd('.').Split(' ');
+                    var rows = await dashboard.Locator("#members tr", new() { HasText = "runs featured-product" }).AllTextContentsAsync();
+                    return words is ["Instance", var number, ..]
+                        && number != except
+                        && rows is [var row]
+                        && row.Contains($"instance-{number}", StringComparison.Ordinal);
+                },
+                "both pages name the instance that picks the featured product",
+                describe: () => Task.FromResult($"{string.Join(' ', words)}\n{shop.Log}")
+            );
+            return (words[1], long.Parse(words[^1], CultureInfo.InvariantCulture));
+        }
+    }
+
+    /// <summary>The second visitor has the address 127.0.0.2, which only Linux has by default.</summary>
+    [Test]
+    [Platform("Linux")]
+    public async Task PriceChanges_OfOneAddress_AreLimitedAtAllInstancesTogether()
+    {
+        const int Burst = 20;
+        var refill = TimeSpan.FromMinutes(1) / Burst;
+        await using var shop = new Shop();
+        using var client = new HttpClient { BaseAddress = new Uri(await shop.WaitForUrlAsync()) };
+        using var neighbour = new HttpClient(new SocketsHttpHandler { ConnectCallback = ConnectAsNeighbourAsync, UseProxy = false });
+        neighbour.BaseAddress = client.BaseAddress;
+
+        // The front door passes each request to the next instance. An address that the visitor only claims does not count.
+        var clock = Stopwatch.StartNew();
+        var responses = await Task.WhenAll(Enumerable.Range(1, 3 * Burst).Select(i => RaiseAsync(client, claimed: $"127.0.1.{i}")));
+        var refused = responses.Where(static response => !response.IsSuccessStatusCode).ToArray();
+        var allowed = responses.Length - refused.Length;
+
+        Assert.That(allowed, Is.InRange(Burst, Burst + (int)(clock.Elapsed / refill)), () => shop.Log);
+        Assert.That(refused.Select(static response => response.StatusCode).Distinct(), Is.EqualTo([HttpStatusCode.TooManyRequests]));
+        Assert.That(refused.Select(static response => response.Headers.RetryAfter?.Delta), Is.All.InRange(TimeSpan.FromSeconds(1), refill));
+        using var other = await RaiseAsync(neighbour, claimed: "127.0.0.1");
+        Assert.That(await other.Content.ReadAsStringAsync(), Is.EqualTo($"{240 + allowed + 1}"), "another address has its own limit");
+
+        static async Task<HttpResponseMessage> RaiseAsync(HttpClient visitor, string claimed)
+        {
+            using var request = new HttpRequestMessage(HttpMethod.Post, "/api/prices/tomato");
+            request.Content = JsonContent.Create(new { By = 1 });
+            request.Headers.Add("X-Forwarded-For", claimed);
+            return await visitor.SendAsync(request);
+        }
+
+        static async ValueTask<Stream> ConnectAsNeighbourAsync(SocketsHttpConnectionContext context, CancellationToken token)
+        {
+            var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+            socket.Bind(new IPEndPoint(IPAddress.Parse("127.0.0.2"), 0));
+            await socket.ConnectAsync(context.DnsEndPoint, token);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
     }
 
     [Test]

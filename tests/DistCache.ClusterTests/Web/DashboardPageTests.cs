@@ -237,6 +237,9 @@ internal sealed class DashboardPageTests : ClusterTest
                 0,
                 null
             )
+            {
+                Singletons = ["outbox", Markup],
+            }
         );
         var released = uneven with { Name = "node-2", Share = 0.5, Status = null };
         var picture = new ClusterPicture(
@@ -284,6 +287,8 @@ internal sealed class DashboardPageTests : ClusterTest
                 .And.Contain("3 MiB · 65K hits")
                 .And.Contain("1 lock held")
                 .And.Contain("12 pending writes")
+                .And.Contain("runs outbox")
+                .And.Contain($"runs {Markup}")
                 .And.Contain($"of an average member {Markup}")
         );
         Assert.That(await page.Locator("#events").InnerTextAsync(), Does.EndWith($"node-2: {Markup}"));
