@@ -100,8 +100,23 @@ internal sealed class NodeProcess : IAsyncDisposable
     public async Task<string?> LoadAsync(string key) => (await AskAsync(Command.Load, [key])).Values![0];
 
     /// <summary>The token; null if another caller has the lock.</summary>
-    public async Task<string?> TryLockAsync(string name, TimeSpan lease) =>
-        (await AskAsync(Command.Lock, [name], sliding: lease)).Values![0];
+    public async Task<string?> TryLockAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default) =>
+        (await AskAsync(Command.Lock, [name], sliding: lease, wait: waitAtMost)).Values![0];
+
+    /// <inheritdoc cref="TryLockAsync"/>
+    public async Task<string?> TryLockAndRenewAsync(string name, TimeSpan lease, TimeSpan waitAtMost = default) =>
+        (await AskAsync(Command.LockAndRenew, [name], sliding: lease, wait: waitAtMost)).Values![0];
+
+    /// <summary>Throws if the lock is lost.</summary>
+    public Task ExtendAsync(string token, TimeSpan lease) => AskAsync(Command.Extend, [], token, lease);
+
+    public async Task<string?[]> OwnersOfAsync(string key) => (await AskAsync(Command.Owners, [key])).Values!;
+
+    /// <summary>The status, a colon and the description.</summary>
+    public async Task<string> HealthAsync() => (await AskAsync(Command.Health, [])).Values![0]!;
+
+    /// <summary>Whether the partition has a permit of <see cref="CoordinationCommands.Limit"/> left.</summary>
+    public async Task<bool> TryPermitAsync(string partition) => bool.Parse((await AskAsync(Command.Permit, [partition])).Values![0]!);
 
     public Task UnlockAsync(string token) => AskAsync(Command.Unlock, [], token);
 
@@ -161,13 +176,13 @@ internal sealed class NodeProcess : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _process.DisposeAsync();
 
-    private async Task<Reply> AskAsync(string verb, string[] keys, string? value = null, TimeSpan? sliding = null)
+    private async Task<Reply> AskAsync(string verb, string[] keys, string? value = null, TimeSpan? sliding = null, TimeSpan wait = default)
     {
         var id = Interlocked.Increment(ref _lastId);
         var pending = _pending[id] = new TaskCompletionSource<Reply>(TaskCreationOptions.RunContinuationsAsynchronously);
         try
         {
-            _process.WriteLine(Json.Write(new Command(id, verb, keys, value, sliding)));
+            _process.WriteLine(Json.Write(new Command(id, verb, keys, value, sliding, wait)));
             if (_isGone)
             {
                 throw new NodeGoneException("The process has ended.");

@@ -3,7 +3,7 @@ using System.Text.Json;
 namespace DistCache.ClusterTests;
 
 /// <summary>What a test asks of a node: a line of JSON on its standard input.</summary>
-internal sealed record Command(long Id, string Verb, string[] Keys, string? Value = null, TimeSpan? Sliding = null)
+internal sealed record Command(long Id, string Verb, string[] Keys, string? Value = null, TimeSpan? Sliding = null, TimeSpan Wait = default)
 {
     public const string Get = "get";
     public const string Set = "set";
@@ -20,6 +20,21 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
 
     /// <summary>Acquires a lock, if nobody has it, for as long as the command's time says; the value of the reply is its token.</summary>
     public const string Lock = "lock";
+
+    /// <summary>The same for a lock that renews itself.</summary>
+    public const string LockAndRenew = "lock and renew";
+
+    /// <summary>Gives the lock with that token the command's time as its lease. Fails if the lock is lost.</summary>
+    public const string Extend = "extend";
+
+    /// <summary>The names of the nodes that own a key, the primary first.</summary>
+    public const string Owners = "owners";
+
+    /// <summary>The status and the description of the health check.</summary>
+    public const string Health = "health";
+
+    /// <summary>Asks for one permit of a rate limit, in the partition that the key names.</summary>
+    public const string Permit = "permit";
 
     /// <summary>Releases the lock with that token.</summary>
     public const string Unlock = "unlock";

@@ -9,7 +9,15 @@ namespace DistCache.ClusterTests;
 /// <param name="items">The items in the database; null if the node has no database.</param>
 internal sealed class ChangeCommands(IDistCache cache, DistCacheCluster cluster, SourcedCache<string, string>? items)
 {
-    private readonly ConcurrentDictionary<string, CacheLock> _locks = new();
+    /// <summary>The locks that this node holds, by their tokens.</summary>
+    public ConcurrentDictionary<string, CacheLock> Locks { get; } = new();
+
+    /// <summary>Keeps a lock until it is released by its token, which is the value of the reply.</summary>
+    public Reply Keep(CacheLock? held, Reply reply) =>
+        reply with
+        {
+            Values = [held is not null && Locks.TryAdd($"{held.Token}", held) ? $"{held.Token}" : null],
+        };
 
     public async Task<Reply> DoAsync(Command command, Reply reply)
     {
@@ -24,10 +32,9 @@ internal sealed class ChangeCommands(IDistCache cache, DistCacheCluster cluster,
                 await cache.ClearAsync(command.Keys[0]);
                 return reply;
             case Command.Lock:
-                var held = await cache.TryLockAsync(command.Keys[0], command.Sliding!.Value);
-                return reply with { Values = [held is not null && _locks.TryAdd($"{held.Token}", held) ? $"{held.Token}" : null] };
+                return Keep(await cache.TryLockAsync(command.Keys[0], command.Sliding!.Value, command.Wait), reply);
             case Command.Unlock:
-                await (_locks.TryRemove(command.Value!, out var released) ? released.DisposeAsync() : default);
+                await (Locks.TryRemove(command.Value!, out var released) ? released.DisposeAsync() : default);
                 return reply;
             case Command.SaveCluster:
                 await cluster.SaveAsync();

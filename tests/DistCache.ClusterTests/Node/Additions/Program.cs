@@ -26,6 +26,7 @@ internal static class Program
                     {
                         builder.Services.AddDistCacheHybridCache();
                         ItemTable.AddTo(builder);
+                        CoordinationCommands.AddTo(builder);
                     });
             var services = host.Services;
             var changes = new ChangeCommands(
@@ -33,7 +34,8 @@ internal static class Program
                 services.GetRequiredService<DistCacheCluster>(),
                 services.GetService<SourcedCache<string, string>>()
             );
-            await NodeHost.RunAsync(host, new HybridCommands(services.GetRequiredService<HybridCache>(), changes.DoAsync).DoAsync);
+            var coordination = new CoordinationCommands(services, changes);
+            await NodeHost.RunAsync(host, new HybridCommands(services.GetRequiredService<HybridCache>(), coordination.DoAsync).DoAsync);
             return 0;
         }
         catch (Exception e) when (e is OptionsValidationException or IOException)
