@@ -10,6 +10,7 @@ internal static class FaultCommands
         ["rest"] = arguments => Place.RunThere("rest", arguments, RestNumbers.RunAsync),
         ["heal"] = arguments => Place.RunThere("heal", arguments, HealNumbers.RunAsync),
         ["rolling"] = arguments => Place.RunThere("rolling", arguments, RollingNumbers.RunAsync),
+        ["singleton"] = arguments => Place.RunThere("singleton", arguments, SingletonNumbers.RunAsync),
         ["tombstones"] = arguments => TombstoneNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["node"] = arguments => FaultNode.ServeAsync(arguments).GetAwaiter().GetResult(),
     };

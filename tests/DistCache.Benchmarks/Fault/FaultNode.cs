@@ -36,8 +36,14 @@ internal sealed class FaultNode : IAsyncDisposable
             options.Cluster.Profile = ClusterProfile.Fast;
             options.Memory.SizeLimit = (long)arguments.Number("megabytes", 512) << 20;
             options.Replication.OnReadFailure = OnReadFailure.Throw;
+            options.Replication.MinimumMembers = arguments.Number("minimum", 1);
             Array.ForEach(addresses, options.Cluster.Seeds.Add);
         });
+        if (arguments.Has("singleton"))
+        {
+            builder.Services.AddClusterSingleton<SingletonNumbers.Service>("fault", SingletonNumbers.LeaseOf(arguments));
+        }
+
         var host = builder.Build();
         await host.StartAsync();
         return new FaultNode(host);
@@ -48,6 +54,7 @@ internal sealed class FaultNode : IAsyncDisposable
     /// <summary>
     /// Another process: a node until its standard input ends, that answers "ready" and then each line with what it is like, or, to "older n v",
     /// how many of n keys it shows with another value than v, and how many it does not answer. The line "stop" stops it gracefully.
+    /// The answer to "owners" is the number of members that own slots, and the number of slots that this node must still import.
     /// </summary>
     public static async Task ServeAsync(Arguments arguments)
     {
@@ -67,6 +74,12 @@ internal sealed class FaultNode : IAsyncDisposable
             }
 
             var reading = node.Reading;
+            if (line == "owners")
+            {
+                Console.WriteLine($"owners {node.View.Members.Count(static member => member.ShareOfSlots > 0)} {reading.ImportingSlots}");
+                continue;
+            }
+
             Console.WriteLine(
                 string.Create(
                     CultureInfo.InvariantCulture,
