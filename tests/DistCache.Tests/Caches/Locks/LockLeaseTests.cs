@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using DistCache.Protocol;
-using DistCache.TestHarness;
 using DistCache.Tests.Cancellation;
 using DistCache.Tests.Hosting;
 using DistCache.Tests.Membership;
@@ -148,6 +147,20 @@ internal sealed class LockLeaseTests
         Assert.That(lost.IsCancellationRequested);
         Assert.That(_log.Lines, Has.One.Contains("without being disposed"));
         Assert.That(await _cache.TryLockAsync("job", Second, cancellationToken: token), Is.Not.Null);
+    }
+
+    [Test]
+    public async Task RenewingLock_OnALocalCacheWhoseTestMovesTheClock_IsKept(CancellationToken token)
+    {
+        var clock = new ManualTime();
+        await using var services = new ServiceCollection().AddSingleton<TimeProvider>(clock).AddDistCache().BuildServiceProvider();
+        var cache = services.GetRequiredService<IDistCache>();
+        await using var held = await cache.LockAndRenewAsync("job", cancellationToken: token);
+
+        clock.Advance(TimeSpan.FromDays(400));
+
+        Assert.That(held.Lost.IsCancellationRequested, Is.False);
+        Assert.That(await cache.TryLockAsync("job", Second, cancellationToken: token), Is.Null);
     }
 
     [TestCase(999)]

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using DistCache.Hosting;
-using DistCache.TestHarness;
 using DistCache.Tests.Membership;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -125,6 +124,30 @@ internal sealed class ClusterSingletonTests
             (await other.Services.HealthAsync(token)).Description!.Contains("a node that is gone", StringComparison.Ordinal)
         );
         Assert.That(_journal.Lines, Is.EqualTo(["runs"]));
+        await other.StopAsync(token);
+    }
+
+    [Test]
+    [Category("Slow")]
+    public async Task Host_ThatIsDisposedWithoutAStop_StillHandsItsServiceOver(CancellationToken token)
+    {
+        _journal.Work = async stopping =>
+        {
+            await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            // The service takes longer to stop than the node.
+            await Task.Delay(TimeSpan.FromSeconds(_journal.Runs.Count == 1 ? 2 : 0), CancellationToken.None);
+        };
+        var host = await StartAsync<Worker>(Hour, token);
+        await Wait.UntilAsync(() => _journal.Runs.Count == 1);
+
+        using var other = await StartAsync<Worker>(Hour, token, seed: host.Services.Address());
+        await Wait.UntilAsync(async () => (await other.Services.HealthAsync(token)).Status == HealthStatus.Healthy);
+
+        host.Dispose();
+
+        await Wait.UntilAsync(() => _journal.Runs.Count == 2, timeout: Patience.Time / 2);
+        Assert.That(_journal.Lines, Is.EqualTo(["runs", "ends", "disposed", "runs"]));
         await other.StopAsync(token);
     }
 
