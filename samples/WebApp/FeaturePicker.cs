@@ -6,7 +6,7 @@ namespace WebApp;
 /// <summary>The featured product.</summary>
 /// <param name="Id">The product.</param>
 /// <param name="PickedBy">The instance that has picked the product.</param>
-/// <param name="Token">The fencing token of that instance. In JSON it is a string, because JavaScript would round such a large number.</param>
+/// <param name="Token">The fencing token of that instance. It is a string in JSON, because JavaScript would round it.</param>
 internal sealed record Feature(
     string Id,
     string PickedBy,

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace DistCache.ClusterTests;
 
-/// <summary>One term of <see cref="TermReporter"/>. The times are of <see cref="Stopwatch"/>, which all processes of a machine share.</summary>
+/// <summary>One term of <see cref="TermReporter"/>. Its times are of <see cref="Stopwatch"/>, which all processes share.</summary>
 internal sealed record Term(long Token, long BeganAt, long? EndedAt = null, bool IsLost = false);
 
 /// <summary>A cluster singleton that writes its terms to the log, where a test can read them even after the process has ended.</summary>
