@@ -40,6 +40,33 @@ internal sealed class MixedCoordinationTests : ClusterTest
         Assert.That(await cluster[Old].TryLockAsync($"{copiedToOld} survivor", Long), Is.Not.Null, "the lock is released");
     }
 
+    /// <summary>The leader stores an extension whose answer comes too late, so the holder does not know the version of its lock.</summary>
+    [Test]
+    public async Task Lock_WhoseExtensionTimedOutAtALeaderOfRelease02_IsStillHeldAndIsReleased()
+    {
+        var cluster = NewCluster(2);
+        await Task.WhenAll(cluster.StartAsync(Old, await ReleasedNode.GetProgramAsync("0.2")), cluster.StartAsync(1));
+        await cluster.WaitUntilAgreedAsync();
+        var name = await FindNameAsync(cluster, Old, 1);
+        var token = (await cluster[1].TryLockAndRenewAsync(name, Long / 2, waitAtMost: Long))!;
+
+        cluster[Old].Pause();
+        Assert.That(
+            () => cluster[1].ExtendAsync(token, Long),
+            Throws.Exception.With.Message.StartsWith(nameof(DistCacheUnavailableException))
+        );
+        cluster[Old].Continue();
+        await cluster.WaitUntilAgreedAsync();
+        await cluster.WaitUntilSafeAsync();
+
+        await Assert.MultipleAsync(async () =>
+        {
+            Assert.That(() => cluster[1].ExtendAsync(token, Long), Throws.Nothing, "the holder still has the lock");
+            await cluster[1].UnlockAsync(token);
+            Assert.That(await cluster[1].TryLockAsync(name, Long, waitAtMost: Short), Is.Not.Null, "the lock is released");
+        });
+    }
+
     /// <summary>This test takes over 30 s: the upgraded nodes cannot learn from the old node that nobody holds the lock.</summary>
     [Test]
     public async Task RenewingLock_WithFewerUpgradedNodesThanMinimumMembers_NamesTheOldNodeAndWorksAfterTheNextUpgrade()
