@@ -81,10 +81,14 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
             .ConfigureAwait(false);
 
     /// <summary>
-    /// Finds out whether a lock has a holder from before this one, which happens when a split brain heals. Returns the version of that
-    /// holder's entry, or null.
+    /// After a refusal, finds the version of an entry that this holder may replace all the same; null if there is none. That is its own
+    /// entry under an unknown version: a leader of release 0.2 compares only versions, and may have stored an extension that timed out.
     /// </summary>
-    public async ValueTask<EntryVersion?> FindEarlierHolderAsync(CompareAndSetRequest acquire)
+    /// <param name="acquire">The holder.</param>
+    /// <param name="orEarlierHolder">
+    /// Also accept the entry of a holder from before this one, which is there when a split brain heals.
+    /// </param>
+    public async ValueTask<EntryVersion?> FindReplaceableAsync(CompareAndSetRequest acquire, bool orEarlierHolder)
     {
         var read = await engine
             .Entries.ReadAsync(acquire.Key, new ReadMode { WithValue = true, IsPassive = true }, default)
@@ -93,20 +97,23 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
 
         // A call makes its id before it gets the lock, so the id of the next holder can be older than ours by up to one time-out.
         var before = HybridClock.Subtract(LockId.ClockOf(acquire.Value.Span)!.Value, 2 * engine.Options.Replication.Timeout);
-        return read.IsHit && LockId.ClockOf(read.Value.Span) < before ? read.Version : null;
+        var isReplaceable =
+            read.Value.Span.SequenceEqual(acquire.Value.Span) || (orEarlierHolder && LockId.ClockOf(read.Value.Span) < before);
+        return read.IsHit && isReplaceable ? read.Version : null;
     }
 
     /// <summary>Releases a lock. A failed release is retried in the background. At the latest, the lock ends with its lease.</summary>
-    public async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, LockClaim? claim)
+    /// <param name="acquire">The holder.</param>
+    /// <param name="version">The last known version of the lock.</param>
+    /// <param name="isVersionInDoubt">The outcome of an extension is unknown.</param>
+    /// <param name="claim">What the witnesses have recorded; null if they were not asked.</param>
+    public async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
     {
         try
         {
             // The witnesses come first, because the release wakes the next holder, who needs their consent.
             var withdrawal = claim is { } held ? engine.LockQuorum.WithdrawAsync(held) : Task.CompletedTask;
-            var release = Task.WhenAll(
-                withdrawal,
-                ObserveAsync(Operation.Unlock, acquire.Key, () => engine.Locks.ReleaseAsync(acquire, version))
-            );
+            var release = Task.WhenAll(withdrawal, RemoveEntryAsync(acquire, version, isVersionInDoubt));
             var hasWaited = !release.IsCompleted;
             await release.ConfigureAwait(false);
             if (hasWaited)
@@ -142,6 +149,20 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                     + "seconds after their start."
             : "The renewing lock was not confirmed: fewer nodes answered in time than Replication.MinimumMembers requires."
         );
+
+    private async Task RemoveEntryAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt)
+    {
+        var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => engine.Locks.ReleaseAsync(acquire, version))
+            .ConfigureAwait(false);
+        if (
+            isVersionInDoubt
+            && reply.Outcome == ChangeOutcome.NotExpected
+            && await FindReplaceableAsync(acquire, orEarlierHolder: false).ConfigureAwait(false) is { } own
+        )
+        {
+            await engine.Locks.ReleaseAsync(acquire, own).ConfigureAwait(false);
+        }
+    }
 
     private async Task<ChangeReply> ObserveAsync(string name, ReadOnlyMemory<byte> key, Func<Task<ChangeReply>> change)
     {

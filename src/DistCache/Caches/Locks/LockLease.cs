@@ -34,6 +34,7 @@ internal sealed class LockLease : ILockLease
     // The lock's entry. Only the running step changes these fields.
     private CompareAndSetRequest _acquire;
     private EntryVersion _version;
+    private bool _isVersionInDoubt;
     private TimeSpan _lease;
     private LockClaim? _claim;
 
@@ -136,7 +137,7 @@ internal sealed class LockLease : ILockLease
 
         await InTurnAsync(async () =>
             {
-                await _calls.ReleaseAsync(_acquire, _version, _claim).ConfigureAwait(false);
+                await _calls.ReleaseAsync(_acquire, _version, _isVersionInDoubt, _claim).ConfigureAwait(false);
                 return null;
             })
             .ConfigureAwait(false);
@@ -269,14 +270,18 @@ internal sealed class LockLease : ILockLease
     private async Task<ChangeReply> ExtendEntryAsync()
     {
         var reply = await _calls.ExtendAsync(_acquire, _version).ConfigureAwait(false);
-        return
+        var takesBack = _renewal is not null && !_quorum.IsNeeded;
+        if (
             reply.Outcome == ChangeOutcome.NotExpected
-            && _renewal is not null
-            && !_quorum.IsNeeded
-            && await _calls.FindEarlierHolderAsync(_acquire).ConfigureAwait(false) is { } earlier
+            && await _calls.FindReplaceableAsync(_acquire, takesBack).ConfigureAwait(false) is { } found
             && IsHeld()
-            ? await _calls.ExtendAsync(_acquire, earlier).ConfigureAwait(false)
-            : reply;
+        )
+        {
+            reply = await _calls.ExtendAsync(_acquire, found).ConfigureAwait(false);
+        }
+
+        _isVersionInDoubt |= reply.Outcome == ChangeOutcome.Unknown;
+        return reply;
     }
 
     private async Task<Confirmation> ConfirmAsync(LockClaim claim, Moment start, bool isRenewal)
