@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.Logging;
 using ZiggyCreatures.Caching.Fusion;
 using ZiggyCreatures.Caching.Fusion.Backplane;
@@ -13,16 +12,15 @@ internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logge
     private IDisposable? _subscription;
 
     /// <summary>Called when FusionCache has built the cache, before the application uses the cache.</summary>
-    public void RepairLossesOf(IFusionCache cache, FusionCacheOptions options, IMemoryCache? memory)
+    public void RepairLossesOf(IFusionCache cache, FusionCacheOptions options, WatchedMemoryCache memory)
     {
-        if (memory is MemoryCache listable)
+        var distributed = cache.DistributedCache is { } inner ? new WatchedDistributedCache(inner, options) : null;
+        if (distributed is not null)
         {
-            _repair = new LossRepair(cache, options, listable, Deliver);
+            cache.SetupDistributedCache(distributed);
         }
-        else
-        {
-            Log.MemoryCacheCannotBeListed(logger, cache.CacheName, memory?.GetType().FullName);
-        }
+
+        _repair = new LossRepair(cache, options, memory, distributed, Deliver, ObserveAsync);
     }
 
     public void Subscribe(BackplaneSubscriptionOptions options)
@@ -51,6 +49,7 @@ internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logge
     public void Unsubscribe()
     {
         _subscriber = null;
+        _repair?.Stop();
         Interlocked.Exchange(ref _subscription, null)?.Dispose();
     }
 

@@ -19,15 +19,16 @@ public static class DistCacheFusionCacheExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         FusionCacheOptions? options = null;
-        IMemoryCache? memory = null;
+        WatchedMemoryCache? memory = null;
 
         // FusionCache runs this action when it builds the cache. So the application may choose a memory cache before or after this call.
+        // A builder builds one cache only, even for several service providers, so the action may change the builder.
         builder.WithOptions(
             (services, built) =>
             {
                 // Subscribing needs no network. A subscription in the background would only miss the first writes.
                 built.WaitForInitialBackplaneSubscribe = true;
-                (options, memory) = (built, FindMemoryCache(builder, services));
+                (options, memory) = (built, FindMemoryCache(builder, services) is { } found ? new WatchedMemoryCache(found) : null);
                 if (memory is not null)
                 {
                     builder.WithMemoryCache(memory);
@@ -39,7 +40,7 @@ public static class DistCacheFusionCacheExtensions
                 Require<DistCacheCluster>(services, nameof(WithDistCacheBackplane)),
                 CreateLogger(services)
             ))
-            .WithPostSetup((_, cache) => (cache.Backplane as DistCacheBackplane)?.RepairLossesOf(cache, options!, memory));
+            .WithPostSetup((_, cache) => (cache.Backplane as DistCacheBackplane)?.RepairLossesOf(cache, options!, memory!));
     }
 
     /// <summary>

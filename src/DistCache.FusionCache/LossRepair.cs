@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Microsoft.Extensions.Caching.Memory;
+using System.Diagnostics;
 using ZiggyCreatures.Caching.Fusion;
 using ZiggyCreatures.Caching.Fusion.Backplane;
 
@@ -9,7 +9,20 @@ namespace DistCache.FusionCache;
 /// Brings a FusionCache up to date after notifications may have been lost. The sender cannot do that: a publish succeeds although a member
 /// is cut off, so FusionCache's auto-recovery never repeats the notification.
 /// </summary>
-internal sealed class LossRepair(IFusionCache cache, FusionCacheOptions options, MemoryCache memory, Action<BackplaneMessage> deliver)
+/// <param name="cache">The cache.</param>
+/// <param name="options">The options of the cache.</param>
+/// <param name="memory">Its L1.</param>
+/// <param name="distributed">Its L2, if it has one.</param>
+/// <param name="deliver">Passes a notification to the cache.</param>
+/// <param name="observe">Runs a step and logs its failure.</param>
+internal sealed class LossRepair(
+    IFusionCache cache,
+    FusionCacheOptions options,
+    WatchedMemoryCache memory,
+    WatchedDistributedCache? distributed,
+    Action<BackplaneMessage> deliver,
+    Func<Func<ValueTask>, Task> observe
+)
 {
     private const string SourceId = "DistCache";
 
@@ -18,6 +31,12 @@ internal sealed class LossRepair(IFusionCache cache, FusionCacheOptions options,
     /// exists only in L1, so emptying the memory cache directly would lose the write.
     /// </summary>
     private const long BeforeAnyWrite = 1;
+
+    /// <summary>
+    /// The seconds after the last loss at which L1 is emptied. L2 can return old values for about 1 s after a split, and for about 10 s
+    /// after a long split. A hot key would put such a value into L1 again.
+    /// </summary>
+    private static readonly int[] Passes = [0, 3, 12];
 
     private readonly string _prefix = options.CacheKeyPrefix ?? "";
 
@@ -29,6 +48,7 @@ internal sealed class LossRepair(IFusionCache cache, FusionCacheOptions options,
     ];
 
     private readonly ConcurrentDictionary<string, long> _lastClears = new();
+    private int _run;
 
     /// <summary>Remembers the time of each <c>Clear</c> that the cache knows, so that an outdated copy in L2 cannot undo it.</summary>
     public void Note(BackplaneMessage message)
@@ -42,14 +62,54 @@ internal sealed class LossRepair(IFusionCache cache, FusionCacheOptions options,
         }
     }
 
+    /// <summary>Runs the passes, unless a later loss begins them again.</summary>
     public async ValueTask RunAsync()
     {
-        foreach (var key in memory.Keys.OfType<string>().Where(IsEntryOfCache))
+        var run = Interlocked.Increment(ref _run);
+        List<KeyValuePair<string, long>> entries = [];
+        for (var second = 0; run == Volatile.Read(ref _run) && (second <= Passes[^1] || entries.Count > 0); second++)
         {
-            deliver(BackplaneMessage.CreateForEntryRemove(SourceId, key, BeforeAnyWrite));
+            var isPass = Passes.Contains(second);
+            entries = isPass ? memory.List() : entries;
+            if (isPass || entries.Count > 0)
+            {
+                entries.RemoveAll(TryDrop);
+                _ = observe(FindClearsAsync);
+            }
+
+            await Task.Delay(TimeSpan.FromSeconds(1)).ConfigureAwait(false);
+        }
+    }
+
+    public void Stop() => Interlocked.Increment(ref _run);
+
+    /// <summary>
+    /// Returns false if the entry must stay for now, because it may be the only copy of a write. That write would be lost:
+    /// <list type="number">
+    /// <item>FusionCache stores the entry in L1, and its write to L2 waits for silent owners.</item>
+    /// <item>The same fault is reported as a loss, and the entry is dropped.</item>
+    /// <item>The write fails. Auto-recovery finds no entry in L1, and writes nothing.</item>
+    /// </list>
+    /// </summary>
+    private bool TryDrop(KeyValuePair<string, long> entry)
+    {
+        if (!memory.IsUnchanged(entry))
+        {
+            return true;
         }
 
-        // FusionCache reads the time of the last Clear from L2 only once, and keeps that time outside L1.
+        if (Stopwatch.GetElapsedTime(entry.Value) < WatchedMemoryCache.StepTime || distributed?.IsWriting(entry.Key) == true)
+        {
+            return false;
+        }
+
+        WatchedMemoryCache.Drop(entry, key => deliver(BackplaneMessage.CreateForEntryRemove(SourceId, key, BeforeAnyWrite)));
+        return true;
+    }
+
+    /// <summary>FusionCache reads the time of the last <c>Clear</c> from L2 only once, and keeps that time outside L1.</summary>
+    private async ValueTask FindClearsAsync()
+    {
         foreach (var key in _clearKeys)
         {
             var clearedAt = await cache.GetOrDefaultAsync(key, 0L, options.TagsDefaultEntryOptions).ConfigureAwait(false);
@@ -59,8 +119,4 @@ internal sealed class LossRepair(IFusionCache cache, FusionCacheOptions options,
             }
         }
     }
-
-    /// <summary>The application may keep its own objects in the same memory cache.</summary>
-    private bool IsEntryOfCache(string key) =>
-        key.StartsWith(_prefix, StringComparison.Ordinal) && memory.Get(key)?.GetType().Assembly == typeof(IFusionCache).Assembly;
 }

@@ -16,6 +16,8 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
     /// <summary>Stands for a notification that the network has lost.</summary>
     private static readonly FusionCacheEntryOptions Unannounced = new(TimeSpan.FromHours(1)) { SkipBackplaneNotifications = true };
 
+    private static readonly FusionCacheEntryOptions MemoryOnly = Unannounced.Duplicate().SetSkipDistributedCacheWrite(true, true);
+
     private TestCluster<IHost> _cluster = null!;
 
     [OneTimeSetUp]
@@ -53,7 +55,10 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
     [NonParallelizable]
     public async Task ReportedLoss_KeepsAWriteThatWaitsForAutoRecovery()
     {
-        var caches = await StartAsync();
+        // Between two attempts of auto-recovery the write must count as ended, so that only FusionCache's queue protects the entry.
+        var caches = await StartAsync(static builder =>
+            builder.WithOptions(static options => options.AutoRecoveryDelay = TimeSpan.FromSeconds(4))
+        );
         await caches[0].Cache.SetAsync("key", "old");
         caches[0].SecondLevel.FailsWrites = true;
         await caches[0].Cache.SetAsync("key", "new");
@@ -63,6 +68,99 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
 
         caches[0].SecondLevel.FailsWrites = false;
         await caches[1].WaitForAsync("key", "new");
+    }
+
+    [Test]
+    [NonParallelizable]
+    public async Task ReportedLoss_KeepsAWriteThatIsOnItsWayToL2AndThenFails()
+    {
+        var (silence, writes) = (new TaskCompletionSource(), new List<Task>());
+        var clusters = await Task.WhenAll(
+            Enum.GetValues<CacheKeyModifierMode>()
+                .Select(mode => StartAsync(builder => builder.WithOptions(options => options.DistributedCacheKeyModifierMode = mode)))
+        );
+        foreach (var writer in clusters.Select(static caches => caches[0]))
+        {
+            await writer.Cache.SetAsync("key", "old");
+            writer.SecondLevel.BeforeWrite = () => silence.Task;
+            writes.Add(writer.Cache.SetAsync("key", "new").AsTask());
+            await writer.Cache.SetAsync("later", "value", MemoryOnly);
+        }
+
+        await ReportLossAsync();
+        await Task.WhenAll(clusters.Select(static caches => caches[0].WaitForAsync("later", null)));
+        Array.ForEach(clusters, static caches => caches[0].SecondLevel.BeforeWrite = static () => Task.CompletedTask);
+        silence.SetException(new IOException("The test fails this write."));
+        await Task.WhenAll(writes);
+        await Task.WhenAll(clusters.Select(static caches => caches[1].WaitForAsync("key", "new")));
+    }
+
+    [Test]
+    [NonParallelizable]
+    public async Task ReportedLoss_KeepsAWriteThatBeginsWhileItsKeyIsRemoved()
+    {
+        var (caches, silence, written) = (await StartAsync(), new TaskCompletionSource(), new TaskCompletionSource<Task>());
+        await caches[0].Cache.SetAsync("key", "old");
+        caches[0].SecondLevel.BeforeWrite = () => silence.Task;
+        caches[0].Cache.Events.Backplane.MessageReceived += (_, received) =>
+        {
+            if (!written.Task.IsCompleted && received.Message.CacheKey!.EndsWith(":key", StringComparison.Ordinal))
+            {
+                written.SetResult(caches[0].Cache.SetAsync("key", "new").AsTask());
+            }
+        };
+        var removed = new TaskCompletionSource();
+        caches[0].Cache.Events.Memory.Remove += (_, entry) =>
+            _ = entry.Key.EndsWith(":key", StringComparison.Ordinal) && removed.TrySetResult();
+        await ReportLossAsync();
+        await removed.Task.WaitAsync(TimeSpan.FromSeconds(30));
+
+        caches[0].SecondLevel.BeforeWrite = static () => Task.CompletedTask;
+        silence.SetException(new IOException("The test fails this write."));
+        await await written.Task;
+        await caches[1].WaitForAsync("key", "new");
+    }
+
+    [Test]
+    [NonParallelizable]
+    public async Task ReportedLoss_InACacheWithoutAPrefix_KeepsTheEntriesOfAnotherCacheInTheSameMemory()
+    {
+        using var shared = new MemoryCache(new MemoryCacheOptions());
+        using var other = new FusionInstance(Calls.NewName(), _cluster[0].Cache, builder => builder.WithMemoryCache(shared));
+        using var own = Create(_cluster[0], Calls.NewName(), builder => builder.WithMemoryCache(shared).WithoutCacheKeyPrefix());
+        await other.Cache.SetAsync("key", "kept", MemoryOnly);
+        await own.Cache.SetAsync("key", "value", MemoryOnly);
+        await ReportLossAsync();
+        await own.WaitForAsync("key", null);
+        Assert.That(await other.ReadAsync("key"), Is.EqualTo("kept"));
+    }
+
+    /// <summary>For some seconds after a split, L2 can return an old value, which a hot key puts into L1 again.</summary>
+    [Test]
+    [NonParallelizable]
+    public async Task ReportedLoss_IsRepairedTwiceMore()
+    {
+        var caches = await StartAsync();
+        await caches[0].Cache.SetAsync("key", "0", Unannounced);
+        Assert.That(await caches[1].ReadAsync("key"), Is.EqualTo("0"));
+        await caches[0].Cache.SetAsync("key", "1", Unannounced);
+        await ReportLossAsync();
+        for (var pass = 1; pass <= 3; pass++)
+        {
+            await caches[1].WaitForAsync("key", $"{pass}");
+            await caches[0].Cache.SetAsync("key", $"{pass + 1}", Unannounced);
+        }
+    }
+
+    /// <summary>FusionCache's builder builds one cache only, so no second cache can get the L1 that the backplane has chosen.</summary>
+    [Test]
+    public void SecondProvider_GetsTheSameCache_WithAndWithoutTheBackplane([Values] bool hasBackplane)
+    {
+        var builder = new ServiceCollection().AddSingleton(_cluster[0].Cluster).AddFusionCache();
+        var services = (hasBackplane ? builder.WithDistCacheBackplane() : builder).Services;
+        using var first = services.BuildServiceProvider();
+        using var second = services.BuildServiceProvider();
+        Assert.That(second.GetRequiredService<IFusionCache>(), Is.SameAs(first.GetRequiredService<IFusionCache>()));
     }
 
     [Test]
@@ -93,21 +191,15 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
     }
 
     [Test]
-    public async Task MemoryCache_ThatCannotBeListed_IsUsedWithAWarning()
+    [NonParallelizable]
+    public async Task ReportedLoss_WithAMemoryCacheThatCannotBeListed_DropsAllEntries()
     {
-        var log = new FakeLogCollector();
-        var caches = await StartAsync(builder =>
-            builder
-                .WithMemoryCache(new WrappedMemoryCache())
-                .Services.AddLogging(logging => logging.AddProvider(new FakeLoggerProvider(log)))
-        );
-        await caches[1].Cache.SetAsync("key", "old");
-        await caches[0].Cache.SetAsync("key", "new");
-        await caches[1].WaitForAsync("key", "new");
-        Assert.That(
-            log.GetSnapshot().Where(static record => record.Category == "DistCache.FusionCache").Select(static record => record.Message),
-            Has.Exactly(3).Items.And.All.Contain(nameof(WrappedMemoryCache))
-        );
+        var instance = (await StartAsync(static builder => builder.WithMemoryCache(new WrappedMemoryCache())))[0];
+        var keys = Enumerable.Range(0, 3_000).Select(static number => $"key{number}").ToList();
+        keys.ForEach(key => instance.Cache.Set(key, "value", MemoryOnly));
+        await ReportLossAsync();
+        var memoryOnly = new FusionCacheEntryOptions { SkipDistributedCacheRead = true };
+        await Wait.UntilAsync(() => keys.TrueForAll(key => !instance.Cache.TryGet<string>(key, memoryOnly).HasValue));
     }
 
     [Test]

@@ -2,13 +2,16 @@ using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Integrations.Tests;
 
-/// <summary>The distributed cache of one instance, whose writes a test can fail and whose reads it can hold.</summary>
+/// <summary>The distributed cache of one instance, whose writes a test can fail and whose calls it can hold.</summary>
 internal sealed class FaultyCache(IDistributedCache inner) : IDistributedCache
 {
     public bool FailsWrites { get; set; }
 
     /// <summary>Runs before each asynchronous read, with the key.</summary>
     public Func<string, Task> BeforeRead { get; set; } = static _ => Task.CompletedTask;
+
+    /// <summary>Runs before each asynchronous write of a value.</summary>
+    public Func<Task> BeforeWrite { get; set; } = static () => Task.CompletedTask;
 
     private IDistributedCache Writable => FailsWrites ? throw new IOException("The test fails this write.") : inner;
 
@@ -22,8 +25,11 @@ internal sealed class FaultyCache(IDistributedCache inner) : IDistributedCache
 
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options) => Writable.Set(key, value, options);
 
-    public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
-        Writable.SetAsync(key, value, options, token);
+    public async Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
+    {
+        await BeforeWrite().ConfigureAwait(false);
+        await Writable.SetAsync(key, value, options, token).ConfigureAwait(false);
+    }
 
     public void Refresh(string key) => inner.Refresh(key);
 
