@@ -102,6 +102,12 @@ internal sealed class NearCopyDirectory(
     /// <param name="isLeading">This node coordinates the write, possibly in place of a silent primary.</param>
     public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading)
     {
+        // No node has a near copy of a rate limit's bucket. A drop would only hit other keys with the same hash.
+        if (EntryKey.IsRateLimit(key))
+        {
+            return Task.CompletedTask;
+        }
+
         // Local reads find the new version from now on, so invalidate this node's tickets for earlier versions.
         nearCopies.Forget(key);
         if (routingManager.Current is not { LiveMembers.Length: > 1, SelfIndex: >= 0 } routing)

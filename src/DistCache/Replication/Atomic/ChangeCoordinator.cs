@@ -80,7 +80,11 @@ internal sealed class ChangeCoordinator(
         cancellationToken.ThrowIfCancellationRequested();
         runningWrites.Begin();
         var outcome = ChangeOutcome.Unknown;
-        nearCopies.Forget(request.Key.Span);
+        if (request is not PermitRequest)
+        {
+            nearCopies.Forget(request.Key.Span);
+        }
+
         try
         {
             var reply =

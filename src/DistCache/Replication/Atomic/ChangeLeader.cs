@@ -27,6 +27,9 @@ internal sealed class ChangeLeader(
     private readonly Lock _lock = new();
     private readonly RecentVersions<Task<ChangeReply>> _recent = new();
 
+    /// <summary>Requests for permits are so frequent that they would displace all other changes from <see cref="_recent"/>.</summary>
+    private readonly RecentVersions<Task<ChangeReply>> _recentPermits = new();
+
     /// <summary>The keys with a running batch, each with the changes that wait for that batch to end.</summary>
     private readonly Dictionary<string, List<PendingChange>> _waiting = [];
 
@@ -39,7 +42,7 @@ internal sealed class ChangeLeader(
     public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, ChangeRequest request, bool isOpen)
     {
         var change = new PendingChange(request);
-        var first = _recent.GetOrAdd(request.Id, change.Task);
+        var first = (request is PermitRequest ? _recentPermits : _recent).GetOrAdd(request.Id, change.Task);
         if (ReferenceEquals(first, change.Task))
         {
             if (isOpen)

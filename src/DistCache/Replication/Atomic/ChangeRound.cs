@@ -255,7 +255,7 @@ internal sealed class ChangeRound(
             if (replies[i] is ReadReply { Outcome: not ReadOutcome.NotMine } read)
             {
                 answered.Add((members[i], read.Role, read.SlotMapHash));
-                if (read.Version > _held.Version && !_undone.Contains(read.Version) && replicaWrites.Overtaken.TryInclude(read.Version))
+                if (read.Version > _held.Version && !_undone.Contains(read.Version) && TryInclude(read.Version))
                 {
                     Take(
                         new ChangeState(
@@ -273,6 +273,9 @@ internal sealed class ChangeRound(
 
         return answered;
     }
+
+    /// <summary>The bucket of a rate limit has no plain writes that could be overtaken.</summary>
+    private bool TryInclude(EntryVersion version) => batch[0].Request is PermitRequest || replicaWrites.Overtaken.TryInclude(version);
 
     private void Take(in ChangeState found)
     {
@@ -436,7 +439,7 @@ internal sealed class ChangeRound(
         var dropped = nearDirectory.DropAsync(_key.Span, _slot, isLeading: true);
 
         // This version also replaces the abandoned attempts of this round.
-        replicaWrites.MadeFrom.GetOrAdd(next.Version, _undone.Append(_held.Version).Max());
+        replicaWrites.RememberChange(entry, _undone.Append(_held.Version).Max());
         if (isAlone && routingManager.Current.IsAlone)
         {
             // A cache without peers needs no tombstone, because no other node has an older copy.

@@ -162,7 +162,7 @@ internal sealed class ReplicaWriteHandler(
 
         if (outcome == ApplyOutcome.Applied)
         {
-            MadeFrom.GetOrAdd(entry.Version, request.MadeFrom);
+            RememberChange(entry, request.MadeFrom);
         }
 
         var isStored = outcome == ApplyOutcome.Applied || (outcome == ApplyOutcome.Older && held.Origin == entry.Version.Origin);
@@ -171,6 +171,18 @@ internal sealed class ReplicaWriteHandler(
             : outcome == ApplyOutcome.Older ? ReplicateOutcome.Older
             : ReplicateOutcome.Refused;
         return new ReplicateReply(result, held, routingManager.Current.SlotMap.Hash);
+    }
+
+    /// <summary>
+    /// Adds a stored change to <see cref="MadeFrom"/>. The buckets of rate limits are left out, because they would displace all other
+    /// changes. A bucket has no plain writes, and a duplicate of its copy loses against the stored version.
+    /// </summary>
+    public void RememberChange(EntryRecord entry, EntryVersion madeFrom)
+    {
+        if (!EntryKey.IsRateLimit(entry.Key.Span))
+        {
+            MadeFrom.GetOrAdd(entry.Version, madeFrom);
+        }
     }
 
     /// <summary>

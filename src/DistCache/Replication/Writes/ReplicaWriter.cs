@@ -197,9 +197,13 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    /// <summary>A change may replace a plain write that its primary has refused: the writer will write again.</summary>
+    /// <summary>A change may replace a plain write that its primary has refused: the writer will write again. Buckets have none.</summary>
     private bool MayReplace(Copy copy, EntryVersion held) =>
-        madeFrom is not null && held < entry.Version && held != (copy.Replaces ?? madeFrom) && !overtaken.TryInclude(held);
+        madeFrom is not null
+        && held < entry.Version
+        && held != (copy.Replaces ?? madeFrom)
+        && !EntryKey.IsRateLimit(entry.Key.Span)
+        && !overtaken.TryInclude(held);
 
     private void SendToTemporaryReplica()
     {
@@ -247,7 +251,14 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    private void AddHint(Member owner) => hints.AddHint(owner, new KeyVersion(entry.Key.ToArray(), entry.Version));
+    private void AddHint(Member owner)
+    {
+        // Permits would use up the hints of the application's entries. The next permit, or anti-entropy, repairs a bucket.
+        if (!EntryKey.IsRateLimit(entry.Key.Span))
+        {
+            hints.AddHint(owner, new KeyVersion(entry.Key.ToArray(), entry.Version));
+        }
+    }
 
     /// <summary>The time that is left for another copy, without the extra time that a large one may take.</summary>
     private TimeSpan TimeLeft => limit - time.GetElapsedTime(_startedAt) - PeerLimits.TimeFor(entry.Value.Length);
