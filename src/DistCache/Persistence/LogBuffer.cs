@@ -6,7 +6,7 @@ namespace DistCache.Persistence;
 
 /// <summary>
 /// Buffers the records that are not on disk yet. If the disk falls too far behind, or all entries are dropped, the buffer is emptied. The
-/// log then has a gap, which only a new snapshot can close.
+/// log then has a gap, which only a new snapshot can close. The buckets of rate limits are not recorded, because each request changes one.
 /// </summary>
 internal sealed class LogBuffer : IEntryJournal
 {
@@ -32,6 +32,11 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
+        if (EntryKey.IsRateLimit(key))
+        {
+            return;
+        }
+
         NoteWrite();
         var length = RecordFormat.EntryBytes(key.Length, info, (int)value.Length);
         if (length > ChunkBytes / 4)
@@ -65,6 +70,11 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version)
     {
+        if (EntryKey.IsRateLimit(key))
+        {
+            return;
+        }
+
         if (_keepsForgotten)
         {
             _hasKeptForgotten = true;
@@ -76,6 +86,11 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Evicted(ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone)
     {
+        if (EntryKey.IsRateLimit(key))
+        {
+            return;
+        }
+
         lock (_lock)
         {
             if (TryReserve(RecordFormat.EvictedBytes(key.Length), out var record))

@@ -181,10 +181,15 @@ internal sealed class EntryStore : IDisposable
     /// <summary>
     /// Stores an entry that an earlier run saved, unless a higher version is stored. A tombstone gets its full lifetime again, because the
     /// other nodes may have been down just as long. An entry that has expired or does not fit becomes a tombstone, so that it still removes
-    /// older versions, here and on other nodes.
+    /// older versions, here and on other nodes. The bucket of a rate limit is skipped: the log lacks its later versions.
     /// </summary>
     public void Restore(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
+        if (EntryKey.IsRateLimit(key))
+        {
+            return;
+        }
+
         var isLive = !info.IsTombstone && (info.DueAt == Expiration.Never || info.DueAt > Now);
         if (!isLive || Store(key, info, value, ReplaceCondition.None, Admission.Restored, out _) == ApplyOutcome.TooLarge)
         {
