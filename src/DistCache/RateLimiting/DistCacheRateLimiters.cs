@@ -37,7 +37,7 @@ public sealed class DistCacheRateLimiters
         limit.CheckCount(permitCount);
         return cancellationToken.IsCancellationRequested
             ? ValueTask.FromCanceled<RateLimitLease>(cancellationToken)
-            : _table.Get(PartitionId.Of(limit, partitionKey), limit.Name).AcquireAsync(permitCount, cancellationToken);
+            : _table.Get(PartitionId.Of(limit, partitionKey), limit).AcquireAsync(permitCount, cancellationToken);
     }
 
     /// <summary>

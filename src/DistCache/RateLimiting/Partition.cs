@@ -14,7 +14,7 @@ namespace DistCache.RateLimiting;
 /// </list>
 /// Times are ticks of the wall clock by which entries expire, so an application's test can refill a bucket by moving that clock.
 /// </summary>
-internal sealed class Partition(PartitionId id, string limitName, PermitSource source)
+internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, PermitSource source, ForgottenShares forgottenShares)
 {
     /// <summary>The batches of all nodes together hold at most the permits of this time. Demand is measured over this time too.</summary>
     private const long BatchTime = 100 * TimeSpan.TicksPerMillisecond;
@@ -40,6 +40,9 @@ internal sealed class Partition(PartitionId id, string limitName, PermitSource s
 
     /// <summary>This node's share of the limit, for calls that the cluster does not decide.</summary>
     private Bucket _share;
+
+    /// <summary>The table has dropped this object, but calls may still be waiting here.</summary>
+    private bool _isForgotten;
 
     private int _batch;
     private long _batchAt;
@@ -103,6 +106,17 @@ internal sealed class Partition(PartitionId id, string limitName, PermitSource s
                 TotalSuccessfulLeases = Interlocked.Read(ref _successes),
                 TotalFailedLeases = Interlocked.Read(ref _failures),
             };
+        }
+    }
+
+    /// <summary>Called when the table drops this object. The next object of the partition continues with the same share.</summary>
+    public void Forget()
+    {
+        var members = source.RecentMembers;
+        lock (_lock)
+        {
+            _isForgotten = true;
+            KeepShareLocked(members, Now);
         }
     }
 
@@ -170,7 +184,7 @@ internal sealed class Partition(PartitionId id, string limitName, PermitSource s
     private PermitLease Record(Decision decision)
     {
         Interlocked.Increment(ref decision.Lease.IsAcquired ? ref _successes : ref _failures);
-        Metrics.RateLimitDecided(limitName, decision.Lease.IsAcquired, decision.Source);
+        Metrics.RateLimitDecided(limit.Name, decision.Lease.IsAcquired, decision.Source);
         return decision.Lease;
     }
 
@@ -179,8 +193,13 @@ internal sealed class Partition(PartitionId id, string limitName, PermitSource s
     {
         while (true)
         {
+            // The wait for the node's start asks for no permits. Otherwise they would be taken later, for callers who have gone.
+            var hasStarted =
+                source.HasStarted
+                || await source.TakeAsync(new(id.ToEntryKey(), id.Rate, id.Burst, Counts: [], Batch: 0, 0)).ConfigureAwait(false)
+                    is not null;
             var (asking, request) = TakeRequest();
-            var amount = asking.Count == 0 ? null : await source.TakeAsync(request).ConfigureAwait(false);
+            var amount = asking.Count == 0 || !hasStarted ? null : await source.TakeAsync(request).ConfigureAwait(false);
             var hasMore = Decide(asking, request, amount);
             asking.ForEach(static waiter => waiter.TrySetResult(waiter.Decision));
             if (!hasMore)
@@ -277,21 +296,53 @@ internal sealed class Partition(PartitionId id, string limitName, PermitSource s
             return refusal;
         }
 
-        var rate = id.Rate with { Permits = ((id.Rate.Permits - 1) / members) + 1 };
-        var burst = ((id.Burst - 1) / members) + 1;
-        var amount = _share.AmountAt(now, rate, burst);
-
-        // A call for more than the whole share passes when the share is full, and leaves a debt. It could never pass otherwise.
-        var needed = Math.Clamp(count, 1, burst);
-        if (amount < needed * PermitRate.Unit)
+        // If each node passed a call for more than its share, the nodes together could allow one burst per node.
+        var (rate, burst) = ShareOf(members);
+        if (count > burst)
         {
-            return Refuse(needed, amount, rate);
+            return PermitLease.RetryAfter((long)PermitSource.ProbeInterval.TotalMilliseconds);
         }
 
-        _share = new Bucket(amount - (count * PermitRate.Unit), now);
+        var amount = _share.AmountAt(now, rate, burst);
+        if (_share == default || _isForgotten)
+        {
+            amount = Math.Clamp((burst * PermitRate.Unit) - rate.AmountIn(forgottenShares.RefillTicksOf(id, limit)), 0, amount);
+        }
+
+        if (!PermitRequest.TryTake(ref amount, count))
+        {
+            return Refuse(count, amount, rate);
+        }
+
+        _share = new Bucket(amount, now);
+        if (_isForgotten)
+        {
+            KeepShareLocked(members, now);
+        }
+
         _known = new Bucket(_known.AmountAt(now, id.Rate, id.Burst) - (count * PermitRate.Unit), now);
         return PermitLease.Acquired;
     }
+
+    private void KeepShareLocked(int members, long now)
+    {
+        if (_share == default)
+        {
+            return;
+        }
+
+        var (rate, burst) = ShareOf(members);
+        var missing = (burst * PermitRate.Unit) - _share.AmountAt(now, rate, burst);
+        if (missing > 0)
+        {
+            // Rounded down, because rounding up would refuse the last permit of a share.
+            var ticks = (Int128)missing * rate.PeriodTicks / (rate.Permits * PermitRate.Unit);
+            forgottenShares.Keep(id, limit, (long)Int128.Min(ticks, DateTime.MaxValue.Ticks));
+        }
+    }
+
+    private (PermitRate Rate, int Burst) ShareOf(int members) =>
+        (id.Rate with { Permits = ((id.Rate.Permits - 1) / members) + 1 }, ((id.Burst - 1) / members) + 1);
 
     /// <summary>A bucket's amount at one moment. The bucket counts as full by default, and after the clock was set back.</summary>
     private readonly record struct Bucket(long Amount, long At)

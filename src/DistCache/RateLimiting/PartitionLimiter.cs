@@ -22,7 +22,7 @@ internal sealed class PartitionLimiter(PartitionTable table, DistCacheRateLimit 
     public override RateLimiterStatistics GetStatistics()
     {
         ObjectDisposedException.ThrowIf(_isDisposed, this);
-        return table.Get(id, limit.Name).GetStatistics();
+        return table.Get(id, limit).GetStatistics();
     }
 
     protected override RateLimitLease AttemptAcquireCore(int permitCount) => Use(permitCount).Attempt(permitCount);
@@ -41,6 +41,6 @@ internal sealed class PartitionLimiter(PartitionTable table, DistCacheRateLimit 
         limit.CheckCount(permitCount);
         ObjectDisposedException.ThrowIf(_isDisposed, this);
         Volatile.Write(ref _usedAt, table.Time.GetTimestamp());
-        return table.Get(id, limit.Name);
+        return table.Get(id, limit);
     }
 }

@@ -5,7 +5,7 @@ namespace DistCache.RateLimiting;
 /// <summary>
 /// The partitions that this node has used recently, in two generations. When the young generation is full, it becomes the old one, and
 /// the partitions that were not used since the last such turn are forgotten. That loses no count of the cluster: the next call of a
-/// forgotten partition asks its leader.
+/// forgotten partition asks its leader. What a partition has used of this node's share moves to <see cref="ForgottenShares"/>.
 /// </summary>
 internal sealed class PartitionTable(PermitSource source)
 {
@@ -13,13 +13,14 @@ internal sealed class PartitionTable(PermitSource source)
     public const int GenerationSize = 16_384;
 
     private readonly Lock _lock = new();
+    private readonly ForgottenShares _shares = new(source.Time);
     private volatile ConcurrentDictionary<PartitionId, Partition> _young = new();
     private ConcurrentDictionary<PartitionId, Partition> _old = new();
     private int _youngCount;
 
     public TimeProvider Time => source.Time;
 
-    public Partition Get(PartitionId id, string limitName)
+    public Partition Get(PartitionId id, DistCacheRateLimit limit)
     {
         if (_young.TryGetValue(id, out var partition))
         {
@@ -33,9 +34,15 @@ internal sealed class PartitionTable(PermitSource source)
                 return partition;
             }
 
-            partition = _old.TryRemove(id, out var used) ? used : new Partition(id, limitName, source);
+            partition = _old.TryRemove(id, out var used) ? used : new Partition(id, limit, source, _shares);
             if (_youngCount == GenerationSize)
             {
+                _shares.Trim();
+                foreach (var (_, forgotten) in _old)
+                {
+                    forgotten.Forget();
+                }
+
                 (_old, _young, _youngCount) = (_young, new(), 0);
             }
 

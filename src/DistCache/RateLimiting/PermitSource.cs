@@ -50,6 +50,9 @@ internal sealed class PermitSource : IDisposable
 
     public TimeProvider Time { get; }
 
+    /// <summary>Until the node has joined, a request waits, and is sent even after <see cref="TakeAsync"/> has given up.</summary>
+    public bool HasStarted => _entries.HasStarted;
+
     /// <summary>The largest recent number of members. It does not fall while the cluster gives no answers.</summary>
     public int RecentMembers => Math.Max(_mostMembers, _options.MinimumMembers);
 

@@ -6,7 +6,7 @@ namespace DistCache.Simulation.RateLimiting;
 /// <summary>
 /// Callers on all nodes ask for permits of a slow and of a fast limit, and cancel calls, while calm phases alternate with splits, pauses
 /// and crashes. No call may fail or hang. In each calm phase the permits of any interval must stay within the documented bound, and
-/// callers who ask for more than the limit must get nearly all of it. Seeds as in <see cref="CacheSwarm"/>.
+/// the callers must get 97 % of what one exact bucket would give them, less cancelled calls. Seeds as in <see cref="CacheSwarm"/>.
 /// </summary>
 [Category("Slow")]
 public sealed class RateLimitSwarm
@@ -73,7 +73,14 @@ public sealed class RateLimitSwarm
     /// <summary>The callers of one partition. They ask for less than the limit, which builds up batches, and then for far more.</summary>
     private sealed class Load(CacheCluster cluster, DistCacheRateLimiters[] limiters, DistCacheRateLimit limit)
     {
+        private const int LargestCount = 3;
+
+        /// <summary>Calls of this age may have no answer yet.</summary>
+        private static readonly TimeSpan InFlight = TimeSpan.FromMilliseconds(20);
+
         private readonly Simulation _simulation = cluster.Simulation;
+        private readonly List<(TimeSpan Start, int Count)> _asked = [];
+        private readonly List<(TimeSpan Start, int Count)> _cancelled = [];
         private readonly List<(TimeSpan Start, TimeSpan End, int Count)> _acquired = [];
         private readonly List<(Life Life, Task Call)> _calls = [];
         private TimeSpan _startedAt;
@@ -111,8 +118,19 @@ public sealed class RateLimitSwarm
                 }
             }
 
-            var flooded = calls.Where(call => call.Start >= from + (Calm / 2)).Sum(static call => call.Count);
-            Assert.That(flooded, Is.AtLeast(0.6 * limit.Permits), () => $"{limit.Name} gave too few permits. {_simulation.Describe()}");
+            // An exact bucket in one place gets the same calls. It starts empty, since the bucket's state after the faults is unknown.
+            // The nodes may lose their batches and the permits of cancelled calls, and the calls arrive in another order.
+            var (amount, at, exact) = (0.0, from, 0);
+            foreach (var call in _asked.Where(call => call.Start >= from && call.Start <= _simulation.Elapsed - InFlight))
+            {
+                (amount, at) = (Math.Min(limit.Burst, amount + (limit.Permits * (call.Start - at).TotalSeconds)), call.Start);
+                (amount, exact) = amount >= call.Count ? (amount - call.Count, exact + call.Count) : (amount, exact);
+            }
+
+            var least = (0.97 * exact) - LargestCount - _cancelled.Where(call => call.Start >= from).Sum(static call => call.Count);
+            Assert.That(calls.Sum(static call => call.Count), Is.AtLeast(least), () =>
+                $"{limit.Name} gave too few permits; an exact bucket gives {exact}. {_simulation.Describe()}"
+            );
         }
 
         private void CallNext()
@@ -130,7 +148,8 @@ public sealed class RateLimitSwarm
 
         private async Task CallAsync(SimulatedNode node)
         {
-            var (start, count) = (_simulation.Elapsed, _simulation.Random.Next(5) == 0 ? _simulation.Random.Next(1, 4) : 1);
+            var (start, count) = (_simulation.Elapsed, _simulation.Random.Next(5) == 0 ? _simulation.Random.Next(1, LargestCount + 1) : 1);
+            _asked.Add((start, count));
             using var cancellation = new CancellationTokenSource();
             var cancel =
                 _simulation.Random.Next(20) == 0
@@ -145,7 +164,10 @@ public sealed class RateLimitSwarm
                     _acquired.Add((start, _simulation.Elapsed, count));
                 }
             }
-            catch (OperationCanceledException) when (cancellation.IsCancellationRequested) { }
+            catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+            {
+                _cancelled.Add((start, count));
+            }
             finally
             {
                 cancel?.IsCancelled = true;

@@ -79,7 +79,7 @@ internal sealed class LocalNodeTests
 
     [Test]
     [Category("Slow")]
-    public async Task MillionPartitions_TakeLittleHeapAndEvictNoEntry()
+    public async Task MillionPartitions_InAHalfEmptyCache_TakeLittleHeapAndEvictNoEntry()
     {
         await using var services = Create(more =>
             more.AddDistCache(options => (options.Memory.SizeLimit, options.Memory.Eviction) = (32 << 20, Eviction.Lru))
@@ -96,9 +96,11 @@ internal sealed class LocalNodeTests
             most = i % 250_000 == 0 ? Math.Max(most, GC.GetTotalMemory(forceFullCollection: true) - heap) : most;
         }
 
-        TestContext.Out.WriteLine($"The heap grew by at most {most >> 20} MiB.");
+        TestContext.Out.WriteLine($"The heap grew by at most {most >> 20} MiB, and {refused} new partitions were refused.");
         Assert.That(most, Is.LessThan(100 << 20));
-        Assert.That((refused, keys.Count(key => cache.Get(key) is null)), Is.EqualTo((0, 0)));
+        Assert.That(keys.Count(key => cache.Get(key) is null), Is.Zero);
+        Assert.That(refused, Is.LessThan(1_000));
+        Assert.That((await limiter.AcquireAsync("user100000", 3)).IsAcquired, Is.False, "The flood must not reset a share.");
         Assert.That((await limiter.AcquireAsync("first", 2)).IsAcquired, Is.False, "The flood must not reset an earlier bucket.");
         Assert.That(services.GetFakeLogCollector().GetSnapshot().Select(static line => line.Id.Id), Does.Contain(662));
     }

@@ -48,13 +48,60 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public async Task SilentLeader_CallForMoreThanTheShare_PassesOnce()
+    public async Task SilentLeader_CallForMoreThanTheShare_IsRefusedAndTakesNothing()
     {
         using var nodes = new LimitedCluster();
         await SilenceAsync(nodes);
         var key = nodes.KeyLedBy(1, Limit, skip: 1);
-        Assert.That((await nodes[0].AcquireAsync(Limit, key, 6)).IsAcquired, Is.True);
-        Assert.That((await nodes[0].AcquireAsync(Limit, key)).IsAcquired, Is.False);
+        Assert.That(LimitedCluster.RetryAfterOf(await nodes[0].AcquireAsync(Limit, key, 5)), Is.EqualTo(PermitSource.ProbeInterval));
+        Assert.That((await nodes[0].AcquireAsync(Limit, key, 4)).IsAcquired, Is.True);
+    }
+
+    [Test]
+    public async Task Share_OfAPartitionThatTheNodeHasForgotten_StaysUsedAndRefills()
+    {
+        using var nodes = new LimitedCluster();
+        nodes.Cluster.Features = PeerFeatures.Changes;
+        Assert.That(await nodes.CountAcquiredAsync(Limit, "ann", 3, node: 0), Is.EqualTo(3));
+        Forget();
+        Assert.That(await nodes.CountAcquiredAsync(Limit, "ann", 20, node: 0), Is.EqualTo(1));
+        Forget();
+        nodes.Time.Advance(TimeSpan.FromMinutes(30));
+        Assert.That(await nodes.CountAcquiredAsync(Limit, "ann", 20, node: 0), Is.EqualTo(2));
+
+        void Forget()
+        {
+            for (var i = 0; i < 2 * PartitionTable.GenerationSize; i++)
+            {
+                nodes[0].Create(Limit, $"{i}").AttemptAcquire();
+            }
+        }
+    }
+
+    [Test]
+    public async Task Call_ThatEndsBeforeTheNodeHasJoined_IsNotSentAfterwards([Values] bool isCancelled)
+    {
+        using var nodes = new LimitedCluster();
+        using var cancellation = new CancellationTokenSource();
+        var (gate, joined, key) = (nodes.Cluster.Nodes[0].Engine.Gate, new TaskCompletionSource(), nodes.KeyLedBy(1, Limit));
+        gate.Close(() => joined.Task);
+        var call = nodes[0].AcquireAsync(Limit, key, 3, cancellation.Token).AsTask();
+        if (isCancelled)
+        {
+            await cancellation.CancelAsync();
+            Assert.CatchAsync<OperationCanceledException>(() => call);
+        }
+        else
+        {
+            nodes.Time.Advance(2 * nodes.Cluster.Options.Timeout);
+            Assert.That((await call.WaitAsync(Patience.Time)).IsAcquired, Is.True);
+        }
+
+        // Without a synchronization context, all that waits for the start runs inside this call.
+        gate.Open();
+        await Task.Run(joined.SetResult);
+        await Wait.UntilAsync(() => nodes.Requests > 0, "the first request of the node");
+        Assert.That(await nodes.CountAcquiredAsync(Limit, key, 20, node: 2), Is.EqualTo(10));
     }
 
     [Test]
