@@ -27,8 +27,9 @@ internal sealed class BenchmarkNode : IDisposable
     /// <param name="ack">What a write waits for.</param>
     /// <param name="tls">A file with a certificate that signed itself, and its key; empty for plain text.</param>
     /// <param name="profile">How closely members watch each other.</param>
-    /// <param name="nearBytes">The room for near copies; without it there are none, and each read of another node's key asks that node.</param>
+    /// <param name="nearBytes">The room for near copies. Without it, each read of another node's key asks that node.</param>
     /// <param name="folder">Where it keeps its entries; null for nowhere.</param>
+    /// <param name="minimumMembers">The members that a write needs.</param>
     public static async Task<BenchmarkNode> StartAsync(
         int index,
         IReadOnlyList<int> ports,
@@ -37,7 +38,8 @@ internal sealed class BenchmarkNode : IDisposable
         string tls = "",
         ClusterProfile profile = ClusterProfile.Fast,
         long? nearBytes = null,
-        string? folder = null
+        string? folder = null,
+        int minimumMembers = 1
     )
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
@@ -52,6 +54,7 @@ internal sealed class BenchmarkNode : IDisposable
             (options.Near.Enabled, options.Near.SizeLimit) = (nearBytes is not null, nearBytes);
             options.Replication.ReplicaCount = replicas;
             options.Replication.WriteAck = ack;
+            options.Replication.MinimumMembers = minimumMembers;
             options.Replication.OnReadFailure = OnReadFailure.Throw;
 
             // A value of 64 MiB takes its time where others keep the processors busy; what idles (Lan) is as an application has it.

@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using System.Runtime.CompilerServices;
 using System.Threading.RateLimiting;
 using DistCache.Caches;
@@ -11,7 +12,8 @@ namespace DistCache.Benchmarks.Peers;
 /// <summary>
 /// Decisions of a rate limit that admits every request: through one of three nodes with one replica, and through RedisRateLimiting's
 /// token bucket with a redis-server on this machine, in alternating rounds. Another node leads the busy key. Our side hashes the
-/// partition key in each call; the Redis side has its limiters ready.
+/// partition key in each call; the Redis side has its limiters ready. A limit that admits every request for a busy key is so high that most
+/// calls take their permit from the node's batch, so the output says how many did. A decision from a node's share fails the run.
 /// </summary>
 internal static class LimitNumbers
 {
@@ -38,9 +40,10 @@ internal static class LimitNumbers
         var keys = Enumerable.Range(0, Keys).Select(static number => $"user:{number}").ToArray();
         var busyKey = keys.First(key => !view.IsSelf(view.PrimaryOf(Slot.Of(PartitionId.Of(busy, key).ToEntryKey()))));
         Workload[] workloads = [Create("one busy key", busy, [busyKey]), Create($"{Keys:N0} keys", many, keys)];
+        using var sources = new DecisionSources();
         for (var round = 0; round <= rounds; round++)
         {
-            foreach (var (name, limit, partitions, limiters, ratios) in workloads)
+            foreach (var (name, limit, partitions, limiters, ratios, local) in workloads)
             {
                 var theirs = await Callers.RunAsync(callers, time, (caller, i) =>
                     IsAcquiredAsync(limiters[((caller * 7_919) + i) % limiters.Length].AcquireAsync())
@@ -49,11 +52,16 @@ internal static class LimitNumbers
                     IsAcquiredAsync(ours.AcquireAsync(limit, partitions[((caller * 7_919) + i) % partitions.Length]))
                 );
 
+                var fromBatch = sources.TakePartFromBatch();
+
                 // The first round warms both up.
                 if (round > 0)
                 {
                     ratios.Add(result.PerSecond / theirs.PerSecond);
-                    Console.WriteLine($"round {round}, {name, -12}   {Describe(result)}   Redis {Describe(theirs)}");
+                    local.Add(fromBatch);
+                    Console.WriteLine(
+                        $"round {round}, {name, -12}   {Describe(result)}   local {fromBatch, 7:P1}   Redis {Describe(theirs)}"
+                    );
                 }
             }
         }
@@ -61,6 +69,7 @@ internal static class LimitNumbers
         foreach (var workload in workloads)
         {
             Console.WriteLine($"{workload.Name}, {callers} callers: {Measure.Spread(workload.Ratios)} × Redis");
+            Console.WriteLine($"{workload.Name}: {Measure.Spread(workload.Local, "P1")} of the calls were local, from a batch");
         }
 
         Workload Create(string name, DistCacheRateLimit limit, string[] partitions)
@@ -73,7 +82,7 @@ internal static class LimitNumbers
                 ReplenishmentPeriod = limit.Period,
             };
             var limiters = partitions.Select(key => new RedisTokenBucketRateLimiter<string>($"{limit.Name}:{key}", options));
-            return new Workload(name, limit, partitions, [.. limiters], []);
+            return new Workload(name, limit, partitions, [.. limiters], [], []);
         }
     }
 
@@ -84,5 +93,56 @@ internal static class LimitNumbers
     private static async ValueTask<bool> IsAcquiredAsync(ValueTask<RateLimitLease> call) =>
         (await call).IsAcquired ? true : throw new InvalidOperationException("A refusal, where the limit admits every request.");
 
-    private sealed record Workload(string Name, DistCacheRateLimit Limit, string[] Keys, RateLimiter[] Theirs, List<double> Ratios);
+    private sealed record Workload(
+        string Name,
+        DistCacheRateLimit Limit,
+        string[] Keys,
+        RateLimiter[] Theirs,
+        List<double> Ratios,
+        List<double> Local
+    );
+
+    /// <summary>Counts who has decided the calls. Listening to the metric costs our side a little.</summary>
+    private sealed class DecisionSources : IDisposable
+    {
+        private readonly MeterListener _listener = new();
+        private long _batch;
+        private long _leader;
+        private long _other;
+
+        public DecisionSources()
+        {
+            _listener.InstrumentPublished = static (instrument, listener) =>
+            {
+                if (instrument.Name == "distcache.ratelimit.decisions")
+                {
+                    listener.EnableMeasurementEvents(instrument);
+                }
+            };
+            _listener.SetMeasurementEventCallback<long>(Count);
+            _listener.Start();
+        }
+
+        /// <summary>The part of the decisions since the last call that needed no message.</summary>
+        public double TakePartFromBatch()
+        {
+            var (batch, leader) = (Interlocked.Exchange(ref _batch, 0), Interlocked.Exchange(ref _leader, 0));
+            return _other == 0 && leader > 0
+                ? (double)batch / (batch + leader)
+                : throw new InvalidOperationException($"The node's share decided {_other:N0} calls, and the leaders decided {leader:N0}.");
+        }
+
+        public void Dispose() => _listener.Dispose();
+
+        private void Count(Instrument instrument, long calls, ReadOnlySpan<KeyValuePair<string, object?>> tags, object? state)
+        {
+            foreach (var tag in tags)
+            {
+                if (tag is { Key: "source", Value: var source })
+                {
+                    Interlocked.Add(ref source is "batch" ? ref _batch : ref source is "leader" ? ref _leader : ref _other, calls);
+                }
+            }
+        }
+    }
 }
