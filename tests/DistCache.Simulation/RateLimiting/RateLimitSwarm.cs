@@ -118,13 +118,14 @@ public sealed class RateLimitSwarm
                 }
             }
 
-            // An exact bucket in one place gets the same calls. It starts empty, since the bucket's state after the faults is unknown.
+            // An exact bucket in one place gets the same calls. It starts empty at the end of the faults, where the state is unknown.
             // The nodes may lose their batches and the permits of cancelled calls, and the calls arrive in another order.
-            var (amount, at, exact) = (0.0, from, 0);
-            foreach (var call in _asked.Where(call => call.Start >= from && call.Start <= _simulation.Elapsed - InFlight))
+            var (amount, at, exact) = (0.0, from - Recovery, 0);
+            foreach (var call in _asked.Where(call => call.Start >= from - Recovery && call.Start <= _simulation.Elapsed - InFlight))
             {
                 (amount, at) = (Math.Min(limit.Burst, amount + (limit.Permits * (call.Start - at).TotalSeconds)), call.Start);
-                (amount, exact) = amount >= call.Count ? (amount - call.Count, exact + call.Count) : (amount, exact);
+                var taken = amount >= call.Count ? call.Count : 0;
+                (amount, exact) = (amount - taken, exact + (call.Start >= from ? taken : 0));
             }
 
             var least = (0.97 * exact) - LargestCount - _cancelled.Where(call => call.Start >= from).Sum(static call => call.Count);
