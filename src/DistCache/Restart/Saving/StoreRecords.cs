@@ -35,6 +35,12 @@ internal sealed class StoreRecords : IScanVisitor
     /// <summary>One entry always fits.</summary>
     public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
     {
+        // The buckets of rate limits are not restored.
+        if (EntryKey.IsRateLimit(key))
+        {
+            return true;
+        }
+
         var length = _hasEntries ? RecordFormat.EntryBytes(key.Length, info, value.Length) : 0;
         if (_piece.WrittenCount + _recency.WrittenCount is > 0 and var written && length > PieceBytes - written)
         {
