@@ -45,7 +45,8 @@ internal sealed class FeaturePicker(ClusterSingletonTerm term, IDistCache cache,
         // This process may have been paused while another instance took over. In SQL, this check is "WHERE token <= @token".
         if (current?.Token > term.Token)
         {
-            return current;
+            // The exception ends this term. If the service starts again, it has a higher token.
+            throw new InvalidOperationException("Another instance has picked the featured product under a later fencing token.");
         }
 
         var next = Database.Ids.SkipWhile(id => id != current?.Id).Skip(1).FirstOrDefault() ?? Database.Ids.First();

@@ -34,9 +34,9 @@ internal sealed class LossRepair(
 
     /// <summary>
     /// The seconds after the last loss at which L1 is emptied. L2 can return old values for about 1 s after a split, and for about 10 s
-    /// after a long split. A hot key would put such a value into L1 again.
+    /// after a long split. A hot key would put such a value into L1 again. Without an L2, a second pass would only run the factories again.
     /// </summary>
-    private static readonly int[] Passes = [0, 3, 12];
+    private readonly int[] _passes = distributed is null ? [0] : [0, 3, 12];
 
     private readonly string _prefix = options.CacheKeyPrefix ?? "";
 
@@ -67,9 +67,9 @@ internal sealed class LossRepair(
     {
         var run = Interlocked.Increment(ref _run);
         List<KeyValuePair<string, long>> entries = [];
-        for (var second = 0; run == Volatile.Read(ref _run) && (second <= Passes[^1] || entries.Count > 0); second++)
+        for (var second = 0; run == Volatile.Read(ref _run) && (second <= _passes[^1] || entries.Count > 0); second++)
         {
-            var isPass = Passes.Contains(second);
+            var isPass = _passes.Contains(second);
             entries = isPass ? memory.List() : entries;
             if (isPass || entries.Count > 0)
             {

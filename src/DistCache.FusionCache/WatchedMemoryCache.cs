@@ -100,9 +100,15 @@ internal sealed class WatchedMemoryCache(IMemoryCache inner) : IMemoryCache
     {
         try
         {
+            // A look-up counts as a use, and would upset the order in which a full memory cache evicts.
+            var listedAt = Stopwatch.GetTimestamp();
+            var keys = (inner as MemoryCache)?.Keys.ToHashSet();
             foreach (var entry in _storedAt)
             {
-                if (Stopwatch.GetElapsedTime(entry.Value) > StepTime && !inner.TryGetValue(entry.Key, out _))
+                if (
+                    Stopwatch.GetElapsedTime(entry.Value, listedAt) > StepTime
+                    && !(keys?.Contains(entry.Key) ?? inner.TryGetValue(entry.Key, out _))
+                )
                 {
                     _storedAt.TryRemove(entry);
                 }

@@ -42,7 +42,7 @@ internal sealed class MixedCoordinationTests : ClusterTest
 
     /// <summary>The leader stores an extension whose answer comes too late, so the holder does not know the version of its lock.</summary>
     [Test]
-    public async Task Lock_WhoseExtensionTimedOutAtALeaderOfRelease02_IsStillHeldAndIsReleased()
+    public async Task Lock_WhoseExtensionTimedOutAtALeaderOfRelease02_IsStillHeldAndIsReleased([Values] bool extendsAgain)
     {
         var cluster = NewCluster(2);
         await Task.WhenAll(cluster.StartAsync(Old, await ReleasedNode.GetProgramAsync("0.2")), cluster.StartAsync(1));
@@ -59,12 +59,14 @@ internal sealed class MixedCoordinationTests : ClusterTest
         await cluster.WaitUntilAgreedAsync();
         await cluster.WaitUntilSafeAsync();
 
-        await Assert.MultipleAsync(async () =>
+        if (extendsAgain)
         {
-            Assert.That(() => cluster[1].ExtendAsync(token, Long), Throws.Nothing, "the holder still has the lock");
-            await cluster[1].UnlockAsync(token);
-            Assert.That(await cluster[1].TryLockAsync(name, Long, waitAtMost: Short), Is.Not.Null, "the lock is released");
-        });
+            // This throws if the holder has lost the lock.
+            await cluster[1].ExtendAsync(token, Long);
+        }
+
+        await cluster[1].UnlockAsync(token);
+        Assert.That(await cluster[1].TryLockAsync(name, Long, waitAtMost: Short), Is.Not.Null, "the lock is released");
     }
 
     /// <summary>This test takes over 30 s: the upgraded nodes cannot learn from the old node that nobody holds the lock.</summary>

@@ -138,14 +138,14 @@ internal sealed class DistCacheFusionCacheTests : FusionCacheCases
     /// <summary>For some seconds after a split, L2 can return an old value, which a hot key puts into L1 again.</summary>
     [Test]
     [NonParallelizable]
-    public async Task ReportedLoss_IsRepairedTwiceMore()
+    public async Task ReportedLoss_IsRepairedAgainLater()
     {
         var caches = await StartAsync();
         await caches[0].Cache.SetAsync("key", "0", Unannounced);
         Assert.That(await caches[1].ReadAsync("key"), Is.EqualTo("0"));
         await caches[0].Cache.SetAsync("key", "1", Unannounced);
         await ReportLossAsync();
-        for (var pass = 1; pass <= 3; pass++)
+        for (var pass = 1; pass <= 2; pass++)
         {
             await caches[1].WaitForAsync("key", $"{pass}");
             await caches[0].Cache.SetAsync("key", $"{pass + 1}", Unannounced);

@@ -376,6 +376,66 @@ public sealed class LockScenarios
         Assert.That((first.Lost.IsCancellationRequested, second.Lost.IsCancellationRequested), Is.EqualTo((true, false)));
     }
 
+    [Test]
+    public void Holders_ThatStartedApartAtNearlyTheSameTime_LeaveTheLockToTheHigherToken([Range(0, 4)] int phase)
+    {
+        _cluster = new CacheCluster(nodes: 2);
+        _cluster.Members.Isolate(_cluster.Nodes[1]);
+        _cluster.StartNodesApart(_cluster.Nodes[1]);
+        var first = Await(CacheOf(_cluster.Nodes[0]).LockAndRenewAsync(Name, 6 * Second));
+        Simulation.Run(Second);
+        var second = Await(CacheOf(_cluster.Nodes[1]).LockAndRenewAsync(Name, 6 * Second));
+
+        // The nodes meet at their next attempt to reach the seeds, so the phase of the renewals differs from case to case.
+        Simulation.Run(phase * _cluster.Members.RedialInterval);
+        _cluster.Members.Network.Heal();
+        _cluster.Settle();
+        Simulation.Run(5 * Second);
+
+        Assert.That((first.Lost.IsCancellationRequested, second.Lost.IsCancellationRequested), Is.EqualTo((true, false)));
+    }
+
+    [Test]
+    public void Waiter_ThatGivesUpAfterItWasWoken_DoesNotKeepOthersFromTheFreeLock()
+    {
+        Form(nodes: 3);
+        var (leader, other) = (OwnersOfLock()[0], _cluster.Nodes.Except(OwnersOfLock()).Single());
+        var held = Await(CacheOf(leader).TryLockAsync(Name, Hour));
+        using var cancellation = new CancellationTokenSource();
+        _ = CacheOf(other).TryLockAsync(Name, Hour, Hour, cancellation.Token).AsTask();
+        Simulation.Run(Moment);
+        _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: ChangeRequest };
+        Simulation.Observe(held!.DisposeAsync().AsTask());
+        Simulation.Run(Moment);
+        Assert.That(Await(CacheOf(leader).TryLockAsync(Name, Hour)), Is.Null, "the turn is reserved");
+
+        cancellation.Cancel();
+
+        Assert.That(Await(CacheOf(leader).TryLockAsync(Name, Hour)), Is.Not.Null);
+    }
+
+    [Test]
+    public void Turn_ThatItsWaiterAcceptsButNeverUses_EndsHoweverOftenOthersAsk()
+    {
+        Form(nodes: 3);
+        var (leader, other) = (OwnersOfLock()[0], _cluster.Nodes.Except(OwnersOfLock()).Single());
+        var held = Await(CacheOf(leader).TryLockAsync(Name, Hour));
+        _ = CacheOf(other).TryLockAsync(Name, Hour, Hour).AsTask();
+        Simulation.Run(Moment);
+        _cluster.Members.Network.Loses = static message => message is StampedRequest { Request: ChangeRequest };
+        Simulation.Observe(held!.DisposeAsync().AsTask());
+
+        var attempts = Enumerable
+            .Range(0, 15)
+            .Select(_ =>
+            {
+                Simulation.Run(Moment);
+                return Await(CacheOf(leader).TryLockAsync(Name, Hour));
+            });
+
+        Assert.That(attempts.ToArray(), Has.One.Not.Null);
+    }
+
     private static IDistCache CacheOf(SimulatedNode node) => CacheCluster.CacheOf(node).Caches.Items;
 
     private static async Task TakeTurnAsync(SimulatedNode node, int number, List<int> order)

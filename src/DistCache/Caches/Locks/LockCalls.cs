@@ -95,10 +95,10 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
             .ConfigureAwait(false);
         await _time.Yield();
 
-        // A call makes its id before it gets the lock, so the id of the next holder can be older than ours by up to one time-out.
-        var before = HybridClock.Subtract(LockId.ClockOf(acquire.Value.Span)!.Value, 2 * engine.Options.Replication.Timeout);
-        var isReplaceable =
-            read.Value.Span.SequenceEqual(acquire.Value.Span) || (orEarlierHolder && LockId.ClockOf(read.Value.Span) < before);
+        // An id from the future was made by a clock that has been corrected since. Its holder is not the later one.
+        var own = LockId.ClockOf(acquire.Value.Span);
+        var isEarlier = LockId.ClockOf(read.Value.Span) < own && own <= engine.Seams.Clock.Current;
+        var isReplaceable = read.Value.Span.SequenceEqual(acquire.Value.Span) || (orEarlierHolder && isEarlier);
         return read.IsHit && isReplaceable ? read.Version : null;
     }
 

@@ -116,7 +116,7 @@ internal sealed class LockQueues(
         {
             if (isFirstLook)
             {
-                EndReservation(name);
+                DoubtReservation(name);
             }
 
             Advance(name);
@@ -138,11 +138,11 @@ internal sealed class LockQueues(
     }
 
     /// <summary>Lets the leader ask a woken node again, because its waiter may have given up after it accepted the turn.</summary>
-    private void EndReservation(string name)
+    private void DoubtReservation(string name)
     {
         lock (_lock)
         {
-            _queues.GetValueOrDefault(name)?.Places.ForEach(static place => place.WokenAt = null);
+            _queues.GetValueOrDefault(name)?.Places.ForEach(static place => place.IsInDoubt = true);
         }
     }
 
@@ -230,7 +230,7 @@ internal sealed class LockQueues(
     /// <summary>How long there is nothing to do, unless a request comes; null if the first node must be woken now.</summary>
     private TimeSpan? DelayOf(LockQueue queue, Place first) =>
         first.IsAsking ? LockWaiters.Poll
-        : first.WokenAt is { } wokenAt ? timeouts.ReplicaReply - time.GetElapsedTime(wokenAt)
+        : first is { WokenAt: { } wokenAt, IsInDoubt: false } ? timeouts.ReplicaReply - time.GetElapsedTime(wokenAt)
         : queue.FailedAt is { } failedAt && time.GetElapsedTime(failedAt) < Rest ? Rest - time.GetElapsedTime(failedAt)
         : HeldFor(queue);
 
@@ -304,7 +304,8 @@ internal sealed class LockQueues(
             }
             else
             {
-                (place.Ticket, place.WokenAt) = (ticket, ticket <= before ? time.GetTimestamp() : null);
+                (place.Ticket, place.IsInDoubt) = (ticket, false);
+                place.WokenAt = ticket <= before ? place.WokenAt ?? time.GetTimestamp() : null;
             }
         }
 
@@ -343,6 +344,9 @@ internal sealed class LockQueues(
 
         /// <summary>When the node accepted its turn, which is reserved for it until its request comes.</summary>
         public long? WokenAt { get; set; }
+
+        /// <summary>The node must be woken again, although it has accepted its turn.</summary>
+        public bool IsInDoubt { get; set; }
 
         /// <summary>The waiter's compare-and-set is running.</summary>
         public bool IsAsking { get; set; }
