@@ -5,7 +5,7 @@ using ZiggyCreatures.Caching.Fusion.Backplane;
 namespace DistCache.FusionCache;
 
 /// <summary>Carries the notifications of one FusionCache, with FusionCache's own channel name and encoding.</summary>
-internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logger) : IFusionCacheBackplane
+internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logger, CancellationToken stopping) : IFusionCacheBackplane
 {
     private volatile BackplaneSubscriptionOptions? _subscriber;
     private volatile LossRepair? _repair;
@@ -20,7 +20,7 @@ internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logge
             cache.SetupDistributedCache(distributed);
         }
 
-        _repair = new LossRepair(cache, options, memory, distributed, Deliver, ObserveAsync);
+        _repair = new LossRepair(cache, options, memory, distributed, Deliver, ObserveAsync, stopping);
     }
 
     public void Subscribe(BackplaneSubscriptionOptions options)

@@ -1,6 +1,7 @@
 using DistCache;
 using DistCache.FusionCache;
 using Microsoft.Extensions.Caching.Memory;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using ZiggyCreatures.Caching.Fusion;
@@ -38,7 +39,8 @@ public static class DistCacheFusionCacheExtensions
         return builder
             .WithBackplane(services => new DistCacheBackplane(
                 Require<DistCacheCluster>(services, nameof(WithDistCacheBackplane)),
-                CreateLogger(services)
+                CreateLogger(services),
+                services.GetService<IHostApplicationLifetime>()?.ApplicationStopping ?? default
             ))
             .WithPostSetup((_, cache) => (cache.Backplane as DistCacheBackplane)?.RepairLossesOf(cache, options!, memory!));
     }

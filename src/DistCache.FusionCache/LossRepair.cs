@@ -15,13 +15,15 @@ namespace DistCache.FusionCache;
 /// <param name="distributed">Its L2, if it has one.</param>
 /// <param name="deliver">Passes a notification to the cache.</param>
 /// <param name="observe">Runs a step and logs its failure.</param>
+/// <param name="stopping">The application stops. Its node soon refuses reads of L2, and FusionCache would log each refusal.</param>
 internal sealed class LossRepair(
     IFusionCache cache,
     FusionCacheOptions options,
     WatchedMemoryCache memory,
     WatchedDistributedCache? distributed,
     Action<BackplaneMessage> deliver,
-    Func<Func<ValueTask>, Task> observe
+    Func<Func<ValueTask>, Task> observe,
+    CancellationToken stopping
 )
 {
     private const string SourceId = "DistCache";
@@ -74,7 +76,7 @@ internal sealed class LossRepair(
             if (isPass || entries.Count > 0)
             {
                 entries.RemoveAll(TryDrop);
-                _ = observe(FindClearsAsync);
+                _ = stopping.IsCancellationRequested ? null : observe(FindClearsAsync);
             }
 
             await Task.Delay(TimeSpan.FromSeconds(1)).ConfigureAwait(false);

@@ -13,7 +13,8 @@ internal static class ChangeFailures
         reply.Outcome switch
         {
             ChangeOutcome.TooFewMembers => new DistCacheUnavailableException(
-                $"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires."
+                $"The {operation} was rejected: fewer nodes are reachable than Replication.MinimumMembers requires. A node counts only "
+                    + "when it owns keys, a few seconds after its start. Start the missing nodes, check the network, or lower the setting."
             ),
             ChangeOutcome.NotUpgraded => new DistCacheUnavailableException(
                 string.Create(

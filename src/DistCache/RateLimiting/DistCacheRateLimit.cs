@@ -19,7 +19,9 @@ public sealed class DistCacheRateLimit
     /// </param>
     /// <param name="permits">The permits per period. 0 refuses every request.</param>
     /// <param name="period">The period, at least 1 ms.</param>
-    /// <param name="burst">The permits that a partition can take at once. The default is <paramref name="permits"/>.</param>
+    /// <param name="burst">
+    /// The permits that a partition can take at once. The default is <paramref name="permits"/>. A limit of zero permits has no burst.
+    /// </param>
     /// <exception cref="ArgumentException">The name is empty, or a number is outside its range.</exception>
     public DistCacheRateLimit(string name, int permits, TimeSpan period, int? burst = null)
     {
@@ -27,7 +29,7 @@ public sealed class DistCacheRateLimit
         ArgumentOutOfRangeException.ThrowIfNegative(permits);
         ArgumentOutOfRangeException.ThrowIfLessThan(period, TimeSpan.FromMilliseconds(1));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(period, TimeSpan.FromDays(LongestRefillDays));
-        (Name, Permits, Period, Burst) = (name, permits, period, burst ?? permits);
+        (Name, Permits, Period, Burst) = (name, permits, period, permits == 0 && burst > 0 ? 0 : burst ?? permits);
 
         // Buckets refill once a millisecond, so a smaller burst would lower the rate.
         var least = (int)((((Int128)permits * TimeSpan.TicksPerMillisecond) + period.Ticks - 1) / period.Ticks);

@@ -195,6 +195,24 @@ public sealed class LockScenarios
     }
 
     [Test]
+    public void Waiter_WhileARestartedNodeOwnsNoSlotsAndTheNextOneLeaves_Waits()
+    {
+        Form(nodes: 3, minimumMembers: 2);
+        Simulation.Run(Second);
+        var (restarted, leaving, caller) = (_cluster.Nodes[0], _cluster.Nodes[1], CacheOf(_cluster.Nodes[2]));
+        restarted.Leave();
+        Simulation.RunUntil(() => !restarted.IsRunning, 10 * Second, "it leaves");
+        _cluster.Settle();
+        restarted.Start();
+        Simulation.RunUntil(() => CacheCluster.CacheOf(restarted).HasStarted, 10 * Second, "it joins");
+        leaving.Leave();
+        Simulation.Run(10 * Moment);
+        Assert.That(() => Await(caller.TryLockAsync(Name, Hour)), Throws.InstanceOf<DistCacheUnavailableException>());
+
+        Assert.That(Await(caller.TryLockAsync(Name, Hour, 5 * Second)), Is.Not.Null);
+    }
+
+    [Test]
     public void Waiter_ForAnInternalLock_FailsWhenTheClusterDoes()
     {
         Form(nodes: 3, minimumMembers: 2);

@@ -189,11 +189,15 @@ internal sealed class RateLimiterTests
         Assert.That(LimitedCluster.RetryAfterOf(await nodes[1].AcquireAsync(limit, "ann", permits)), Is.EqualTo(limit.Period));
     }
 
+    [Test]
+    public void Limit_OfZeroPermitsWithABurst_HasNoBurst() =>
+        Assert.That(new DistCacheRateLimit("api", 0, TimeSpan.FromDays(1), burst: 20).Burst, Is.Zero);
+
     [TestCase(" ", 1, 1_000, null, "name")]
     [TestCase("api", -1, 1_000, null, "permits")]
     [TestCase("api", 1, 0, null, "period")]
     [TestCase("api", 1, 1_000, 0, "burst")]
-    [TestCase("api", 0, 1_000, 1, "burst")]
+    [TestCase("api", 0, 1_000, -1, "burst")]
     [TestCase("api", 10_000, 1_000, 9, "burst")]
     [TestCase("api", 1, 86_400_000, 40_000, "burst")]
     public void Limit_WithABadArgument_NamesIt(string name, int permits, int milliseconds, int? burst, string parameter) =>

@@ -16,12 +16,6 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
 
     public CacheEngine Engine => engine;
 
-    /// <summary>
-    /// False for the locks of database writes and Redis commands. Their callers have not chosen the wait, so they fail as quickly as any
-    /// other operation.
-    /// </summary>
-    private bool WaitersOutlastFailures => observer.Use != CacheUse.Internal;
-
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
@@ -42,7 +36,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                 reply = await attempt.ConfigureAwait(false);
                 if (waiter is not null)
                 {
-                    waiters.Report(waiter, reply, failureEndsAll: !WaitersOutlastFailures || engine.Locks.IsFinal(reply));
+                    waiters.Report(waiter, reply, ReachOf(reply));
                 }
 
                 if (reply.Outcome == ChangeOutcome.Changed)
@@ -145,10 +139,27 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                     + "release, which does not know such locks. Finish the upgrade."
             : confirmation == Confirmation.TooFewInformed
                 ? "The renewing lock was not confirmed: too many nodes have only just started, and cannot know whether a node that they do "
-                    + $"not reach still holds it. Try again, or wait for the lock: this ends {LockQuorum.LongestConfirmation.TotalSeconds} "
-                    + "seconds after their start."
+                    + $"not reach still holds it. This ends {LockQuorum.LongestConfirmation.TotalSeconds} s after their start, or when "
+                    + $"{LockQuorum.MostNodes(engine.Options.Replication)} nodes are running. Pass a longer waitAtMost."
             : "The renewing lock was not confirmed: fewer nodes answered in time than Replication.MinimumMembers requires."
         );
+
+    private FailureReach ReachOf(ChangeReply reply)
+    {
+        // The callers of database writes and Redis commands have not chosen their wait, so they fail as quickly as any other operation.
+        if (observer.Use == CacheUse.Internal || engine.Locks.IsFinal(reply))
+        {
+            return FailureReach.All;
+        }
+
+        // In a rolling restart a new member counts only when it owns slots, which is a matter of seconds.
+        var isPassing =
+            reply.Outcome == ChangeOutcome.TooFewMembers
+            && engine.Routing.Current is { Waiting.IsEmpty: false } routing
+            && routing.LiveMembers.Count(member => member.State == MemberState.Alive && engine.PeerClient.IsReachable(member, routing))
+                >= engine.Options.Replication.MinimumMembers;
+        return isPassing ? FailureReach.None : FailureReach.New;
+    }
 
     private async Task RemoveEntryAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt)
     {

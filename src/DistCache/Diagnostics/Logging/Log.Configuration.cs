@@ -19,6 +19,14 @@ internal static partial class Log
     public static partial void ValueOnSection(ILogger logger, string key, string remedy);
 
     [LoggerMessage(
+        116,
+        LogLevel.Warning,
+        "The configuration has DistCache:Cluster:Listen, but the node's options do not. So this instance shares no entry, lock or limit "
+            + "with others. Call services.AddDistCache(configuration.GetSection(\"DistCache\"))."
+    )]
+    public static partial void SectionNotBound(ILogger logger);
+
+    [LoggerMessage(
         120,
         LogLevel.Warning,
         "AddDistCache was called several times, and a later call has replaced options of an earlier one: {Replaced}. "

@@ -72,7 +72,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         if (node.Caches.Singletons.ToArray() is [_, ..] singletons && life.Phase != NodePhase.Starting)
         {
             var (text, nodes) = await SingletonHealth
-                .DescribeAsync(singletons, node.Engine.Entries, node.Engine.Topology.Current, cancellationToken)
+                .DescribeAsync(singletons, node.Engine.Entries, node.Engine.Topology, cancellationToken)
                 .ConfigureAwait(false);
             (description, data["singletons"]) = (description + text, nodes);
             status =

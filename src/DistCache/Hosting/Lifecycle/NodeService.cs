@@ -1,5 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
+using DistCache.Diagnostics;
 using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
@@ -80,6 +82,8 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
             return;
         }
 
+        WarnIfSectionIsNotBound();
+
         try
         {
             await node.StartWithHostAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -88,6 +92,19 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
             when (services.GetService<IHostApplicationLifetime>()?.ApplicationStopping.IsCancellationRequested == true)
         {
             // The application was stopped while the node was joining. This is not a failure: the host continues with its stop.
+        }
+    }
+
+    /// <summary>Each feature adds a node if there is none, so an application that lacks the call with its section still starts.</summary>
+    private void WarnIfSectionIsNotBound()
+    {
+        var own = services.GetRequiredService<Node>();
+        if (
+            own.Engine.Options.Cluster.Listen is null
+            && !string.IsNullOrWhiteSpace(services.GetService<IConfiguration>()?["DistCache:Cluster:Listen"])
+        )
+        {
+            Log.SectionNotBound(own.Logger);
         }
     }
 

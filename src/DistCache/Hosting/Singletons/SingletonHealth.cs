@@ -12,11 +12,13 @@ internal static class SingletonHealth
     /// <summary>A readiness probe usually has 1 s, and must not fail because the owner of a lock is slow.</summary>
     private static readonly TimeSpan Limit = TimeSpan.FromMilliseconds(200);
 
+    private static readonly (string? Node, string Sentence) Unknown = (null, "may be running, but a node did not answer in time");
+
     /// <summary>One sentence for each service, and the names of the nodes by service for those that run.</summary>
     public static async Task<(string Text, Dictionary<string, string> Nodes)> DescribeAsync(
         IReadOnlyList<SingletonRunner> runners,
         IEntries entries,
-        TopologyView topology,
+        ITopology topology,
         CancellationToken cancellationToken
     )
     {
@@ -40,33 +42,53 @@ internal static class SingletonHealth
     private static async Task<(string? Node, string Sentence)> FindAsync(
         SingletonRunner runner,
         IEntries entries,
-        TopologyView topology,
+        ITopology topology,
         CancellationToken limit
     )
     {
         if (runner.Term is { Lost.IsCancellationRequested: false })
         {
-            return (topology.Self.Name.ToString(), $"runs on this node, {topology.Self.Name}");
+            return (topology.Current.Self.Name.ToString(), $"runs on this node, {topology.Current.Self.Name}");
         }
 
-        EntryRead read;
         try
         {
-            byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes(runner.Registration.LockName)];
-            read = await entries.ReadAsync(key, new ReadMode { WithValue = true, IsPassive = true }, limit).ConfigureAwait(false);
+            return await AskHolderAsync(runner.Registration, entries, topology, limit).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {
-            read = new EntryRead(ReadStatus.Unanswered);
+            return Unknown;
+        }
+    }
+
+    /// <summary>The holder of the lock's entry is asked too, because it may still be waiting for the members to confirm the lock.</summary>
+    private static async Task<(string? Node, string Sentence)> AskHolderAsync(
+        SingletonRegistration service,
+        IEntries entries,
+        ITopology topology,
+        CancellationToken limit
+    )
+    {
+        byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes(service.LockName)];
+        var read = await entries.ReadAsync(key, new ReadMode { WithValue = true, IsPassive = true }, limit).ConfigureAwait(false);
+        if (!read.IsHit)
+        {
+            return read.Status is ReadStatus.Miss or ReadStatus.Removed ? (null, "is not running") : Unknown;
         }
 
-        var origin = read.IsHit ? LockId.OriginOf(read.Value.Span) : null;
-        var holder = topology.LiveMembers.FirstOrDefault(member => member.Record.Identity.Origin == origin)?.Name.ToString();
-        var sentence =
-            holder is not null ? $"runs on {holder}"
-            : read.IsHit ? "is locked by a node that is gone or has rejoined, and moves if that node's lease ends"
-            : read.Status is ReadStatus.Miss or ReadStatus.Removed ? "is not running"
-            : "may be running, but the owner of its lock did not answer";
-        return (holder, sentence);
+        var origin = LockId.OriginOf(read.Value.Span);
+        if (topology.Current.LiveMembers.FirstOrDefault(member => member.Record.Identity.Origin == origin) is not { } holder)
+        {
+            return (null, "is locked by a node that is gone, and another node starts it when the lease ends");
+        }
+
+        var status = await topology.AskStatusAsync(holder, eventsAfter: null).WaitAsync(limit).ConfigureAwait(false);
+        if (status is null)
+        {
+            return Unknown;
+        }
+
+        var name = status.Singletons?.Contains(service.Name) == true ? holder.Name.ToString() : null;
+        return (name, name is null ? "is not running yet" : $"runs on {name}");
     }
 }

@@ -5,6 +5,19 @@ using DistCache.Protocol;
 namespace DistCache.Replication;
 
 /// <summary>
+/// Which waiters of a lock get the failure of a request at once. The others get it only if it lasts until their wait ends.
+/// </summary>
+internal enum FailureReach
+{
+    None,
+
+    /// <summary>The waiters that have had no answer from the leader yet.</summary>
+    New,
+
+    All,
+}
+
+/// <summary>
 /// The callers on this node that wait for locks. Each has a <em>ticket</em>: the hybrid clock at its call. The waiters of one lock stand in
 /// a line, and only the first of them talks to the lock's leader, so 10,000 waiters cost no more messages than one.
 /// <see cref="LockQueues"/> is the leader's side. The tickets are kept here, so the order also survives a change of the leader.
@@ -78,8 +91,8 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     /// <summary>Records the leader's answer to the first waiter, or the failure to get one.</summary>
     /// <param name="first">The waiter that has asked.</param>
     /// <param name="reply">The answer or the failure.</param>
-    /// <param name="failureEndsAll">All waiters of the lock get a failure, also those that have had an answer before.</param>
-    public void Report(Waiter first, ChangeReply reply, bool failureEndsAll)
+    /// <param name="reach">Which waiters a failure ends.</param>
+    public void Report(Waiter first, ChangeReply reply, FailureReach reach)
     {
         List<TaskCompletionSource<bool>?> signals = [];
         lock (_lock)
@@ -94,11 +107,11 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             line.Pause = line.IsQueued ? Poll : line.Retry * (0.25 + (random.NextDouble() / 4));
 
             // The waiters that have had no answer yet are at the end of the line. They share this one.
-            var endsAll = failureEndsAll && !isAnswered;
+            var (endsAll, endsNone) = (!isAnswered && reach == FailureReach.All, isAnswered || reach == FailureReach.None);
             for (var place = line.Waiters.Last; place?.Value is { } waiter && (endsAll || !waiter.HasHeard); place = place.Previous)
             {
-                (waiter.HasHeard, waiter.Failure) = (isAnswered, waiter.Failure ?? line.Failure);
-                if (waiter != first && (!isAnswered || LeftOf(waiter) <= TimeSpan.Zero))
+                (waiter.HasHeard, waiter.Failure) = (endsNone, waiter.Failure ?? (endsNone ? null : reply));
+                if (waiter != first && (!endsNone || LeftOf(waiter) <= TimeSpan.Zero))
                 {
                     signals.Add(waiter.Signal);
                 }

@@ -151,6 +151,43 @@ internal sealed class ClusterSingletonTests
         await other.StopAsync(token);
     }
 
+    /// <summary>Two new nodes cannot rule out a third one that runs the service, so they confirm no lock for 30 s.</summary>
+    [Test]
+    [Category("Slow")]
+    public async Task Health_WhileTheLockIsNotConfirmed_NamesNoRunner(CancellationToken token)
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            2,
+            services =>
+                Add<Worker>(services.AddHealthChecks().AddDistCache().Services)
+                    .Configure<DistCacheOptions>(static options => options.Replication.MinimumMembers = 2),
+            token
+        );
+
+        foreach (var node in cluster.Nodes)
+        {
+            await Wait.UntilAsync(async () =>
+                (await node.Services.HealthAsync(token)).Description!.Contains("is not running yet", StringComparison.Ordinal)
+            );
+        }
+
+        Assert.That(_journal.Runs, Is.Empty);
+    }
+
+    [Test]
+    public async Task Node_WhoseSectionWasNotPassedOn_WarnsThatItIsAlone(CancellationToken token)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["DistCache:Cluster:Listen"] = "127.0.0.1:0";
+        Add<Worker>(builder.Services).AddFakeLogging();
+        using var host = builder.Build();
+
+        await host.StartAsync(token);
+        await host.StopAsync(token);
+
+        Assert.That(host.Services.GetFakeLogCollector().GetSnapshot().Select(static line => line.Id.Id), Has.One.EqualTo(116));
+    }
+
     [Test]
     public async Task Service_WhoseWorkReturns_KeepsItsTerm(CancellationToken token)
     {
