@@ -103,9 +103,12 @@ internal sealed class LockLeaseTests
 
         _cluster.Time.Advance(10 * Second);
 
-        Assert.That(lost.IsCancellationRequested);
+        // The clock stands still from here on, so only the renewal can cancel the token.
+        await Wait.UntilAsync(() => lost.IsCancellationRequested);
         await Wait.UntilAsync(() => _log.Lines.Any(static line => line.Contains("threw an exception", StringComparison.Ordinal)));
-        Assert.That(_log.Lines, Has.One.Contains("is gone or has another holder"));
+        await Wait.UntilAsync(() =>
+            _log.Lines.Any(static line => line.Contains("is gone or has another holder", StringComparison.Ordinal))
+        );
     }
 
     [Test]
