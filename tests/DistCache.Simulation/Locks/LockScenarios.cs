@@ -343,6 +343,19 @@ public sealed class LockScenarios
     }
 
     [Test]
+    public void Record_ThatArrivesAfterItsWithdrawal_BlocksNoLaterHolder([Values] bool isRenewal)
+    {
+        Form(nodes: 1);
+        var engine = CacheCluster.CacheOf(_cluster.Nodes[0]).Engine;
+        var claim = new WitnessRequest(WitnessAction.Claim, engine.Routing.Current.Origin, Lock: 1, Holder: 1, Milliseconds: 30_000);
+
+        engine.LockWitness.Handle(claim with { Action = WitnessAction.Withdraw });
+        engine.LockWitness.Handle(claim with { Action = isRenewal ? WitnessAction.Renew : WitnessAction.Claim });
+
+        Assert.That(((WitnessReply)engine.LockWitness.Handle(claim with { Holder = 2 })).IsAccepted);
+    }
+
+    [Test]
     public void RenewingLock_WithTooFewUpgradedMembers_NamesAnOldNode()
     {
         Form(nodes: 2, minimumMembers: 2);

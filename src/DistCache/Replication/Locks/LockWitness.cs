@@ -24,6 +24,9 @@ internal sealed class LockWitness(
     private const int RecordBytes = (2 * sizeof(ulong)) + sizeof(int);
     private const int SmallestSweep = 64;
 
+    /// <summary>Enough for the withdrawals of a second on a busy cluster. A forgotten one can only delay a lock.</summary>
+    private const int WithdrawalsPerGeneration = 4_096;
+
     private static readonly PeerFault OtherIncarnation = new(FaultKind.Failed, "The request is for another incarnation of this node.");
 
     private readonly Lock _lock = new();
@@ -32,10 +35,10 @@ internal sealed class LockWitness(
     private readonly Dictionary<ulong, List<Record>> _records = [];
 
     /// <summary>
-    /// The holders that have withdrawn during this round of copying and the round before. A copy may be older than the withdrawal, and
-    /// would block the lock until the record ends.
+    /// The holders that have withdrawn most recently, in two generations. A late request or a copy of another member's records may be older
+    /// than the withdrawal, and would block the lock until its record ends.
     /// </summary>
-    private (HashSet<ulong> Now, HashSet<ulong> Before)? _withdrawn;
+    private (HashSet<ulong> Young, HashSet<ulong> Old) _withdrawn = ([], []);
 
     private int _sweepAt = SmallestSweep;
     private bool _hasCopied;
@@ -58,12 +61,11 @@ internal sealed class LockWitness(
         lock (_lock)
         {
             _startedAt = time.GetTimestamp();
-            _withdrawn = options.MinimumMembers > 1 ? ([], []) : null;
         }
 
         if (options.MinimumMembers > 1)
         {
-            _ = tasks.RepeatAsync(nameof(LockWitness), CopyInterval, CopyAsync, isDone: EndRound);
+            _ = tasks.RepeatAsync(nameof(LockWitness), CopyInterval, CopyAsync, isDone: IsCopyingOver);
         }
     }
 
@@ -154,27 +156,21 @@ internal sealed class LockWitness(
         copies.ForEach(static copy => copy.Release());
     }
 
-    /// <summary>Returns whether the copying is over.</summary>
-    private bool EndRound()
+    private bool IsCopyingOver()
     {
         lock (_lock)
         {
-            _withdrawn = IsInformed ? null : ([], _withdrawn!.Value.Now);
-            return _withdrawn is null;
+            return IsInformed;
         }
     }
 
     private void MergeLocked(ReadOnlySpan<byte> records)
     {
-        var (now, before) = _withdrawn!.Value;
         for (; records.Length >= RecordBytes; records = records[RecordBytes..])
         {
             var holder = BinaryPrimitives.ReadUInt64LittleEndian(records[sizeof(ulong)..]);
-            if (!now.Contains(holder) && !before.Contains(holder))
-            {
-                var milliseconds = BinaryPrimitives.ReadInt32LittleEndian(records[(2 * sizeof(ulong))..]);
-                AddLocked(BinaryPrimitives.ReadUInt64LittleEndian(records), holder, milliseconds);
-            }
+            var milliseconds = BinaryPrimitives.ReadInt32LittleEndian(records[(2 * sizeof(ulong))..]);
+            AddLocked(BinaryPrimitives.ReadUInt64LittleEndian(records), holder, milliseconds);
         }
     }
 
@@ -184,6 +180,11 @@ internal sealed class LockWitness(
     /// <summary>Never shortens a record, because requests may arrive out of order.</summary>
     private void AddLocked(ulong name, ulong holder, int milliseconds)
     {
+        if (_withdrawn.Young.Contains(holder) || _withdrawn.Old.Contains(holder))
+        {
+            return;
+        }
+
         if (_records.Count >= _sweepAt)
         {
             SweepLocked();
@@ -199,7 +200,8 @@ internal sealed class LockWitness(
 
     private void RemoveLocked(ulong name, ulong holder)
     {
-        _withdrawn?.Now.Add(holder);
+        _withdrawn = _withdrawn.Young.Count < WithdrawalsPerGeneration ? _withdrawn : ([], _withdrawn.Young);
+        _withdrawn.Young.Add(holder);
         if (_records.TryGetValue(name, out var records) && records.RemoveAll(record => record.Holder == holder) > 0 && records.Count == 0)
         {
             _records.Remove(name);
