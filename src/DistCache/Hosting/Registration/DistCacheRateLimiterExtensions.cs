@@ -24,12 +24,7 @@ public static class DistCacheRateLimiterExtensions
             return services;
         }
 
-        // A second registration of the node would override an IDistributedCache that the application added after the first.
-        if (!services.Any(static service => service.ServiceType == typeof(Node)))
-        {
-            services.AddDistCache();
-        }
-
+        services.EnsureNode();
         services.AddSingleton(static provider =>
         {
             provider.GetRequiredService<NodeLife>().Use();

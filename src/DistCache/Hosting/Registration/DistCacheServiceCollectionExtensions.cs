@@ -270,8 +270,12 @@ public static class DistCacheServiceCollectionExtensions
     }
 
     // Registers the node only once, because a second registration would override a cache that the application added later.
-    internal static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
+    private static IServiceCollection AddNodeIfNone(this IServiceCollection services) =>
         services.Any(static service => service.ImplementationFactory == CacheFactory) ? services : services.AddDistCache().Services;
+
+    // For features that need the node but not its IDistributedCache, which the application may have replaced or decorated.
+    internal static IServiceCollection EnsureNode(this IServiceCollection services) =>
+        services.Any(static service => service.ServiceType == typeof(NodeLife)) ? services : services.AddDistCache().Services;
 
     private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().Distributed;
 }

@@ -42,7 +42,7 @@ public static class DistCacheClusterSingletonExtensions
         if (!services.Any(static service => service.ServiceType == typeof(SingletonHost)))
         {
             services.Insert(0, ServiceDescriptor.Singleton<IHostedService, SingletonHost.WebHostStop>());
-            services.AddNodeIfNone().AddSingleton<SingletonHost>();
+            services.EnsureNode().AddSingleton<SingletonHost>();
             services.AddHostedService(static provider => provider.GetRequiredService<SingletonHost>());
             services.AddScoped<SingletonScope>();
             services.AddScoped(static provider => provider.GetRequiredService<SingletonScope>().Term);

@@ -1,7 +1,9 @@
 using System.Collections.Concurrent;
 using DistCache.Hosting;
 using DistCache.Tests.Membership;
+using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 
@@ -219,6 +221,19 @@ internal sealed class ClusterSingletonTests
         await host.StopAsync(token);
 
         Assert.That(_journal.Lines, Is.EqualTo(expected).And.Count.EqualTo(6));
+    }
+
+    [Test]
+    public void Registration_AfterTheApplicationHasReplacedItsCache_KeepsThatCache([Values] bool isRateLimiter)
+    {
+        var services = new ServiceCollection().AddDistCache().RemoveAll<IDistributedCache>().AddDistributedMemoryCache();
+
+        _ = isRateLimiter ? services.AddDistCacheRateLimiter() : Add<Worker>(services);
+
+        Assert.That(
+            services.Last(static service => service.ServiceType == typeof(IDistributedCache)).ImplementationType,
+            Is.EqualTo(typeof(MemoryDistributedCache))
+        );
     }
 
     [Test]
