@@ -9,6 +9,9 @@ public sealed class DistCacheOptions
     /// <summary>How much memory the entries of this node may use.</summary>
     public MemoryOptions Memory { get; } = new();
 
+    /// <summary>Whether values move to a local disk instead of being evicted from memory.</summary>
+    public DiskTierOptions DiskTier { get; } = new();
+
     /// <summary>The number of copies of each entry, and what reads and writes wait for.</summary>
     public ReplicationOptions Replication { get; internal init; } = new();
 

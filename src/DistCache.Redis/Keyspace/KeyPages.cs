@@ -107,7 +107,9 @@ internal sealed class KeyPages : IDisposable
     {
         var pattern = filter.Pattern.Span is [(byte)'*'] ? null : new GlobPattern(filter.Pattern);
         var (count, keys) = (0L, new List<ReadOnlyMemory<byte>>());
-        var next = await _node.Entries.ScanAsync(view, owner, position, filter.Limit, Collect).ConfigureAwait(false)
+        var next = await _node
+            .Entries.ScanAsync(view, owner, position, filter.Limit, Collect, withValues: filter.Type is not null)
+            .ConfigureAwait(false)
             ?? throw new RedisException($"ERR {owner.Name} did not answer: begin the scan again");
         return new KeyPage(next, count, keys);
 

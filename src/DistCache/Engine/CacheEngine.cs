@@ -30,7 +30,17 @@ internal sealed class CacheEngine : IDisposable
         Budget = seams.Self.Self.IsClient ? MemoryBudget.OfClient(options) : MemoryBudget.Of(options, seams.MayHavePeers);
         var tombstoneLifetime = seams.EntriesOutliveProcess ? replication.TombstoneLifetime : TimeSpan.Zero;
         var protection = ProtectedPrefixes.RulesOf(options.Memory);
-        Store = new EntryStore(Budget.ForEntries, options.Memory.Eviction, time, logger, seams.StoreLayout, tombstoneLifetime, protection);
+        var tier = seams.TierDisk is { } tierDisk ? new TierSettings(tierDisk, options.DiskTier.SizeLimit ?? 0) : null;
+        Store = new EntryStore(
+            Budget.ForEntries,
+            options.Memory.Eviction,
+            time,
+            logger,
+            seams.StoreLayout,
+            tombstoneLifetime,
+            protection,
+            tier
+        );
         NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
 
         // Routing.

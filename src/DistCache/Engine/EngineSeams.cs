@@ -39,6 +39,9 @@ internal sealed record EngineSeams(
     /// <summary>Where entries are saved; null if they are not.</summary>
     public IDisk? Disk { get; init; }
 
+    /// <summary>Where cold values move; null if they are evicted.</summary>
+    public ITierDisk? TierDisk { get; init; }
+
     /// <summary>The entries can outlive this process, on other nodes or in files.</summary>
     public bool EntriesOutliveProcess => MayHavePeers || Disk is not null;
 

@@ -40,7 +40,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
     {
         var replicaWrites = engine.ReplicaWrites;
         var patches = new PatchReceiver(engine.Routing, engine.Store, engine.Leader, replicaWrites);
-        router.Add<ReadRequest>((_, read) => Read(read), SenderIsNotStale);
+        router.AddAwaited<ReadRequest>((_, read) => ReadAsync(read), SenderIsNotStale);
         router.Add<TouchRequest>((_, touch) => engine.Accesses.Handle(touch), SenderIsNotStale);
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => replicaWrites.HandleAsync(Sender(from), copy), SenderIsNotStale);
@@ -67,8 +67,8 @@ internal sealed class RequestRoutes(CacheEngine engine)
             (_, inventory) => engine.SlotSync.Handle(inventory) with { Silent = engine.Routing.Silent.Report() },
             WarmStartIsFinished
         );
-        router.Add<TransferRequest>(
-            (_, transfer) => engine.Rebalancer.Handle(transfer),
+        router.AddAwaited<TransferRequest>(
+            (_, transfer) => engine.Rebalancer.HandleAsync(transfer),
             SenderIsNotStale,
             WarmStartIsFinished,
             DataIsValid
@@ -115,12 +115,12 @@ internal sealed class RequestRoutes(CacheEngine engine)
     private LeaseReply Grant(NodeIdentity to, LeaseRequest lease) =>
         engine.ReplicaLeases.Extend(to, lease, engine.NearDirectory.Grant(to, lease));
 
-    private PeerReply Read(ReadRequest read) =>
+    private async ValueTask<PeerReply> ReadAsync(ReadRequest read) =>
         read.AsHolder switch
         {
             true when IsReadingFiles => StillStarting,
             false when !IsOpen => ReadCoordinator.NotMine(engine.Routing.Current),
-            _ => WithDoubt(engine.Reads.Handle(read), read.Key.Span),
+            _ => WithDoubt(await engine.Reads.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
         };
 
     private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>

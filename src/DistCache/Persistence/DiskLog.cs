@@ -242,13 +242,15 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         var isWanted = _lastWanted > _lastWritten && !_buffer.HasKeptForgotten && time.GetElapsedTime(_closedAt) < OptionalWorkAtClose;
         if (isHandedOver || _buffer.HasGap || _needsSnapshot || isWanted)
         {
-            await RotateAsync(isHandedOver ? [] : content.ReadEntries(), isHandedOver).ConfigureAwait(false);
+            await RotateAsync(isHandedOver ? AsyncEnumerable.Empty<ReadOnlyMemory<byte>>() : content.ReadEntries(), isHandedOver)
+                .ConfigureAwait(false);
             await time.Rejoin(_snapshot).ConfigureAwait(false);
         }
         else
         {
             var startedAt = time.GetTimestamp();
-            foreach (var records in content.ReadRecency().TakeWhile(_ => time.GetElapsedTime(startedAt) < OptionalWorkAtClose))
+            var pieces = content.ReadRecency().TakeWhile(_ => time.GetElapsedTime(startedAt) < OptionalWorkAtClose);
+            await foreach (var records in pieces.ConfigureAwait(false))
             {
                 await _writer.CommitAsync([records], state: null).ConfigureAwait(false);
             }
@@ -329,7 +331,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     }
 
     /// <summary>Begins a new log, and with it a snapshot. The buffer must just have been flushed.</summary>
-    private async Task RotateAsync(IEnumerable<ReadOnlyMemory<byte>> entries, bool isNeeded)
+    private async Task RotateAsync(IAsyncEnumerable<ReadOnlyMemory<byte>> entries, bool isNeeded)
     {
         SavedSet[] loaded;
         long wanted;
@@ -354,7 +356,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     /// <param name="loaded">The earlier sets that the snapshot replaces.</param>
     /// <param name="wanted">The number of the last request that this snapshot satisfies.</param>
     /// <param name="isNeeded">The earlier files cannot stand in for it, so it is finished even if the node leaves.</param>
-    private async Task WriteSnapshotAsync(IEnumerable<ReadOnlyMemory<byte>> entries, SavedSet[] loaded, long wanted, bool isNeeded)
+    private async Task WriteSnapshotAsync(IAsyncEnumerable<ReadOnlyMemory<byte>> entries, SavedSet[] loaded, long wanted, bool isNeeded)
     {
         var number = _writer.Number;
         try

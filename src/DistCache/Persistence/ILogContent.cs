@@ -9,10 +9,10 @@ internal interface ILogContent
     RunState ReadState();
 
     /// <summary>All entries and their recency as records, in pieces. A piece is valid until the next one is requested.</summary>
-    IEnumerable<ReadOnlyMemory<byte>> ReadEntries();
+    IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries();
 
     /// <summary>The recency of all entries as records, in pieces like those of <see cref="ReadEntries"/>.</summary>
-    IEnumerable<ReadOnlyMemory<byte>> ReadRecency();
+    IAsyncEnumerable<ReadOnlyMemory<byte>> ReadRecency();
 }
 
 /// <param name="Set">The id of this run's file set.</param>

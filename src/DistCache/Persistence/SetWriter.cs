@@ -56,7 +56,7 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
     /// <param name="replaced">The earlier sets whose entries the records include.</param>
     /// <param name="isAbandoned">Is asked before each piece, and at the end.</param>
     public async Task<long?> WriteSnapshotAsync(
-        IEnumerable<ReadOnlyMemory<byte>> pieces,
+        IAsyncEnumerable<ReadOnlyMemory<byte>> pieces,
         IEnumerable<SavedSet> replaced,
         Func<bool> isAbandoned
     )
@@ -144,11 +144,11 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         }
     }
 
-    private async Task<long?> WriteAsync(string name, byte[] header, IEnumerable<ReadOnlyMemory<byte>> pieces, Func<bool> isAbandoned)
+    private async Task<long?> WriteAsync(string name, byte[] header, IAsyncEnumerable<ReadOnlyMemory<byte>> pieces, Func<bool> isAbandoned)
     {
         using var file = await CreateAsync(name, header).ConfigureAwait(false);
         var length = 0L;
-        foreach (var records in pieces)
+        await foreach (var records in pieces.ConfigureAwait(false))
         {
             if (isAbandoned())
             {

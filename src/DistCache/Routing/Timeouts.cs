@@ -37,6 +37,11 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// </summary>
     public TimeSpan ChangeAttempts => Operation / 2;
 
+    /// <summary>
+    /// How long an owner waits for its disk tier. It answers within <see cref="PrimaryReply"/>, so that it does not look silent.
+    /// </summary>
+    public TimeSpan DiskRead => 0.8 * PrimaryReply;
+
     /// <summary>A read that notices its own time-out this much too late was paused, and starts again once.</summary>
     public TimeSpan ReadOverrun => Operation / 4;
 

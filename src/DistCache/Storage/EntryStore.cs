@@ -32,8 +32,10 @@ internal sealed class EntryStore : IDisposable
     private readonly StoreTestOptions _tuning;
     private readonly long _tombstoneLifetime;
     private readonly ProtectionRules _protection;
+    private readonly TierSettings? _tierSettings;
     private readonly Lock _startLock = new();
     private volatile StoreState? _state;
+    private volatile DiskTier? _tier;
     private EntryWriter? _writer;
     private ExpirationScanner? _scanner;
     private long _earlyMisses;
@@ -50,6 +52,7 @@ internal sealed class EntryStore : IDisposable
     /// can have an older copy: then there are no tombstones.
     /// </param>
     /// <param name="protection">Which entries other entries do not evict; by default none.</param>
+    /// <param name="tier">The disk to which cold values move after <see cref="StartTier"/>; by default none.</param>
     public EntryStore(
         long sizeLimit,
         Eviction eviction,
@@ -57,7 +60,8 @@ internal sealed class EntryStore : IDisposable
         ILogger? logger = null,
         StoreTestOptions tuning = default,
         TimeSpan tombstoneLifetime = default,
-        ProtectionRules protection = default
+        ProtectionRules protection = default,
+        TierSettings? tier = null
     )
     {
         if (sizeLimit < MinimumSizeLimit || sizeLimit > MaximumSizeLimit)
@@ -76,6 +80,7 @@ internal sealed class EntryStore : IDisposable
         _logger = logger ?? NullLogger.Instance;
         _tuning = tuning;
         _protection = protection;
+        _tierSettings = tier;
         _tombstoneLifetime = (long)tombstoneLifetime.TotalMilliseconds;
         Cleared = new ClearedPrefixes(Math.Max(_tombstoneLifetime, 2 * (long)SweepInterval.TotalMilliseconds));
     }
@@ -86,6 +91,9 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>Measures how fast new entries displace old entries.</summary>
     public MemoryTurnover Turnover { get; }
+
+    /// <summary>Null without a disk tier, and before <see cref="StartTier"/>.</summary>
+    public DiskTier? Tier => _tier;
 
     /// <summary>Is notified of each modification of the entries; null if nothing is recorded.</summary>
     public IEntryJournal? Journal { get; set; }
@@ -106,7 +114,7 @@ internal sealed class EntryStore : IDisposable
     {
         get
         {
-            var sum = new MemoryStatistics { Misses = Volatile.Read(ref _earlyMisses) };
+            var sum = new MemoryStatistics { Hits = _tier?.Loader.Hits ?? 0, Misses = Volatile.Read(ref _earlyMisses) };
             if (_state is not { } state)
             {
                 return sum;
@@ -124,9 +132,25 @@ internal sealed class EntryStore : IDisposable
         }
     }
 
+    /// <summary>Opens the disk tier in the background, if the store has one.</summary>
+    public void StartTier()
+    {
+        lock (_startLock)
+        {
+            if (_tierSettings is not null && _tier is null)
+            {
+                _tier = new DiskTier(GetOrCreateMemory(), _writer!, _tierSettings, _time, _logger);
+                _tier.Wake();
+            }
+        }
+    }
+
+    /// <inheritdoc cref="DiskTier.WaitForRoomAsync"/>
+    public Task WaitForRoomAsync(long bytes) => _tier?.WaitForRoomAsync(bytes) ?? Task.CompletedTask;
+
     /// <summary>
-    /// Copies the value of <paramref name="key"/> to <paramref name="destination"/>. With <paramref name="renew"/>, a hit or
-    /// <see cref="LookupOutcome.TooSmall"/> counts as a use; <paramref name="info"/> is the entry's state before that use. Without a hit,
+    /// Copies the value of <paramref name="key"/> to <paramref name="destination"/>. With <paramref name="renew"/>, finding a value
+    /// counts as a use, even if it is not copied; <paramref name="info"/> is the entry's state before that use. Without a hit,
     /// the content of the destination is undefined.
     /// </summary>
     public LookupOutcome Read(
@@ -141,12 +165,22 @@ internal sealed class EntryStore : IDisposable
         var outcome = ReadStored(key, destination, renew, veto, out info, out valueLength);
         if (!Cleared.TryFind(key, out var cleared) || info.Version >= cleared)
         {
-            return outcome;
+            return outcome == LookupOutcome.OnDisk && destination.IsEmpty ? SkipValueOnDisk(key, info, renew) : outcome;
         }
 
         var now = Now;
         (info, valueLength) = (new EntryInfo(cleared, new Expiration(now + _tombstoneLifetime, 0), now, EntryFlags.Tombstone), 0);
         return LookupOutcome.Tombstone;
+    }
+
+    private LookupOutcome SkipValueOnDisk(ReadOnlySpan<byte> key, in EntryInfo info, bool renew)
+    {
+        if (renew)
+        {
+            _tier!.Loader.NoteUse(key, info);
+        }
+
+        return LookupOutcome.TooSmall;
     }
 
     private LookupOutcome ReadStored(
@@ -262,6 +296,7 @@ internal sealed class EntryStore : IDisposable
         var outcome = _writer!.Apply(ref write, admission);
         (held, isEvicted) = (write.Held, write.IsEvicted);
         Turnover.Add(write.AddedBytes);
+        _tier?.NoteWrite(write.AddedBytes);
         return outcome;
     }
 
@@ -278,7 +313,13 @@ internal sealed class EntryStore : IDisposable
         }
 
         var keyHash = state.Hash.Compute(key);
-        return state.ShardOf(keyHash).Renew(keyHash, key, version, lastAccess, Now, out before);
+        if (!state.ShardOf(keyHash).Renew(keyHash, key, version, lastAccess, Now, out before))
+        {
+            return false;
+        }
+
+        _tier?.Loader.NoteUse(key, before);
+        return true;
     }
 
     /// <summary>
@@ -419,8 +460,11 @@ internal sealed class EntryStore : IDisposable
         {
             _isDisposed = true;
             _scanner?.Dispose();
+            _tier?.Dispose();
             _state?.Dispose();
         }
+
+        _tierSettings?.Disk.Dispose();
     }
 
     /// <summary>Runs one round of the <see cref="ExpirationScanner"/>.</summary>
@@ -465,7 +509,16 @@ internal sealed class EntryStore : IDisposable
             ObjectDisposedException.ThrowIf(_isDisposed, this);
             if (_state is null)
             {
-                state = new StoreState(SizeLimit, Eviction, _tuning, _tombstoneLifetime, Now, () => Journal, _protection);
+                state = new StoreState(
+                    SizeLimit,
+                    Eviction,
+                    _tuning,
+                    _tombstoneLifetime,
+                    Now,
+                    () => Journal,
+                    _protection,
+                    _tierSettings is not null
+                );
 
                 // Set _state last: a thread that sees it may use the writer and the scanner at once.
                 _writer = new EntryWriter(state, Eviction, _time);

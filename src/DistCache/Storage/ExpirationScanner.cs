@@ -142,11 +142,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
                 shard.Store.Departures.LeaveTombstones(now);
             }
 
-            for (var isMore = true; isMore; )
-            {
-                using var change = shard.Lock.Change();
-                isMore = shard.Store.Evictor.TryCompact();
-            }
+            shard.Compact();
         }
 
         state.Pool.Trim();
@@ -198,7 +194,15 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
 
         if (now.EvictedForSize > _loggedEvicted && _evictedLog.TryPass())
         {
-            Log.EntriesEvicted(logger, now.EvictedForSize - _loggedEvicted, state.SizeLimit, now.Entries);
+            if (store.Tier?.Statistics is { } tier)
+            {
+                Log.EntriesEvictedFromTier(logger, now.EvictedForSize - _loggedEvicted, tier.FileBytes, tier.LimitBytes);
+            }
+            else
+            {
+                Log.EntriesEvicted(logger, now.EvictedForSize - _loggedEvicted, state.SizeLimit, now.Entries);
+            }
+
             _loggedEvicted = now.EvictedForSize;
         }
 

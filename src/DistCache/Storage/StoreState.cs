@@ -25,9 +25,9 @@ internal sealed class StoreState : IDisposable
     private const long SmallestShare = 32 << 20;
 
     /// <summary>
-    /// The estimated size of a shard's objects on the managed heap: mostly eight lists and four numbers for each size class.
+    /// The estimated size of a shard's objects on the managed heap: mostly nine lists and four numbers for each size class.
     /// </summary>
-    private const int ShardBytes = 12 << 10;
+    private const int ShardBytes = 13 << 10;
 
     /// <summary>Protected values never keep the last eighth of the pages from other entries.</summary>
     private const int PartForUnprotected = 8;
@@ -36,7 +36,10 @@ internal sealed class StoreState : IDisposable
     private const int PagesForUnprotected = 12;
 
     /// <summary>The estimated size of the store's other objects.</summary>
-    private const int TierBytes = 8 << 10;
+    private const int StoreBytes = 8 << 10;
+
+    /// <summary>A disk tier has a buffer to write, a buffer for compaction, and less than as much again for the keys of a batch.</summary>
+    private const int DiskTierBuffers = 3;
 
     /// <summary>The lifetime in ms of a tombstone that all owners hold: long enough to outlive copies that are still in flight.</summary>
     public const long ConfirmedTombstoneLifetime = 60_000;
@@ -63,7 +66,8 @@ internal sealed class StoreState : IDisposable
         long tombstoneLifetime,
         long now,
         Func<IEntryJournal?>? journal = null,
-        ProtectionRules protection = default
+        ProtectionRules protection = default,
+        bool hasDiskTier = false
     )
     {
         (_ranAt, _journal) = (now, journal);
@@ -76,7 +80,8 @@ internal sealed class StoreState : IDisposable
         // One granule extra: the descriptors of the first region may begin inside a granule, and then take one more than each region is
         // charged for.
         FixedBytes =
-            TierBytes
+            StoreBytes
+            + (hasDiskTier ? DiskTierBuffers * MoveBatch.BytesFor(sizeLimit) : 0)
             + geometry.GranuleBytes
             + (Slot.Count * (sizeof(int) + sizeof(long)))
             + (_confirmed.Length * sizeof(uint))
@@ -87,6 +92,7 @@ internal sealed class StoreState : IDisposable
         var forOthers = Math.Max(forPages / PartForUnprotected, (long)PagesForUnprotected * shardCount * geometry.PageBytes);
         ProtectedShare = new ProtectedShare((long)(forPages * protection.Share), forPages - Math.Min(forOthers, forPages / 2));
         Classes = new SizeClasses(geometry.PageBytes, geometry.UnitBytes);
+        FirstMovableClass = hasDiskTier ? Classes.ClassOf(ColdValues.SmallestEntryBytes + 1) : int.MaxValue;
         Hash = new KeyHash(tuning.HashSeed);
         Climber = new HillClimber(shardCount);
         // What is left for one entry when all others are evicted: the budget without the descriptors of all regions, one index page and one
@@ -136,6 +142,9 @@ internal sealed class StoreState : IDisposable
     public PagePool Pool { get; }
 
     public SizeClasses Classes { get; }
+
+    /// <summary>The first size class whose values move to the disk tier; <see cref="int.MaxValue"/> without a tier.</summary>
+    public int FirstMovableClass { get; }
 
     public KeyHash Hash { get; }
 

@@ -32,12 +32,17 @@ internal sealed class PurityTests
         ),
         new(
             Within: ["DistCache/", "DistCache.Redis/"],
-            Except: ["DistCache/Storage/Pages/PageMemory.cs", "DistCache/Storage/Pages/VirtualMemory.cs"],
+            Except:
+            [
+                "DistCache/Storage/Pages/PageMemory.cs",
+                "DistCache/Storage/Pages/VirtualMemory.cs",
+                "DistCache/Hosting/Tier/PageCache.cs",
+            ],
             [SyntaxKind.UnsafeKeyword],
             static use =>
                 (use.Type.Name is "Marshal" or "NativeMemory" && !use.Name.Contains("PInvokeError", StringComparison.Ordinal))
                 || use.Name is "Unsafe.Add" or "Unsafe.AsPointer",
-            "only PageMemory and VirtualMemory know addresses. Ask them for a reference or a span."
+            "only PageMemory, VirtualMemory and PageCache know addresses. Ask them for a reference or a span."
         ),
         new(
             Within: ["DistCache/", "DistCache.Redis/"],

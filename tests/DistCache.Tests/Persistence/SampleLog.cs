@@ -151,8 +151,8 @@ internal static class SampleLog
                 new AliveNote(1_767_225_600_000, "a", ["a", "b-ä"])
             );
 
-        public IEnumerable<ReadOnlyMemory<byte>> ReadEntries() => Entries();
+        public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries() => Entries().ToAsyncEnumerable();
 
-        public IEnumerable<ReadOnlyMemory<byte>> ReadRecency() => Recency;
+        public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadRecency() => Recency.ToAsyncEnumerable();
     }
 }

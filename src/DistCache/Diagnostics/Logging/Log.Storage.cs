@@ -66,4 +66,19 @@ internal static partial class Log
         "Memory.ProtectedPrefixes has no effect on writes, because {Reason}. Remove the prefixes, or change that setting."
     )]
     public static partial void ProtectedPrefixesUnused(ILogger logger, string reason);
+
+    [LoggerMessage(407, LogLevel.Warning, "{Problem} The folder is {Folder}.")]
+    public static partial void TierProblem(ILogger logger, string folder, string problem);
+
+    [LoggerMessage(408, LogLevel.Information, "The disk tier in {Folder} has no problem any more.")]
+    public static partial void TierRecovered(ILogger logger, string folder);
+
+    [LoggerMessage(
+        409,
+        LogLevel.Warning,
+        "{Count} entries were evicted before they expired since the last report, although this node has a disk tier. "
+            + "Its files take {FileBytes} of {LimitBytes} bytes. If they are near that limit, raise DiskTier.SizeLimit. Otherwise see "
+            + "event 407, or raise Memory.SizeLimit, which must hold all keys and small entries. Reported at most once an hour."
+    )]
+    public static partial void EntriesEvictedFromTier(ILogger logger, long count, long fileBytes, long limitBytes);
 }

@@ -113,8 +113,14 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
 
     public bool IsTagRemovedSince(ulong tag, ulong moment) => !_removedTags.IsEmpty && _removedTags.IsRemovedSince(tag, moment);
 
-    public ValueTask<ScanPosition?> ScanAsync(TopologyView topology, Member primary, ulong position, int limit, EntryVisitor visitor) =>
-        _scanner.ScanAsync(topology.Routing, primary, position, limit, visitor);
+    public ValueTask<ScanPosition?> ScanAsync(
+        TopologyView topology,
+        Member primary,
+        ulong position,
+        int limit,
+        EntryVisitor visitor,
+        bool withValues = false
+    ) => _scanner.ScanAsync(topology.Routing, primary, position, limit, visitor, withValues);
 
     public void ScanHere(EntryVisitor visitor, bool onlyAsPrimary) => _scanner.ScanHere(engine.Routing.Current, visitor, onlyAsPrimary);
 

@@ -16,6 +16,7 @@ namespace DistCache.Engine;
 /// <item>else under a lease from the primary, from this node's replica or from a near copy. A miss there says nothing;</item>
 /// <item>else by the owners. The methods here return false, and the caller passes the slot to <see cref="ReadCoordinator"/>.</item>
 /// </list>
+/// They also return false for a value in the disk tier, because they never wait.
 /// </summary>
 internal sealed class EntryReader(
     RoutingManager routingManager,
@@ -41,8 +42,8 @@ internal sealed class EntryReader(
     public bool TryGetHere(ReadOnlySpan<byte> key, out Slot slot, out byte[]? value)
     {
         var isOwn = reads.CanReadLocally(key, out slot);
-        value = ReadArray(key, slot, isOwn, isUse: true, admit: null, out _, out _, out _);
-        return isOwn || value is not null;
+        value = ReadArray(key, slot, isOwn, isUse: true, admit: null, out var outcome, out _, out _);
+        return value is not null || IsFinal(outcome, isOwn, key, ref slot);
     }
 
     /// <summary>The get of <c>IBufferDistributedCache</c>, which allocates nothing.</summary>
@@ -63,7 +64,7 @@ internal sealed class EntryReader(
             destination.Advance(length);
         }
 
-        return isOwn || isHit;
+        return isHit || IsFinal(outcome, isOwn, key, ref slot);
     }
 
     /// <summary>The read of <see cref="IEntries"/>. A ticket refers to <paramref name="key"/>, which must not change afterwards.</summary>
@@ -110,7 +111,7 @@ internal sealed class EntryReader(
             read = new EntryRead(ReadStatus.Removed, Version: info.Version);
         }
 
-        return isOwn || read.IsHit;
+        return read.IsHit || IsFinal(outcome, isOwn, key.Span, ref slot);
     }
 
     /// <inheritdoc cref="IEntries.TryCopyHere"/>
@@ -124,7 +125,7 @@ internal sealed class EntryReader(
 
         var outcome = reads.ReadLocal(key, destination, renew: true, out _, out var copied);
         length = outcome == LookupOutcome.Hit ? copied : null;
-        return outcome != LookupOutcome.TooSmall;
+        return outcome is not (LookupOutcome.TooSmall or LookupOutcome.OnDisk);
     }
 
     /// <summary>The refresh of <c>IDistributedCache</c>, which a near copy cannot answer.</summary>
@@ -189,6 +190,13 @@ internal sealed class EntryReader(
         }
 
         return true;
+    }
+
+    /// <summary>Whether a look-up without a value ends the read. A node that is alone has not computed the slot yet.</summary>
+    private static bool IsFinal(LookupOutcome outcome, bool isOwn, ReadOnlySpan<byte> key, ref Slot slot)
+    {
+        slot = outcome == LookupOutcome.OnDisk ? Slot.Of(key) : slot;
+        return isOwn && outcome != LookupOutcome.OnDisk;
     }
 
     /// <summary>Returns the value in an array of its own; null if there is none.</summary>
@@ -259,7 +267,7 @@ internal sealed class EntryReader(
         return outcome;
     }
 
-    /// <summary>Owners evict independently, and an eviction can leave a tombstone. So anything but a value is a miss here.</summary>
+    /// <summary>Owners evict independently, and an eviction can leave a tombstone. So anything but a value in memory is a miss.</summary>
     private LookupOutcome LookAtReplica(
         ReadOnlySpan<byte> key,
         Slot slot,
@@ -281,7 +289,7 @@ internal sealed class EntryReader(
             Metrics.ReplicaHit();
         }
 
-        return outcome == LookupOutcome.Tombstone ? LookupOutcome.Miss : outcome;
+        return outcome is LookupOutcome.Tombstone or LookupOutcome.OnDisk ? LookupOutcome.Miss : outcome;
     }
 
     /// <summary>An answer of the owners is certain to be current only while this node has a near copy of it.</summary>

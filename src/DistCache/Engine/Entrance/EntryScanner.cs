@@ -16,7 +16,8 @@ internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, Repl
         Member primary,
         ulong position,
         int limit,
-        EntryVisitor visitor
+        EntryVisitor visitor,
+        bool withValues
     )
     {
         if (routing.LacksServers)
@@ -29,7 +30,17 @@ internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, Repl
         if (routing.IsSelf(primary))
         {
             var cursor = new ScanCursor(position);
-            var isEnd = store.Visit(slots, ref cursor, new Page(limit, visitor));
+            List<byte[]> onDisk = [];
+            var isEnd = store.Visit(slots, ref cursor, new Page(limit, visitor, withValues ? onDisk : null));
+            await store
+                .LoadEachAsync(onDisk, (key, loaded) =>
+                {
+                    if (!loaded.Info.IsTombstone)
+                    {
+                        visitor(key, loaded.Info.Version, new ScannedValue(loaded.Value.Span));
+                    }
+                })
+                .ConfigureAwait(false);
             return new ScanPosition(cursor.Position, isEnd);
         }
 
@@ -82,19 +93,28 @@ internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, Repl
     }
 
     /// <summary>Tombstones count for the limit, because they take time too.</summary>
-    private sealed class Page(int limit, EntryVisitor visitor) : IScanVisitor
+    private sealed class Page(int limit, EntryVisitor visitor, List<byte[]>? onDisk = null) : IScanVisitor
     {
+        /// <summary>Bounds the time and the memory that the values of one page take.</summary>
+        private const int MaximumDiskBytes = 1 << 20;
+
         private int _seen;
+        private long _diskBytes;
 
         public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
         {
-            if (_seen == limit)
+            if (_seen == limit || _diskBytes >= MaximumDiskBytes)
             {
                 return false;
             }
 
             _seen++;
-            if (!info.IsTombstone)
+            if (onDisk is not null && value.IsOnDisk)
+            {
+                onDisk.Add(key.ToArray());
+                _diskBytes += value.Length;
+            }
+            else if (!info.IsTombstone)
             {
                 visitor(key, info.Version, new ScannedValue(value));
             }

@@ -89,9 +89,17 @@ internal interface IEntries
     /// <param name="position">0, or the position that the page before has returned.</param>
     /// <param name="limit">About how many entries a page of this node's own memory has. Other members send a fixed number of bytes.</param>
     /// <param name="visitor">Gets the entries, without tombstones and cleared entries.</param>
-    ValueTask<ScanPosition?> ScanAsync(TopologyView topology, Member primary, ulong position, int limit, EntryVisitor visitor);
+    /// <param name="withValues">The visitor copies values, so those in the disk tier must be read.</param>
+    ValueTask<ScanPosition?> ScanAsync(
+        TopologyView topology,
+        Member primary,
+        ulong position,
+        int limit,
+        EntryVisitor visitor,
+        bool withValues = false
+    );
 
-    /// <summary>Visits all entries in this node's memory, without tombstones.</summary>
+    /// <summary>Visits all entries of this node, without tombstones. Values in the disk tier cannot be copied.</summary>
     /// <param name="visitor">Gets the entries.</param>
     /// <param name="onlyAsPrimary">Leaves out the copies that this node holds as a replica.</param>
     void ScanHere(EntryVisitor visitor, bool onlyAsPrimary);

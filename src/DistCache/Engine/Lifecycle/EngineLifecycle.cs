@@ -185,6 +185,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
 
     private void StartBackgroundWork()
     {
+        engine.Store.StartTier();
         engine.WarmStart?.Open();
         engine.Routing.RoutingChanged += FollowMembers;
         engine.PauseDetector.Start();

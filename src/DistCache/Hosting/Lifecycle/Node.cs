@@ -16,7 +16,8 @@ namespace DistCache.Hosting;
 
 /// <summary>
 /// Connects a <see cref="CacheEngine"/> to a real port, TLS, a folder and the system's clocks. <see cref="NodeLife"/> decides when the node
-/// starts and stops. The constructor opens no port and starts no thread or timer.
+/// starts and stops. The constructor opens no port and starts no thread or timer, except for the disk tier of a node that
+/// needs no start.
 /// </summary>
 internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 {
@@ -29,6 +30,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly OperationRecorder _operations;
     private readonly string? _folderPattern;
     private volatile string? _folder;
+    private volatile string? _tierFolder;
     private Task _lastStop = Task.CompletedTask;
     private long? _stopBeganAt;
     private TimeSpan _timeBeforeLeave;
@@ -53,6 +55,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         (Options, _time) = (options.Value, time);
         HasPort = Options.Cluster.Listen is not null && BuildTool.Name is null;
         _folderPattern = BuildTool.Name is null && Options.Persistence.Folder is { } path ? Path.GetFullPath(path) : null;
+        _tierFolder = BuildTool.Name is null && Options.DiskTier.Folder is { } tierPath ? Path.GetFullPath(tierPath) : null;
         HasStart = HasPort || _folderPattern is not null;
         Logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
         ReplacedOptions.Warn(Options, Logger);
@@ -72,6 +75,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
             ActivityTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
             Disk = _folderPattern is null ? null : disk ?? new FolderDisk(() => _folder ?? _folderPattern, Logger),
+            TierDisk = _tierFolder is null ? null : new TierFolder(() => _tierFolder),
             Application = settings.Application,
         };
         Engine = new CacheEngine(Options, seams);
@@ -85,6 +89,11 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
         var isNamed = !HasPort || Options.Cluster.NodeName is not null;
         Metrics.Nodes.Add(this, () => isNamed || Engine.Membership.Current is not null ? Engine.ReadStatistics() : null);
+        if (!HasStart)
+        {
+            NameFolders(seams.Self.Self.Name, port: 0);
+            Engine.Store.StartTier();
+        }
     }
 
     public CacheEngine Engine { get; }
@@ -136,11 +145,14 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             new RecoveryLog(Engine, Caches.Cluster, Logger).Start();
         }
 
-        async Task<IMembership> CreateMembershipAsync() =>
-            NameFolder(
-                await NodeMembership.CreateAsync(Options, bound, _transport, _time, Logger, cancellationToken).ConfigureAwait(false),
-                bound.Port
-            );
+        async Task<IMembership> CreateMembershipAsync()
+        {
+            var membership = await NodeMembership
+                .CreateAsync(Options, bound, _transport, _time, Logger, cancellationToken)
+                .ConfigureAwait(false);
+            NameFolders(membership.View.Self.Name, bound.Port);
+            return membership;
+        }
     }
 
     /// <summary>Waits before the next attempt to start. Ends early, without an exception, when cancelled.</summary>
@@ -234,15 +246,16 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private Task StartLocalAsync(CancellationToken cancellationToken)
     {
         Log.LocalCache(Logger, "Cluster.Listen is not set");
-        var membership = NameFolder(new LoneMembership(Engine.Routing.Members), port: 0);
+        IMembership membership = new LoneMembership(Engine.Routing.Members);
+        NameFolders(membership.View.Self.Name, port: 0);
         return Engine.Lifecycle.StartAsync(() => Task.FromResult(membership), cancellationToken);
     }
 
-    /// <summary>Fills in the folder's placeholders, now that the node has its name and its port.</summary>
-    private IMembership NameFolder(IMembership membership, int port)
+    /// <summary>Fills in the folders' placeholders, now that the node has its name and its port.</summary>
+    private void NameFolders(NodeName name, int port)
     {
-        _folder = _folderPattern is null ? null : FolderPath.Resolve(_folderPattern, membership.View.Self.Name, port);
-        return membership;
+        _folder = _folderPattern is null ? null : FolderPath.Resolve(_folderPattern, name, port);
+        _tierFolder = _tierFolder is null ? null : FolderPath.Resolve(_tierFolder, name, port);
     }
 
     private TransportSettings SettingsOfTransport(string application)

@@ -133,7 +133,7 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
     }
 
     /// <summary>Opens and locks the lock file. Returns null if it is locked already.</summary>
-    private static FileStream? TryLock(string path)
+    public static FileStream? TryLock(string path)
     {
         try
         {

@@ -24,13 +24,14 @@ internal static class PrivateFiles
         }
     }
 
-    public static FileStream Open(string path, FileMode mode, FileAccess access, FileShare share)
+    public static FileStream Open(string path, FileMode mode, FileAccess access, FileShare share, FileOptions hints = FileOptions.None)
     {
         var options = new FileStreamOptions
         {
             Mode = mode,
             Access = access,
             Share = share,
+            Options = hints,
             BufferSize = 0,
         };
         if (!OperatingSystem.IsWindows() && mode != FileMode.Open)

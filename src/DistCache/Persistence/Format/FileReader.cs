@@ -31,13 +31,15 @@ internal static class FileReader
     /// <param name="visit">Receives each record. The memory is valid until <paramref name="progress"/> returns.</param>
     /// <param name="progress">Receives the size of each block, after the block's records were visited.</param>
     /// <param name="limit">No block is read from this position on.</param>
+    /// <param name="pace">Gets the length of each record, and is awaited before the record is visited.</param>
     /// <exception cref="InvalidDataException">This release cannot read the file.</exception>
     public static async Task<(long Length, FileEnd End)> ReadAsync(
         IDisk disk,
         string name,
         Action<RecordKind, ReadOnlyMemory<byte>> visit,
         Action<int> progress,
-        long limit = long.MaxValue
+        long limit = long.MaxValue,
+        Func<long, Task>? pace = null
     )
     {
         using var file = await disk.ReadAsync(name).ConfigureAwait(false);
@@ -60,7 +62,13 @@ internal static class FileReader
 
             for (ReadOnlyMemory<byte> rest = buffer.AsMemory(0, length); rest.Length > 0; )
             {
-                visit(RecordFormat.ReadNext(ref rest, out var body), body);
+                var kind = RecordFormat.ReadNext(ref rest, out var body);
+                if (pace is not null)
+                {
+                    await pace(body.Length).ConfigureAwait(false);
+                }
+
+                visit(kind, body);
             }
 
             position += BlockFormat.HeadBytes + length;

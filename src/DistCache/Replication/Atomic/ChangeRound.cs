@@ -163,7 +163,13 @@ internal sealed class ChangeRound(
         return outcome switch
         {
             LookupOutcome.Hit => new ChangeState(info.Version, Exists: true, info.Expiration, text[..length].ToArray()),
-            LookupOutcome.TooSmall => new ChangeState(info.Version, Exists: true, info.Expiration, default, IsWhole: false),
+            LookupOutcome.TooSmall or LookupOutcome.OnDisk => new ChangeState(
+                info.Version,
+                Exists: true,
+                info.Expiration,
+                default,
+                IsWhole: false
+            ),
             _ => new ChangeState(info.Version, Exists: false, Expiration.None, default),
         };
     }

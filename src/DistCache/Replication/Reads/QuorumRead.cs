@@ -24,7 +24,7 @@ internal sealed class QuorumRead(
     PendingRead pending,
     RoutingSnapshot routing,
     RoutingManager routingManager,
-    Func<ReadRequest, PeerReply> askSelf,
+    Func<ReadRequest, ValueTask<PeerReply>> askSelf,
     PeerClient peerClient,
     ReadRepair repair,
     TimeProvider time,
@@ -58,7 +58,7 @@ internal sealed class QuorumRead(
     private bool _doSlotMapsDiffer;
 
     /// <summary>The best answer; null if there was none.</summary>
-    /// <param name="primary">The slot's primary.</param>
+    /// <param name="primary">The slot's primary, or this node if it has begun to read its own disk tier.</param>
     /// <param name="reply">
     /// The primary's reply, if the primary was asked already. The task is still running if the primary was silent for the hedge delay.
     /// </param>
@@ -172,7 +172,7 @@ internal sealed class QuorumRead(
                     (
                         owner,
                         routing.IsSelf(owner)
-                            ? Task.FromResult(askSelf(request))
+                            ? askSelf(request).AsTask()
                             : peerClient.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()
                     )
                 );
@@ -311,7 +311,7 @@ internal sealed class QuorumRead(
         var asHolder = pending.Request with { SlotMapHash = routing.SlotMap.Hash, AsHolder = true };
         var asked = holders.Select(holder =>
             holder == routing.View.Self.Address
-                ? Task.FromResult(askSelf(asHolder))
+                ? askSelf(asHolder).AsTask()
                 : peerClient.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask()
         );
         foreach (var reply in await Task.WhenAll(asked).ConfigureAwait(false))

@@ -13,6 +13,7 @@ namespace DistCache.Replication;
 /// <list type="number">
 /// <item>A primary answers from its own memory. So does any owner with <see cref="ReadFrom.Nearest"/>, and a node without other
 /// members.</item>
+/// <item>If the value is in the disk tier, such a node waits for its disk, and asks the other owners too if the disk is slow.</item>
 /// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
 /// <item>If their slot maps differ, the nodes exchange their members and the read is tried again.</item>
 /// </list>
@@ -34,6 +35,8 @@ internal sealed class ReadCoordinator(
 {
     /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
     private const int FirstRentBytes = 4_096;
+
+    private static readonly PeerFault DiskTimedOut = new(FaultKind.Failed, "The disk tier did not respond in time.");
 
     private readonly PendingReads _pool = new(time);
     private volatile bool _isClosed;
@@ -103,7 +106,7 @@ internal sealed class ReadCoordinator(
     )
     {
         var outcome = store.Read(key, destination, renew, out info, out valueLength, veto);
-        if (renew && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
+        if (renew && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk)
         {
             accesses.Used(key, info);
         }
@@ -138,6 +141,11 @@ internal sealed class ReadCoordinator(
         var isReusable = false;
         try
         {
+            if (store.Tier is not null && CanReadLocally(read.Slot))
+            {
+                return await ReadOwnAsync(read, cancellationToken).ConfigureAwait(false);
+            }
+
             if (_isClosed)
             {
                 return null;
@@ -163,7 +171,7 @@ internal sealed class ReadCoordinator(
                 asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
             }
 
-            var quorum = new QuorumRead(read, routing, routingManager, Handle, peerClient, repair, time, options, cancellationToken);
+            var quorum = new QuorumRead(read, routing, routingManager, HandleAsync, peerClient, repair, time, options, cancellationToken);
             return await quorum.RunAsync(primary, asked).ConfigureAwait(false);
         }
         finally
@@ -178,7 +186,38 @@ internal sealed class ReadCoordinator(
     public string WhyUnanswered =>
         _isClosed ? "this node has stopped"
         : routingManager.Current.LacksServers ? RoutingSnapshot.NoServerReason
+        : store.Tier is not null && routingManager.Current.IsAlone ? "the disk tier did not respond in time"
+        : store.Tier is not null ? "no owner of the key could be reached, or could read its disk tier in time"
         : "no owner of the key could be reached";
+
+    /// <summary>Reads a key that this node may answer, but whose value was not in memory.</summary>
+    private async ValueTask<ReadReply?> ReadOwnAsync(PendingRead read, CancellationToken cancellationToken)
+    {
+        var routing = routingManager.Current;
+        var own = HandleAsync(read.Request, read).AsTask();
+        if (routing.IsAlone)
+        {
+            await own.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        else
+        {
+            var delay = read.IsFollowing ? options.Timeouts.PrimaryReply : QuorumRead.HedgeDelay;
+            await ((Task)own).WaitAsync(delay, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+
+        var reply = own.IsCompleted ? await own.ConfigureAwait(false) as ReadReply : null;
+        if (reply is { Outcome: ReadOutcome.Hit, Role: SlotRole.Primary } || (routing.IsAlone && routingManager.Current.IsAlone))
+        {
+            return reply;
+        }
+
+        routing = routingManager.Current;
+        var quorum = new QuorumRead(read, routing, routingManager, HandleAsync, peerClient, repair, time, options, cancellationToken);
+        return await quorum
+            .RunAsync(routing.SelfIndex < 0 ? routing.View.Self : routing.Owners[routing.SelfIndex], own)
+            .ConfigureAwait(false);
+    }
 
     /// <summary>
     /// Evaluates the primary's reply and keeps a near copy, even if the reply came after the hedge delay: a busy node needs near copies
@@ -230,15 +269,19 @@ internal sealed class ReadCoordinator(
         return value;
     }
 
-    /// <summary>Answers a read from this node's memory, with the value in a pooled buffer.</summary>
-    public PeerReply Handle(ReadRequest request)
+    /// <summary>Answers a read from this node's entries, with the value in a pooled buffer. Waits only for a value on disk.</summary>
+    public ValueTask<PeerReply> HandleAsync(ReadRequest request) => HandleAsync(request, caller: null);
+
+    /// <param name="request">The read.</param>
+    /// <param name="caller">The read of a caller on this node, who may wait longer than another node would.</param>
+    private ValueTask<PeerReply> HandleAsync(ReadRequest request, PendingRead? caller)
     {
         var key = request.Key.Span;
         var slot = Slot.Of(key);
         var role = RoleOf(slot, out var routing);
-        if (role == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale))
+        if (role == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale) && (caller is null || !routing.IsAlone))
         {
-            return NotMine(routing);
+            return new(NotMine(routing));
         }
 
         if (role == SlotRole.Primary)
@@ -254,14 +297,14 @@ internal sealed class ReadCoordinator(
             ValueBufferPool.Return(buffer);
             if (request.IsInline)
             {
-                return PeerFault.ForBulk;
+                return new(PeerFault.ForBulk);
             }
 
             buffer = ValueBufferPool.Rent(length);
             found = ReadLocal(key, buffer, request.Renew, out info, out length);
         }
 
-        var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall;
+        var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk;
         var outcome =
             isHit ? ReadOutcome.Hit
             : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone
@@ -270,7 +313,7 @@ internal sealed class ReadCoordinator(
             !isHit ? default
             : info.Expiration == Expiration.None ? RemainingTime.Unlimited
             : info.ToRemaining(Now);
-        return new ReadReply(
+        var reply = new ReadReply(
             outcome,
             role,
             routing.SlotMap.Hash,
@@ -282,6 +325,55 @@ internal sealed class ReadCoordinator(
             Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
             Rented = buffer,
             EndsAt = isHit ? info.Expiration.EndsAt : 0,
+        };
+        if (found != LookupOutcome.OnDisk)
+        {
+            return new(reply);
+        }
+
+        ValueBufferPool.Return(buffer);
+        return request.IsInline && length > PeerLimits.InlineBytes
+            ? new(PeerFault.ForBulk)
+            : AddValueFromDiskAsync(request, caller, reply, info, length);
+    }
+
+    /// <summary>The reply describes the moment of the look-up. It only leaves later, as if the network were slower.</summary>
+    private async ValueTask<PeerReply> AddValueFromDiskAsync(
+        ReadRequest request,
+        PendingRead? caller,
+        ReadReply reply,
+        EntryInfo info,
+        int length
+    )
+    {
+        if (length > PeerLimits.InlineBytes)
+        {
+            caller?.OnFollows();
+        }
+
+        var patience =
+            (caller is null ? options.Timeouts.DiskRead : options.Timeout)
+            + (length > PeerLimits.InlineBytes ? PeerLimits.TimeFor(PeerLimits.MaximumValueBytes) : default);
+        var loaded = await store.Tier!.Loader.ReadAsync(request.Key, info, request.Renew, patience).ConfigureAwait(false);
+        return loaded.Outcome switch
+        {
+            LoadOutcome.Found => reply with { Value = loaded.Value, Rented = loaded.Rented },
+            LoadOutcome.TimedOut => DiskTimedOut,
+
+            // A replica's miss does not settle a read. So the reader asks the other owners, and repairs this node with their value.
+            // The version keeps an older value of another owner from winning.
+            LoadOutcome.Lost => new ReadReply(
+                ReadOutcome.Miss,
+                reply.Role == SlotRole.Primary ? SlotRole.Replica : reply.Role,
+                reply.SlotMapHash,
+                info.Version.Previous(),
+                default,
+                default
+            )
+            {
+                Holders = reply.Holders,
+            },
+            _ => await HandleAsync(request, caller).ConfigureAwait(false),
         };
     }
 

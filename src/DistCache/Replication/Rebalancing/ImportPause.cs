@@ -42,6 +42,7 @@ internal sealed class ImportPause(EntryStore store, TimeProvider time)
             routing.SelfIndex < 0
             || !routing.OtherServers.Any(static member => member.State == MemberState.Leaving)
             || store.Statistics.Bytes < NearlyFull * store.SizeLimit
+            || store.Tier?.Fullness < NearlyFull
             || (routing.Waiting.IsEmpty && !HoldsManyForeignSlots(routing))
         )
         {

@@ -75,7 +75,7 @@ internal sealed class SlotRebalancer(
     /// <summary>
     /// Returns the next batch of this node's entries. The importing node requests each batch, and this node keeps no state.
     /// </summary>
-    public TransferReply Handle(TransferRequest request)
+    public async ValueTask<PeerReply> HandleAsync(TransferRequest request)
     {
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
         var batch = new ScanPage<EntryRecord>(
@@ -85,8 +85,15 @@ internal sealed class SlotRebalancer(
         );
         var cursor = new ScanCursor(request.Cursor);
         var isEnd = store.Visit(request.Slots, ref cursor, batch);
+        await store.LoadEachAsync(batch.OnDisk, Add).ConfigureAwait(false);
         Interlocked.Add(ref _served, batch.Entries.Count);
         return new TransferReply(batch.Entries, cursor.Position, isEnd, Lookups);
+
+        void Add(byte[] key, LoadedEntry loaded)
+        {
+            var remaining = loaded.Info.ToRemaining(time.GetUtcNow().ToUnixTimeMilliseconds());
+            batch.Entries.Add(new EntryRecord(key, loaded.Info.Version, remaining, loaded.Info.Flags, loaded.Value.ToArray()));
+        }
     }
 
     private async Task RunAsync(RoutingSnapshot routing)
@@ -191,6 +198,7 @@ internal sealed class SlotRebalancer(
                 return false;
             }
 
+            await store.WaitForRoomAsync(batch.Entries.Sum(static entry => (long)entry.Value.Length)).ConfigureAwait(false);
             Take(batch, source, routing);
             batch.Release();
             if (batch.IsEnd)

@@ -26,6 +26,9 @@ internal sealed class ScanPage<T>(
 
     public List<T> Entries { get; } = [];
 
+    /// <summary>The keys of the page that are not among <see cref="Entries"/>, because their values must be loaded from disk.</summary>
+    public List<byte[]> OnDisk { get; } = [];
+
     /// <summary>Scans the keys of some slots. Each page is read when the caller asks for it, and may be empty.</summary>
     public static IEnumerable<(List<T> Entries, bool IsLast)> Scan(
         EntryStore store,
@@ -51,12 +54,21 @@ internal sealed class ScanPage<T>(
         }
 
         _bytes += key.Length + (maximumBytes is null ? 0 : value.Length);
-        if (Entries.Count == MaximumEntries || (Entries.Count > 0 && _bytes > (maximumBytes ?? MaximumKeyBytes)))
+        var count = Entries.Count + OnDisk.Count;
+        if (count == MaximumEntries || (count > 0 && _bytes > (maximumBytes ?? MaximumKeyBytes)))
         {
             return false;
         }
 
-        Entries.Add(copy(key.ToArray(), info, value));
+        if (maximumBytes is not null && value.IsOnDisk)
+        {
+            OnDisk.Add(key.ToArray());
+        }
+        else
+        {
+            Entries.Add(copy(key.ToArray(), info, value));
+        }
+
         return true;
     }
 }

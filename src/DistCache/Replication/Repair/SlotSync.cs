@@ -26,8 +26,6 @@ internal sealed class SlotSync(
     ReplicationOptions options
 )
 {
-    private const int FirstRentBytes = 4_096;
-
     private const int ConcurrentSends = 16;
 
     /// <summary>Says when this node takes no entries of the slots that it imports.</summary>
@@ -166,43 +164,30 @@ internal sealed class SlotSync(
     /// </summary>
     private async Task<int?> SendAsync(Member member, KeyVersion entry, RoutingSnapshot routing)
     {
-        var buffer = ValueBufferPool.Rent(FirstRentBytes);
-        try
+        using var loaded = await store.LoadAsync(entry.Key).ConfigureAwait(false);
+        var (outcome, info, _, length) = loaded;
+        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        if (outcome == LoadOutcome.Miss && IsEvictedAsPrimary(entry))
         {
-            var outcome = store.Read(entry.Key.Span, buffer, renew: false, out var info, out var length);
-            while (outcome == LookupOutcome.TooSmall)
-            {
-                ValueBufferPool.Return(buffer);
-                buffer = ValueBufferPool.Rent(length);
-                outcome = store.Read(entry.Key.Span, buffer, renew: false, out info, out length);
-            }
-
-            var now = time.GetUtcNow().ToUnixTimeMilliseconds();
-            if (outcome == LookupOutcome.Miss && IsEvictedAsPrimary(entry))
-            {
-                // The replica must not go on serving the value that this version has replaced.
-                var lifetime = new Expiration(now + (long)options.TombstoneLifetime.TotalMilliseconds, 0);
-                info = new EntryInfo(entry.Version.Previous(), lifetime, now, EntryFlags.Tombstone);
-            }
-            else if (outcome == LookupOutcome.Miss || info.Version != entry.Version)
-            {
-                return 0;
-            }
-
-            var remaining = info.ToRemaining(now);
-            var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, buffer.AsMemory(0, length));
-            var request = new ReplicateRequest(record, routing.SlotMap.Hash, IsTemporary: routing.SlotMap.IndexOf(member.Name) < 0);
-            return await SendAsync(member, request, routing).ConfigureAwait(false) switch
-            {
-                ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => length,
-                ReplicateReply { Outcome: ReplicateOutcome.Refused } refusal when !IsOfferedAgain(entry, refusal.Held, routing) => length,
-                _ => null,
-            };
+            // The replica must not go on serving the value that this version has replaced.
+            var lifetime = new Expiration(now + (long)options.TombstoneLifetime.TotalMilliseconds, 0);
+            info = new EntryInfo(entry.Version.Previous(), lifetime, now, EntryFlags.Tombstone);
         }
-        finally
+        else if (outcome == LoadOutcome.Miss || info.Version > entry.Version || info.Version < entry.Version.Previous())
         {
-            ValueBufferPool.Return(buffer);
+            // One version lower is the tombstone of a value that was lost on disk. It is sent for the same reason.
+            return 0;
         }
+
+        var remaining = info.ToRemaining(now);
+        var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, loaded.Value);
+        var request = new ReplicateRequest(record, routing.SlotMap.Hash, IsTemporary: routing.SlotMap.IndexOf(member.Name) < 0);
+        return await SendAsync(member, request, routing).ConfigureAwait(false) switch
+        {
+            ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => length,
+            ReplicateReply { Outcome: ReplicateOutcome.Refused } refusal when !IsOfferedAgain(entry, refusal.Held, routing) => length,
+            _ => null,
+        };
     }
 
     /// <summary>For a missing entry: a miss at the primary is final, and the other owners are not known to have had this version.</summary>

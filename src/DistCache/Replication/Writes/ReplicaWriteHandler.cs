@@ -49,7 +49,19 @@ internal sealed class ReplicaWriteHandler(
     /// Stores a copy, and replies when no member can serve an older value under a lease from this node. It also waits if this node already
     /// had the version, because the drops for that version may still be in flight.
     /// </summary>
-    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, ReplicateRequest copy)
+    public ValueTask<PeerReply> HandleAsync(NodeIdentity from, ReplicateRequest copy) =>
+        store.Tier is null || IsUnderWay(copy.Entry) ? StoreAndReplyAsync(from, copy) : StoreWithRoomAsync(from, copy);
+
+    /// <summary>No caller waits for the copies of a hand-off or a repair, so they may wait for the disk tier.</summary>
+    private async ValueTask<PeerReply> StoreWithRoomAsync(NodeIdentity from, ReplicateRequest copy)
+    {
+        var room = store.WaitForRoomAsync(copy.Entry.Value.Length);
+        await room.WaitAsync(options.Timeouts.PrimaryReply + (copy.ExtraTime / 2), time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return await StoreAndReplyAsync(from, copy).ConfigureAwait(false);
+    }
+
+    private ValueTask<PeerReply> StoreAndReplyAsync(NodeIdentity from, ReplicateRequest copy)
     {
         var key = copy.Entry.Key.Span;
         var reply = Handle(copy, from.Origin);

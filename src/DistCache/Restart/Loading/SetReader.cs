@@ -118,7 +118,8 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
         CancellationToken cancellationToken
     )
     {
-        var read = await FileReader.ReadAsync(disk, name, visit, Count, length).ConfigureAwait(false);
+        Func<long, Task>? pace = store.Tier is { } tier ? tier.WaitForRoomAsync : null;
+        var read = await FileReader.ReadAsync(disk, name, visit, Count, length, pace).ConfigureAwait(false);
         if (read.Length < length)
         {
             throw new InvalidDataException($"{name} has changed since it was checked");
@@ -153,7 +154,9 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
             var entry = RecordFormat.ReadEntry(body);
             store.Prefetch(entry.Key.Span);
             _prefetched.Enqueue(entry);
-            RestorePrefetched(keep: Lookahead);
+
+            // A disk tier has made room for this one record only.
+            RestorePrefetched(keep: store.Tier is null ? Lookahead : 0);
         }
         else if (kind == RecordKind.Recency && !_skipsRecency)
         {

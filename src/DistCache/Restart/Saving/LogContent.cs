@@ -21,9 +21,9 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
         return state with { Heartbeat = state.Heartbeat with { HasMovingEntries = HasMovingEntries() } };
     }
 
-    public IEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(store);
+    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(store);
 
-    public IEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(store);
+    public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadRecency() => StoreRecords.ReadRecency(store);
 
     /// <summary>A leaving node owns nothing, but its entries are as current as they were before.</summary>
     private bool HasMovingEntries()

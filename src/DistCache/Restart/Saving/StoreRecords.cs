@@ -12,12 +12,14 @@ internal sealed class StoreRecords : IScanVisitor
 
     private readonly ArrayBufferWriter<byte> _piece = new();
     private readonly ArrayBufferWriter<byte> _recency = new();
+    private readonly List<byte[]> _onDisk = [];
+    private int _onDiskBytes;
     private bool _hasEntries;
 
     public bool WantsRecency => true;
 
     /// <summary>The clears, all of them in the first piece, and then the entries with their recency.</summary>
-    public static IEnumerable<ReadOnlyMemory<byte>> ReadEntries(EntryStore store)
+    public static IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries(EntryStore store)
     {
         var records = new StoreRecords { _hasEntries = true };
         foreach (var (_, clear) in store.Cleared.Since(0))
@@ -26,11 +28,11 @@ internal sealed class StoreRecords : IScanVisitor
             RecordFormat.WriteKey(record, RecordKind.Clear, clear.Prefix.Span, clear.Version);
         }
 
-        return records.Scan(store);
+        return records.ScanAsync(store);
     }
 
     /// <summary>Only the recency of the entries.</summary>
-    public static IEnumerable<ReadOnlyMemory<byte>> ReadRecency(EntryStore store) => new StoreRecords().Scan(store);
+    public static IAsyncEnumerable<ReadOnlyMemory<byte>> ReadRecency(EntryStore store) => new StoreRecords().ScanAsync(store);
 
     /// <summary>One entry always fits.</summary>
     public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
@@ -42,12 +44,17 @@ internal sealed class StoreRecords : IScanVisitor
         }
 
         var length = _hasEntries ? RecordFormat.EntryBytes(key.Length, info, value.Length) : 0;
-        if (_piece.WrittenCount + _recency.WrittenCount is > 0 and var written && length > PieceBytes - written)
+        if (_piece.WrittenCount + _recency.WrittenCount + _onDiskBytes is > 0 and var written && length > PieceBytes - written)
         {
             return false;
         }
 
-        if (_hasEntries)
+        if (_hasEntries && value.IsOnDisk)
+        {
+            _onDisk.Add(key.ToArray());
+            _onDiskBytes += length;
+        }
+        else if (_hasEntries)
         {
             value.CopyTo(RecordFormat.WriteEntry(Reserve(_piece, length), key, info));
         }
@@ -67,13 +74,22 @@ internal sealed class StoreRecords : IScanVisitor
         return room;
     }
 
-    private IEnumerable<ReadOnlyMemory<byte>> Scan(EntryStore store)
+    private void Add(byte[] key, LoadedEntry loaded)
+    {
+        var record = Reserve(_piece, RecordFormat.EntryBytes(key.Length, loaded.Info, loaded.Length));
+        loaded.Value.Span.CopyTo(RecordFormat.WriteEntry(record, key, loaded.Info));
+    }
+
+    private async IAsyncEnumerable<ReadOnlyMemory<byte>> ScanAsync(EntryStore store)
     {
         // Scan all slots, because a slot that is empty now may have entries when the scan reaches it.
         var (slots, cursor) = (SlotSet.All(), default(ScanCursor));
         for (var isEnd = false; !isEnd; )
         {
             isEnd = store.Visit(slots, ref cursor, this);
+            await store.LoadEachAsync(_onDisk, Add).ConfigureAwait(false);
+            _onDisk.Clear();
+            _onDiskBytes = 0;
             if (_recency.WrittenCount > 0)
             {
                 var record = Reserve(_piece, RecordFormat.HeadBytes + _recency.WrittenCount);

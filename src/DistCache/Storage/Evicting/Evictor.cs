@@ -122,6 +122,22 @@ internal sealed class Evictor(
     }
 
     /// <summary>
+    /// Like <see cref="TryGivePage"/>, but evicts only what cannot move to the disk tier: small entries, and entries that are on disk.
+    /// </summary>
+    public bool TryGiveResidentPage()
+    {
+        store.SettleUses();
+        _victims.Begin(Reach.Values, state.FirstMovableClass);
+        var giver = FindGiver(spared: NoClass, taker: 0);
+        if (giver != NoClass)
+        {
+            GivePageOf(giver);
+        }
+
+        return giver != NoClass;
+    }
+
+    /// <summary>
     /// Frees one page with few entries by moving them to other pages of their class; false if no class has enough free chunks.
     /// </summary>
     public bool TryCompact()

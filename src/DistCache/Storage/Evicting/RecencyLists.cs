@@ -1,12 +1,12 @@
 namespace DistCache.Storage;
 
 /// <summary>
-/// A shard's entries in the order of their last use: linked lists through the entries' headers, eight segments for each size class and for
+/// A shard's entries in the order of their last use: linked lists through the entries' headers, nine segments for each size class and for
 /// large entries. The shard's lock guards them.
 /// </summary>
 internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
 {
-    private const int SegmentCount = 8;
+    private const int SegmentCount = (int)Segment.OnDisk + 1;
 
     private readonly Ends[] _lists = new Ends[(classes.LargeClass + 1) * SegmentCount];
 

@@ -19,11 +19,17 @@ internal enum Reach
 /// <summary>
 /// The entries of one shard that may be evicted now, in the order of eviction. While the protected values are within their share, these
 /// are the values of the <see cref="EvictionPolicy"/>. Beyond the share, protected values compete with them by age. Protected values have
-/// lists of their own, so no search has to step over them. The shard's lock guards this class.
+/// lists of their own, so no search has to step over them. Entries whose values are on disk free little memory, so they compete
+/// only when few movable values are left. The shard's lock guards this class.
 /// </summary>
 internal sealed class Victims(ProtectedShare share, ShardEntries store, RecencyLists lists, EvictionPolicy policy, ShardCounters counters)
 {
+    /// <summary>Entries on disk are spared while movable values take more than this part of the shard.</summary>
+    private const int PartForMovable = 32;
+
     private Reach _reach;
+    private int _firstSparedClass;
+    private bool _includesOnDisk;
 
     // Other shards change the share's counters at any time. These copies change only in Begin and Evict, so that the answers between two
     // evictions agree with each other.
@@ -31,9 +37,14 @@ internal sealed class Victims(ProtectedShare share, ShardEntries store, RecencyL
     private bool _includesCertain;
 
     /// <summary>Call this before the other members, each time that the lock was taken.</summary>
-    public void Begin(Reach reach)
+    /// <param name="reach">How far eviction may go.</param>
+    /// <param name="firstSparedClass">Values in memory are spared from this size class on, because they can move to disk.</param>
+    public void Begin(Reach reach, int firstSparedClass = int.MaxValue)
     {
-        _reach = reach;
+        (_reach, _firstSparedClass) = (reach, firstSparedClass);
+        _includesOnDisk =
+            counters.OnDisk > 0
+            && (firstSparedClass != int.MaxValue || reach > Reach.Values || store.MovableBytes <= store.ContestedBytes / PartForMovable);
         _includesPresumed = counters.ProtectedBytes > 0 && (reach >= Reach.Presumed || share.IsExceeded);
         _includesCertain = _includesPresumed && (reach == Reach.Protected || share.IsExceededByCertain);
     }
@@ -41,31 +52,31 @@ internal sealed class Victims(ProtectedShare share, ShardEntries store, RecencyL
     public void Evict(uint handle)
     {
         store.Departures.Evict(handle);
-        Begin(_reach);
+        Begin(_reach, _firstSparedClass);
     }
 
-    public bool HasValue(int sizeClass) => lists.ValueCount(sizeClass) > 0 || OldestProtected(sizeClass) != 0;
+    public bool HasValue(int sizeClass) =>
+        (sizeClass < _firstSparedClass && lists.ValueCount(sizeClass) > 0) || OldestOutsidePolicy(sizeClass) != 0;
 
     /// <inheritdoc cref="EvictionPolicy.ChooseVictim"/>
     public uint Choose(int sizeClass) =>
-        OldestProtected(sizeClass) is var oldest and not 0 && Older(policy.Eldest(sizeClass), oldest) == oldest
-            ? oldest
-            : policy.ChooseVictim(sizeClass);
+        OldestOutsidePolicy(sizeClass) is var oldest and not 0 && Eldest(sizeClass) == oldest ? oldest : policy.ChooseVictim(sizeClass);
 
     /// <inheritdoc cref="EvictionPolicy.Eldest"/>
-    public uint Eldest(int sizeClass) => Older(policy.Eldest(sizeClass), OldestProtected(sizeClass));
+    public uint Eldest(int sizeClass) =>
+        Older(sizeClass < _firstSparedClass ? policy.Eldest(sizeClass) : 0, OldestOutsidePolicy(sizeClass));
 
     /// <inheritdoc cref="EvictionPolicy.Pushed"/>
-    public uint Pushed(int sizeClass) => Older(policy.Pushed(sizeClass), OldestProtected(sizeClass));
+    public uint Pushed(int sizeClass) => Older(policy.Pushed(sizeClass), OldestOutsidePolicy(sizeClass));
 
     /// <inheritdoc cref="RecencyLists.LeastRecent"/>
-    public uint LeastRecent(int sizeClass) => Older(lists.LeastRecent(sizeClass), OldestProtected(sizeClass));
+    public uint LeastRecent(int sizeClass) => Older(lists.LeastRecent(sizeClass), OldestOutsidePolicy(sizeClass));
 
     /// <summary>
-    /// As <see cref="EvictionPolicy.IsWorthLess"/>, but only the age counts if one of the entries is protected.
+    /// As <see cref="EvictionPolicy.IsWorthLess"/>, but only the age counts if one of the entries is protected or on disk.
     /// </summary>
     public bool IsWorthLess(uint giver, uint taker) =>
-        (_includesPresumed && (IsProtected(giver) || IsProtected(taker))) || policy.IsWorthLess(giver, taker);
+        ((_includesPresumed || _includesOnDisk) && (IsOutsidePolicy(giver) || IsOutsidePolicy(taker))) || policy.IsWorthLess(giver, taker);
 
     /// <summary>The tombstone to drop from a class that has no value to evict; 0 if there is none.</summary>
     public uint Tombstone(int sizeClass)
@@ -89,10 +100,13 @@ internal sealed class Victims(ProtectedShare share, ShardEntries store, RecencyL
     public uint TombstoneOverLimit(long limit) =>
         Older(OldestIn(Segment.Tombstones), counters.ProtectedTombstoneBytes > limit / 2 ? OldestIn(Segment.ProtectedTombstones) : 0);
 
-    private bool IsProtected(uint handle) => lists.SegmentOf(handle) is Segment.Protected or Segment.Presumed;
+    private bool IsOutsidePolicy(uint handle) => lists.SegmentOf(handle) is Segment.Protected or Segment.Presumed or Segment.OnDisk;
+
+    private uint OldestOutsidePolicy(int sizeClass) =>
+        Older(OldestProtected(sizeClass), _includesOnDisk ? lists.Oldest(sizeClass, Segment.OnDisk) : 0);
 
     private uint OldestProtected(int sizeClass) =>
-        _includesPresumed
+        _includesPresumed && sizeClass < _firstSparedClass
             ? Older(lists.Oldest(sizeClass, Segment.Presumed), _includesCertain ? lists.Oldest(sizeClass, Segment.Protected) : 0)
             : 0;
 

@@ -20,6 +20,7 @@ internal sealed class PagePool : IDisposable
     private readonly FreePages _large;
     private readonly List<FreePages> _kindOfRegion = [];
     private long _charged;
+    private long _free;
     private int _fewestIdle;
     private bool _isPreparing;
 
@@ -33,12 +34,16 @@ internal sealed class PagePool : IDisposable
         _limit = limit;
         _charged = fixedBytes;
         _geometry = memory.Geometry;
+        _free = limit - fixedBytes;
     }
 
     public PageMemory Memory { get; }
 
     /// <summary>The bytes that currently count towards the budget.</summary>
     public long ChargedBytes => Volatile.Read(ref _charged);
+
+    /// <summary>The bytes that can be taken without an eviction. Unlike <see cref="ChargedBytes"/>, idle pages count as free.</summary>
+    public long FreeBytes => Volatile.Read(ref _free);
 
     public int PageCount
     {
@@ -63,6 +68,7 @@ internal sealed class PagePool : IDisposable
         Memory.PoisonPage(page);
         lock (_lock)
         {
+            _free += Memory.Info(page).CommittedBytes;
             _kindOfRegion[_geometry.RegionOf(page)].Idle.Put(page);
         }
     }
@@ -119,6 +125,7 @@ internal sealed class PagePool : IDisposable
                 return false;
             }
 
+            _free -= bytes;
             ref var info = ref Memory.Info(page);
             info = new PageDescriptor { CommittedBytes = bytes, EarliestDue = long.MaxValue };
             info.SetUse(use, shard);
@@ -268,6 +275,7 @@ internal sealed class PagePool : IDisposable
         }
 
         _charged += _geometry.RegionInfoBytes;
+        _free -= _geometry.RegionInfoBytes;
         _kindOfRegion.Add(kind);
         (kind.NextFresh, kind.EndOfRegion) = (_geometry.FirstPageOf(Memory.RegionCount - 1), Memory.PageCount);
         return true;

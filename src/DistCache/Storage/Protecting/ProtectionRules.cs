@@ -43,6 +43,11 @@ internal readonly record struct ProtectionRules(double Share, IProtectedPrefixes
     /// <param name="replaced">The list of the entry that it replaces; <see cref="Segment.Window"/> if there is none.</param>
     public Segment SegmentOf(in EntryWrite write, Segment replaced = Segment.Window)
     {
+        if (write.Move == TierMove.ToDisk)
+        {
+            return Segment.OnDisk;
+        }
+
         if (write.Info.IsTombstone)
         {
             // A tombstone does not show that its key was a session's. Only an owner that still has the session knows that.

@@ -12,12 +12,12 @@ namespace DistCache.Storage;
 ///  8  8  Clock    version
 /// 16  4  Origin   version
 /// 20  4  UsedAt   the shard's count of uses at the last use, in steps of 64
-/// 24  4  bits 0–26 length of the value, 28 tombstone, 29 far expiration, 30 has an absolute expiration, 31 has a sliding one
+/// 24  4  bits 0–26 length of the value, 27 on disk, 28 tombstone, 29 far expiration, 30 absolute expiration, 31 sliding expiration
 /// 28  2  bits 0–12 length of the key (all ones: the chunk is free), 13–15 segment of the recency list
 /// 30  2  slot
 /// 32  6  absolute expiration, ms since 1970       only with bit 30; 8 bytes with bit 29
 ///     6  sliding window, ms; 6  last use, ms since 1970   only with bit 31
-///        key, value
+///        key, value                               with bit 27 the value is a DiskPointer
 /// </code>
 /// </summary>
 [StructLayout(LayoutKind.Sequential)]
@@ -53,6 +53,7 @@ internal struct EntryHeader
 internal readonly struct EntryLayout
 {
     private const uint ValueLengthMask = (1 << 27) - 1;
+    private const uint OnDiskBit = 1u << 27;
     private const uint TombstoneBit = 1u << 28;
     private const uint FarBit = 1u << 29;
     private const uint AbsoluteBit = 1u << 30;
@@ -89,7 +90,9 @@ internal readonly struct EntryLayout
 
     public Slot Slot => new(_slot);
 
-    public Segment Segment => (Segment)(_keyAndSegment >> SegmentShift);
+    public Segment Segment => IsOnDisk ? Segment.OnDisk : (Segment)(_keyAndSegment >> SegmentShift);
+
+    public bool IsOnDisk => (_valueAndFlags & OnDiskBit) != 0;
 
     public bool IsTombstone => (_valueAndFlags & TombstoneBit) != 0;
 
@@ -118,7 +121,10 @@ internal readonly struct EntryLayout
 
     public int TotalBytes => ValueOffset + ValueLength;
 
-    public EntryLayout In(Segment segment) => new(_valueAndFlags, KeyLength | ((int)segment << SegmentShift), _slot);
+    public EntryLayout In(Segment segment) =>
+        segment == Segment.OnDisk
+            ? new(_valueAndFlags | OnDiskBit, KeyLength, _slot)
+            : new(_valueAndFlags & ~OnDiskBit, KeyLength | ((int)segment << SegmentShift), _slot);
 
     public ReadOnlySpan<byte> KeyIn(ReadOnlySpan<byte> chunk) => chunk.Slice(KeyOffset, KeyLength);
 
@@ -160,4 +166,7 @@ internal enum Segment : byte
 
     /// <summary>The tombstones of protected entries, such as that of a sign-out.</summary>
     ProtectedTombstones,
+
+    /// <summary>Entries whose values are in the disk tier, in the order in which the values were written.</summary>
+    OnDisk,
 }

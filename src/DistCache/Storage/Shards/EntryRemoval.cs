@@ -42,9 +42,20 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
     }
 
     /// <summary>Removes a value or a tombstone to free memory.</summary>
-    public void Evict(uint handle)
+    /// <param name="handle">The entry.</param>
+    /// <param name="couldMove">False if the disk tier has refused the value.</param>
+    public void Evict(uint handle, bool couldMove = true)
     {
         ref var header = ref _memory.Header(handle);
+        if (header.Shape.IsOnDisk)
+        {
+            counters.EvictedPosition = DiskPointer.Of(_memory, handle).Position;
+        }
+        else if (couldMove && !header.Shape.IsTombstone && store.Lists.SizeClassOf(handle) >= state.FirstMovableClass)
+        {
+            counters.EvictedUnmoved++;
+        }
+
         counters.EvictedForSize += header.Shape.IsTombstone ? 0 : 1;
         counters.ProtectedEvicted += header.Segment is Segment.Protected or Segment.Presumed ? 1 : 0;
         counters.TombstonesDropped += header.Shape.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
@@ -55,6 +66,24 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
 
         // The tombstone of an evicted session is an ordinary one. Otherwise a flood of sessions would drop the tombstones of sign-outs.
         Depart(handle, Segment.Window);
+    }
+
+    /// <summary>
+    /// Removes an entry whose value is lost on disk. Its tombstone is one version lower, so that another owner can send the entry again.
+    /// </summary>
+    public void EvictUnreadable(uint handle)
+    {
+        ref var header = ref _memory.Header(handle);
+        var needsTombstone = !state.IsConfirmed(header.Shape.Slot, header.Clock);
+        counters.EvictedForSize++;
+        counters.EvictedUnreadable++;
+        state.Journal?.Evicted(store.Index.KeyOf(handle), header.Version, needsTombstone);
+        if (needsTombstone)
+        {
+            QueueTombstone(store.Index.KeyOf(handle), header.Version.Previous(), Segment.Window);
+        }
+
+        store.Remove(handle);
     }
 
     /// <summary>

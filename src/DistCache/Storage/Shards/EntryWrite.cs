@@ -3,6 +3,16 @@ using DistCache.Entries;
 
 namespace DistCache.Storage;
 
+/// <summary>A write that keeps an entry's version, and only changes where its value is.</summary>
+internal enum TierMove : byte
+{
+    None,
+
+    /// <summary>The write's value is a <see cref="DiskPointer"/>.</summary>
+    ToDisk,
+    ToMemory,
+}
+
 /// <summary>The arguments and the result of writing one entry to a shard.</summary>
 internal ref struct EntryWrite(
     ulong keyHash,
@@ -19,6 +29,8 @@ internal ref struct EntryWrite(
     public readonly ReplaceCondition Condition = condition;
     public readonly Slot Slot = Slot.Of(key);
     public readonly long TotalBytes = EntryHeader.Bytes + StoredExpiration.BytesOf(info.Expiration) + key.Length + value.Length;
+
+    public TierMove Move;
 
     /// <summary>The first page of a large entry, while its pages belong to the writer; otherwise 0.</summary>
     public int Head;

@@ -11,6 +11,9 @@ internal enum LookupOutcome
 
     /// <summary>The value is longer than the destination: call again with a buffer of the returned length.</summary>
     TooSmall,
+
+    /// <summary>The value must be read from the disk tier. A look-up with an empty destination gets <see cref="TooSmall"/>.</summary>
+    OnDisk,
 }
 
 /// <summary>Whether a read must neither renew nor return an entry with a sliding expiration. It runs under a lock of the store.</summary>
@@ -63,7 +66,7 @@ internal interface IScanVisitor
 /// <param name="Entries">Stored entries, including tombstones.</param>
 /// <param name="Tombstones">Stored tombstones.</param>
 /// <param name="Bytes">Committed memory, which is what counts towards the budget.</param>
-/// <param name="PayloadBytes">The bytes of all keys and values.</param>
+/// <param name="PayloadBytes">The bytes of all keys and values, in memory or on disk.</param>
 /// <param name="TombstoneBytes">The part of the budget that tombstones take.</param>
 /// <param name="Hits">Look-ups that found a value.</param>
 /// <param name="Misses">Look-ups that found no value.</param>

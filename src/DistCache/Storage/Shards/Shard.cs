@@ -23,6 +23,8 @@ internal sealed class Shard
         _index = Store.Index;
         _pins = new PagePins(Lock, state.Pool);
         Scan = new StoreScan(Lock, Store, _pins, _memory);
+        Cold = new ColdValues(state, Lock, Store, _pins);
+        Tier = new ShardTier(state, Lock, Store, Counters, Cold);
     }
 
     public int Number { get; }
@@ -35,6 +37,10 @@ internal sealed class Shard
     public ShardCounters Counters { get; } = new();
 
     public StoreScan Scan { get; }
+
+    public ColdValues Cold { get; }
+
+    public ShardTier Tier { get; }
 
     public MemoryStatistics AddTo(in MemoryStatistics sum)
     {
@@ -73,7 +79,7 @@ internal sealed class Shard
             }
 
             var replacedBytes = handle == 0 ? 0 : _memory.Header(handle).Shape.TotalBytes;
-            if (!Store.TryPut(write, handle))
+            if (!(write.Move == TierMove.None ? Store.TryPut(write, handle) : Tier.TryMoveLocked(write, handle)))
             {
                 return false;
             }
@@ -90,7 +96,7 @@ internal sealed class Shard
     {
         using (Lock.Change())
         {
-            if (!IsSupersededLocked(ref write, now, out var handle))
+            if (write.Move == TierMove.None && !IsSupersededLocked(ref write, now, out var handle))
             {
                 Store.Departures.EvictOnArrival(write, handle);
                 Store.Departures.LeaveTombstones(now);
@@ -164,6 +170,16 @@ internal sealed class Shard
         }
     }
 
+    /// <summary>Frees the pages that sparse size classes do not need. The lock is held for one page at a time.</summary>
+    public void Compact()
+    {
+        for (var isMore = true; isMore; )
+        {
+            using var change = Lock.Change();
+            isMore = Store.Evictor.TryCompact();
+        }
+    }
+
     /// <summary>Returns a page to the pool and evicts entries for it if necessary; false if there is nothing to evict.</summary>
     public bool TryGivePage(Reach reach = Reach.Values)
     {
@@ -198,8 +214,8 @@ internal sealed class Shard
     /// <summary>
     /// The lock-free read: copies the entry, then checks that the shard was not modified meanwhile. Concurrent reads write to no shared
     /// cache line. There is only one attempt. In every special case the method counts nothing and returns false, and the caller reads under
-    /// the lock. These cases are an active writer, a large, expired or removed entry, a sliding expiration to renew, and a destination that
-    /// is too short.
+    /// the lock. These cases are an active writer, a large, expired or removed entry, a sliding expiration to renew, a value on disk, and a
+    /// destination that is too short.
     /// </summary>
     /// <remarks>
     /// Why the content of freed memory is never returned:
@@ -236,7 +252,7 @@ internal sealed class Shard
             return true;
         }
 
-        if (shape.IsTombstone || shape.ValueLength > destination.Length || (renew && shape.HasWindow))
+        if (shape.IsTombstone || shape.IsOnDisk || shape.ValueLength > destination.Length || (renew && shape.HasWindow))
         {
             return false;
         }
@@ -304,7 +320,13 @@ internal sealed class Shard
                 Store.Use(handle, now);
             }
 
-            valueLength = _memory.Header(handle).Shape.ValueLength;
+            var stored = new StoredValue(_memory, handle);
+            valueLength = stored.Length;
+            if (stored.IsOnDisk)
+            {
+                return LookupOutcome.OnDisk;
+            }
+
             if (valueLength > destination.Length)
             {
                 return LookupOutcome.TooSmall;
@@ -351,6 +373,11 @@ internal sealed class Shard
     {
         handle = FindLiveLocked(write.KeyHash, write.Key, now);
         write.Held = handle == 0 ? default : _memory.Header(handle).Version;
+        if (write.Move != TierMove.None)
+        {
+            return handle == 0 || write.Held != write.Info.Version || !Tier.MayMoveLocked(handle, write.Move);
+        }
+
         if (handle == 0 || write.Replaces(write.Held))
         {
             return false;

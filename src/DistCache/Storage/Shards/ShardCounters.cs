@@ -39,12 +39,33 @@ internal sealed class ShardCounters
 
     public long TombstonesDropped { get; set; }
 
+    /// <summary>The entries whose values are in the disk tier.</summary>
+    public long OnDisk { get; set; }
+
+    /// <summary>The bytes of these values.</summary>
+    public long OnDiskBytes { get; set; }
+
+    /// <summary>The memory of the unprotected entries that are large enough for the disk tier.</summary>
+    public long MovableBytes { get; set; }
+
+    /// <summary>The memory of the protected entries that are large enough for the disk tier.</summary>
+    public long MovableProtectedBytes { get; set; }
+
+    /// <summary>The position of the last value that was evicted from the disk tier for lack of room; 0 if there was none.</summary>
+    public long EvictedPosition { get; set; }
+
+    /// <summary>The part of <see cref="EvictedForSize"/> that could have moved to the disk tier.</summary>
+    public long EvictedUnmoved { get; set; }
+
+    /// <summary>The part of <see cref="EvictedForSize"/> that could not be read from the disk tier.</summary>
+    public long EvictedUnreadable { get; set; }
+
     public MemoryStatistics AddTo(in MemoryStatistics sum, int entries) =>
         sum with
         {
             Entries = sum.Entries + entries,
             Tombstones = sum.Tombstones + Tombstones,
-            PayloadBytes = sum.PayloadBytes + PayloadBytes,
+            PayloadBytes = sum.PayloadBytes + PayloadBytes + OnDiskBytes - (OnDisk * DiskPointer.Bytes),
             TombstoneBytes = sum.TombstoneBytes + TombstoneBytes,
             Hits = sum.Hits + Hits,
             EvictedForSize = sum.EvictedForSize + EvictedForSize,

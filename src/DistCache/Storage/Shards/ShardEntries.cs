@@ -80,6 +80,11 @@ internal sealed class ShardEntries
     /// </summary>
     public long ContestedBytes => HeldBytes - _state.ProtectedShare.CoveredBytes(_counters);
 
+    /// <summary>The memory that moving values to the disk tier can free. The tier reads it without the lock.</summary>
+    public long MovableBytes =>
+        _counters.MovableBytes
+        + Math.Min(_counters.MovableProtectedBytes, _counters.ProtectedBytes - _state.ProtectedShare.CoveredBytes(_counters));
+
     /// <summary>The pages of the index and of the eviction policy's tables.</summary>
     public int TablePageCount => Index.PageCount + Policy.PageCount;
 
@@ -228,6 +233,12 @@ internal sealed class ShardEntries
     {
         ref var header = ref _memory.Header(handle);
         var usedAt = (uint)(_uses++ >> UsesPerTickShift);
+        if (header.Shape.IsOnDisk)
+        {
+            // The entry keeps its place and its age. ValueLoader decides whether the value returns to memory.
+            return;
+        }
+
         if (header.UsedAt != usedAt)
         {
             // Write only if the value differs: many processors share the cache lines of popular entries.
@@ -315,7 +326,7 @@ internal sealed class ShardEntries
         {
             Evictor.DropTombstonesOverLimit();
         }
-        else if (segment != Segment.Pinned)
+        else if (segment is not (Segment.Pinned or Segment.OnDisk))
         {
             Policy.Count(handle);
         }
@@ -364,6 +375,18 @@ internal sealed class ShardEntries
             page.EarliestDue = Math.Min(page.EarliestDue, Departures.LookedAtAgain(handle, now: 0));
         }
 
+        if (header.Shape.IsOnDisk)
+        {
+            _counters.OnDisk += sign;
+            _counters.OnDiskBytes += sign * DiskPointer.Of(_memory, handle).Length;
+            return;
+        }
+
+        if (sizeClass >= _state.FirstMovableClass)
+        {
+            TallyMovable(handle, sizeClass, sign);
+        }
+
         if (header.Segment >= Segment.Pinned)
         {
             TallyUnevictable(handle, sizeClass, sign);
@@ -380,6 +403,17 @@ internal sealed class ShardEntries
             _counters.TombstoneBytes += bytes;
             _counters.ProtectedTombstoneBytes += header.Segment == Segment.ProtectedTombstones ? bytes : 0;
         }
+    }
+
+    private void TallyMovable(uint handle, int sizeClass, int sign)
+    {
+        var segment = Lists.SegmentOf(handle);
+        var bytes =
+            sizeClass == _classes.LargeClass
+                ? LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle))
+                : _classes.ChunkBytes(sizeClass);
+        _counters.MovableBytes += segment <= Segment.Reused ? sign * bytes : 0;
+        _counters.MovableProtectedBytes += segment is Segment.Protected or Segment.Presumed ? sign * bytes : 0;
     }
 
     private void TallyUnevictable(uint handle, int sizeClass, int sign)
@@ -428,7 +462,7 @@ internal sealed class ShardEntries
     /// Null for tombstones and for entries that are never evicted. The result is saved in files, so it names only the policy's segments.
     /// </summary>
     public Recency? RecencyOf(uint handle) =>
-        Lists.SegmentOf(handle) is var segment and (<= Segment.Reused or Segment.Protected or Segment.Presumed)
+        Lists.SegmentOf(handle) is var segment and (<= Segment.Reused or Segment.Protected or Segment.Presumed or Segment.OnDisk)
             ? new Recency(AgeOf(handle), Policy.FrequencyOf(handle), (byte)(segment <= Segment.Reused ? segment : Segment.Window))
             : null;
 }

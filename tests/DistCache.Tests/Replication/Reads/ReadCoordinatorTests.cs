@@ -86,9 +86,9 @@ public sealed class ReadCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         await cluster.Nodes[0].SetAsync(key, new byte[valueBytes]);
 
-        return cluster
+        return await cluster
                 .Nodes[0]
-                .Engine.Reads.Handle(new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline })
+                .Engine.Reads.HandleAsync(new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline })
             == PeerFault.ForBulk;
     }
 

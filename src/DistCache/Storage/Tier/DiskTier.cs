@@ -1,0 +1,307 @@
+using DistCache.Diagnostics;
+using DistCache.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// Keeps a store's cold values on disk, and their keys and versions in memory, as memcached's extstore does. This class runs the one loop
+/// that modifies the files. The loop begins when writes have used up free memory, and once a second. It ends when nothing is left to do.
+/// While the disk fails or is too slow, writers evict entries as they do without a tier.
+/// </summary>
+internal sealed class DiskTier : IDisposable
+{
+    /// <summary>A disk that completes nothing for this many ticks is reported, and imports no longer wait for it.</summary>
+    public const int HangingAfterTicks = 5;
+
+    /// <summary>How often the folder is checked, and an unusable folder is tried again.</summary>
+    private const int TicksPerCheck = 5;
+
+    /// <summary>After this many ticks the tier tries whether a full disk has room again.</summary>
+    private const int ShrunkTicks = 30;
+
+    /// <summary>Compaction must get through a long row of live values before new values have filled the rest of the ring.</summary>
+    private const int CompactionsPerSpill = 4;
+
+    private static readonly TimeSpan TickInterval = TimeSpan.FromSeconds(1);
+
+    private readonly StoreState _state;
+    private readonly ITierDisk _disk;
+    private readonly TimeProvider _time;
+    private readonly ILogger _logger;
+    private readonly SegmentRing _ring;
+    private readonly TierHealth _health;
+    private readonly TierReads _reads;
+    private readonly TierRoom _room;
+    private readonly ValueMover _mover;
+    private readonly ITimer _timer;
+    private readonly int _batchBytes;
+    private TaskCompletionSource? _progress;
+    private long _addedBytes;
+    private long _seenUnmoved;
+    private long _seenWrittenBytes;
+    private int _tick;
+    private int _checkAtTick;
+    private int _growAtTick;
+    private volatile int _pausedUntilTick;
+    private volatile int _progressAtTick;
+    private bool _isRunning;
+    private volatile bool _isDisposed;
+
+    public DiskTier(StoreState state, EntryWriter writer, TierSettings settings, TimeProvider time, ILogger logger)
+    {
+        (_state, _disk, _time, _logger) = (state, settings.Disk, time, logger);
+        _batchBytes = MoveBatch.BytesFor(state.SizeLimit);
+        _ring = new SegmentRing(_disk, settings.SizeLimit);
+        _health = new TierHealth(_disk, time, logger);
+        _reads = new TierReads(_ring, _health, time);
+        _room = new TierRoom(state);
+        _mover = new ValueMover(state, writer, _ring, _reads, _health, time);
+        Loader = new ValueLoader(state, writer, _ring, _reads, _room, _health, NoteWrite, time);
+        using var flow = ExecutionContext.SuppressFlow();
+        _timer = time.CreateTimer(_ => Tick(), null, TickInterval, TickInterval);
+    }
+
+    public ValueLoader Loader { get; }
+
+    /// <inheritdoc cref="TierHealth.Problem"/>
+    public string? Problem => _health.Problem;
+
+    /// <summary>The loop has nothing to do.</summary>
+    public bool IsIdle => !Volatile.Read(ref _isRunning);
+
+    /// <summary>How near the tier is to evicting entries, from 0 to 1.</summary>
+    public double Fullness => IsWorking ? Math.Max((double)Statistics.ValueBytes / _ring.Capacity, _room.ResidentShare) : 1;
+
+    public TierStatistics Statistics =>
+        new(
+            _state.Shards.Sum(static shard => shard.Counters.OnDisk),
+            _state.Shards.Sum(static shard => shard.Counters.OnDiskBytes),
+            _ring.UsedBytes,
+            _ring.SizeLimit,
+            Loader.Hits,
+            _ring.WrittenBytes,
+            _mover.MovedBytes,
+            _state.Shards.Sum(static shard => shard.Counters.EvictedUnreadable),
+            _state.Shards.Sum(static shard => shard.Counters.EvictedUnmoved)
+        );
+
+    private int Ticks => Volatile.Read(ref _tick);
+
+    private bool IsHanging => !IsIdle && Ticks - _progressAtTick >= HangingAfterTicks;
+
+    private bool IsWorking => !_isDisposed && Ticks >= _pausedUntilTick && !IsHanging;
+
+    /// <summary>Called after a write has added bytes to memory. It never waits.</summary>
+    public void NoteWrite(long bytes)
+    {
+        if (bytes <= 0)
+        {
+            return;
+        }
+
+        _room.Expect(bytes);
+        if (IsIdle && _room.MayBeShort && Interlocked.Add(ref _addedBytes, bytes) >= _batchBytes)
+        {
+            Wake();
+        }
+    }
+
+    /// <summary>
+    /// Completes when these bytes can be stored without an eviction, or when the disk cannot help. Imports and loads call it: they bring
+    /// acknowledged entries, and may be faster than the disk.
+    /// </summary>
+    public async Task WaitForRoomAsync(long bytes)
+    {
+        _room.Expect(bytes);
+        while (!_room.HasRoomFor(bytes) && _room.IsShort && IsWorking)
+        {
+            var created = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            var (progress, moved) = (Interlocked.CompareExchange(ref _progress, created, null) ?? created, _mover.MovedBytes);
+            var isWoken = Wake();
+            await _time.Rejoin(_isDisposed ? Task.CompletedTask : progress.Task).ConfigureAwait(false);
+            if (isWoken && IsIdle && moved == _mover.MovedBytes)
+            {
+                // The loop has found nothing to move.
+                return;
+            }
+        }
+    }
+
+    /// <summary>Begins the loop. False if it runs already, or pauses after a failure.</summary>
+    public bool Wake()
+    {
+        if (!IsIdle || !IsWorking)
+        {
+            return false;
+        }
+
+        _progressAtTick = Ticks;
+        if (Interlocked.Exchange(ref _isRunning, true))
+        {
+            return false;
+        }
+
+        Volatile.Write(ref _addedBytes, 0);
+        using var flow = ExecutionContext.SuppressFlow();
+        _ = _time.RunAsync(RunAsync);
+        return true;
+    }
+
+    public void Dispose()
+    {
+        _isDisposed = true;
+        _timer.Dispose();
+        _reads.Close();
+        SignalProgress();
+    }
+
+    private void Tick()
+    {
+        var statistics = Statistics;
+        if (Interlocked.Exchange(ref _seenWrittenBytes, statistics.WrittenBytes) != statistics.WrittenBytes)
+        {
+            // One large value takes many writes.
+            _progressAtTick = Ticks;
+        }
+
+        if (Interlocked.Exchange(ref _seenUnmoved, statistics.EvictedUnmoved) != statistics.EvictedUnmoved && IsWorking)
+        {
+            _health.Report(TierProblem.Slow, "values came faster than it could write others, so entries were evicted");
+        }
+
+        Interlocked.Increment(ref _tick);
+        if (IsHanging)
+        {
+            _health.Report(TierProblem.Hanging);
+        }
+
+        _reads.Tick();
+        _room.Tick();
+        _health.Expire();
+        SignalProgress();
+        Wake();
+    }
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            while (!_isDisposed && await TryCheckAsync().ConfigureAwait(false) && await TryWorkAsync().ConfigureAwait(false))
+            {
+                _progressAtTick = Ticks;
+                SignalProgress();
+            }
+        }
+        catch (Exception exception) when (_isDisposed && exception is IOException or ObjectDisposedException)
+        {
+            // The store was disposed meanwhile.
+        }
+        catch (DiskFullException)
+        {
+            // The disk may just be smaller than the limit. A smaller ring goes on at once.
+            _ring.Shrink();
+            (_growAtTick, _pausedUntilTick) = (
+                Ticks + ShrunkTicks,
+                _ring.UsedBytes > _ring.Capacity && Ticks >= _growAtTick ? 0 : Ticks + 1
+            );
+            _health.Report(TierProblem.Full);
+        }
+        catch (Exception exception)
+        {
+            _pausedUntilTick = _checkAtTick = Ticks + 1;
+            _health.Report(TierProblem.WriteFailed, exception.Message);
+            if (exception is not IOException)
+            {
+                Metrics.BackgroundFailed(nameof(DiskTier));
+                Log.BackgroundFailed(_logger, nameof(DiskTier), exception);
+            }
+        }
+        finally
+        {
+            Volatile.Write(ref _isRunning, false);
+            SignalProgress();
+        }
+    }
+
+    /// <summary>Opens or checks the folder if that is due. False if the folder cannot be used.</summary>
+    private async Task<bool> TryCheckAsync()
+    {
+        if (Ticks < _checkAtTick)
+        {
+            return true;
+        }
+
+        _checkAtTick = Ticks + TicksPerCheck;
+        if (await OpenAsync().ConfigureAwait(false) is { } failure)
+        {
+            _pausedUntilTick = _checkAtTick;
+            _health.Report(TierProblem.Unusable, failure);
+            return false;
+        }
+
+        _health.Expire(solved: TierProblem.Unusable);
+        if (Ticks >= _growAtTick)
+        {
+            _ring.RestoreCapacity();
+        }
+
+        await _mover.DeleteUnusedAsync().ConfigureAwait(false);
+        return true;
+    }
+
+    /// <summary>Returns why the folder cannot be used; null if it can.</summary>
+    private async Task<string?> OpenAsync()
+    {
+        if (_ring.SizeLimit < SegmentRing.MinimumSizeLimit)
+        {
+            return $"DiskTier.SizeLimit is {_ring.SizeLimit} bytes. Raise it to at least {SegmentRing.MinimumSizeLimit} (8 MiB)";
+        }
+
+        try
+        {
+            if (!await _disk.OpenAsync().ConfigureAwait(false))
+            {
+                _health.Report(TierProblem.FilesDeleted);
+            }
+
+            return null;
+        }
+        catch (IOException exception) when (!_isDisposed)
+        {
+            return exception.Message;
+        }
+    }
+
+    /// <summary>One round of the loop. False if there was nothing to do.</summary>
+    private async Task<bool> TryWorkAsync()
+    {
+        var hasWorked = TryEvictResident();
+        hasWorked |= _room.IsShort && await _mover.TrySpillAsync().ConfigureAwait(false);
+        for (var i = 0; i < CompactionsPerSpill && await _mover.TryCompactAsync().ConfigureAwait(false); i++)
+        {
+            hasWorked = true;
+        }
+
+        return hasWorked;
+    }
+
+    /// <summary>Evicts the oldest resident entries beyond their share. While no value is on disk, they may fill the memory.</summary>
+    private bool TryEvictResident()
+    {
+        var (freed, now) = (0, _time.GetUtcNow().ToUnixTimeMilliseconds());
+        while (
+            freed < _batchBytes
+            && _room.ResidentShare > 1
+            && Statistics.Entries > 0
+            && _state.Shards.MaxBy(static shard => shard.Tier.ResidentBytes)!.Tier.TryEvictResident(now)
+        )
+        {
+            freed += _state.Classes.PageBytes;
+        }
+
+        return freed > 0;
+    }
+
+    private void SignalProgress() => Interlocked.Exchange(ref _progress, null)?.SetResult();
+}

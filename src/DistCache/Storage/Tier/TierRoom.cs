@@ -1,0 +1,73 @@
+namespace DistCache.Storage;
+
+/// <summary>
+/// Divides the memory of a store with a disk tier. Protected and pinned entries take their part first. The rest has three parts:
+/// <code>
+/// | resident: keys of values on disk, small entries, tables | movable values | free |
+///                    at most seven eighths
+/// </code>
+/// Writes use the free part while the tier moves values to disk, so no write waits for the disk. All numbers are read without locks.
+/// </summary>
+internal sealed class TierRoom(StoreState state)
+{
+    /// <summary>At 100 MB/s of writes this much free memory bridges a stall of the disk of 0.3 s.</summary>
+    private const long UsualFreeBytes = 32 << 20;
+
+    /// <summary>Resident entries leave an eighth, so that hot values can be in memory and new values can wait for the disk.</summary>
+    private const int PartForValues = 8;
+
+    /// <summary>Memory is kept free for a large value during one to two periods of this length after it was written.</summary>
+    private const int TicksPerPeriod = 300;
+
+    private readonly long _usualFreeBytes = Math.Clamp(UsualFreeBytes, state.SizeLimit / 16, state.SizeLimit / 4);
+    private long _largest;
+    private long _largestBefore;
+    private int _ticks;
+
+    public long FreeBytes => state.Pool.FreeBytes;
+
+    /// <summary>A cheap test that is true whenever <see cref="IsShort"/> is.</summary>
+    public bool MayBeShort => FreeBytes < _usualFreeBytes + LargestBytes;
+
+    /// <summary>Values should move to disk.</summary>
+    public bool IsShort => MayBeShort && FreeBytes < WantedBytes(LargestBytes);
+
+    /// <summary>The resident entries as a share of what they may take. Above 1, the oldest of them must be evicted.</summary>
+    public double ResidentShare
+    {
+        get
+        {
+            var open = state.SizeLimit - state.FixedBytes - Math.Min(state.ProtectedShare.UsedBytes, state.ProtectedShare.LimitBytes);
+            return (double)state.Shards.Sum(static shard => shard.Tier.ResidentBytes) / (open - (open / PartForValues));
+        }
+    }
+
+    private long LargestBytes => Math.Max(Volatile.Read(ref _largest), Volatile.Read(ref _largestBefore));
+
+    /// <summary>Whether work that can wait may take these bytes. It leaves half of the free part to the application's writes.</summary>
+    public bool HasRoomFor(long bytes) =>
+        FreeBytes - bytes is var left && (left >= _usualFreeBytes / 2 || left >= WantedBytes(largest: 0) / 2);
+
+    /// <summary>Keeps additional memory free for values of this size, if the usual free part is small for them.</summary>
+    public void Expect(long bytes)
+    {
+        if (bytes > _usualFreeBytes / 8 && bytes > Volatile.Read(ref _largest))
+        {
+            Volatile.Write(ref _largest, bytes);
+        }
+    }
+
+    public void Tick()
+    {
+        if (++_ticks % TicksPerPeriod == 0)
+        {
+            Volatile.Write(ref _largestBefore, Interlocked.Exchange(ref _largest, 0));
+        }
+    }
+
+    private long WantedBytes(long largest)
+    {
+        var forValues = FreeBytes + state.Shards.Sum(static shard => shard.Store.MovableBytes);
+        return Math.Min(Math.Min(_usualFreeBytes, forValues / 2) + largest, forValues - (forValues / 8));
+    }
+}

@@ -1,0 +1,157 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Protocol;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// Reads values from disk and verifies them. A value returns to memory at its second use within a short time, or at its first use shortly
+/// before it would be evicted. So a scan over all keys writes little, and a value that is in use is not dropped. Thread-safe.
+/// </summary>
+/// <remarks>Each method takes an entry that a look-up has found on disk. The outcome is a miss if the entry has changed since.</remarks>
+internal sealed class ValueLoader(
+    StoreState state,
+    EntryWriter writer,
+    SegmentRing ring,
+    TierReads reads,
+    TierRoom room,
+    TierHealth health,
+    Action<long> noteWrite,
+    TimeProvider time
+)
+{
+    public const string WrongChecksum = "a checksum is wrong";
+
+    /// <summary>The limit for values that are being read for <see cref="NoteUse"/>. Other values return at their next use.</summary>
+    private const int MaximumReturningBytes = 4 << 20;
+
+    private long _hits;
+    private long _returningBytes;
+
+    /// <summary>The reads of callers that the disk has answered.</summary>
+    public long Hits => Volatile.Read(ref _hits);
+
+    /// <summary>Reads a value for a caller, who waits for <paramref name="patience"/> at most.</summary>
+    public async ValueTask<LoadedEntry> ReadAsync(ReadOnlyMemory<byte> key, EntryInfo info, bool isUse, TimeSpan patience)
+    {
+        if (Find(key.Span, info, isUse, out var shouldReturn) is not { } pointer)
+        {
+            return default;
+        }
+
+        var loaded = reads.IsStalled
+            ? new(LoadOutcome.TimedOut, info)
+            : await LoadAsync(key, info, pointer, patience).ConfigureAwait(false);
+        if (loaded.Outcome == LoadOutcome.TimedOut)
+        {
+            health.Report(TierProblem.Slow, "reads have timed out");
+        }
+        else if (loaded.Outcome == LoadOutcome.Found)
+        {
+            Interlocked.Increment(ref _hits);
+            if (shouldReturn)
+            {
+                ReturnToMemory(key.Span, loaded);
+            }
+        }
+
+        return loaded;
+    }
+
+    /// <summary>Reads a value for background work, which waits until the read has ended or has been given up.</summary>
+    public ValueTask<LoadedEntry> CopyAsync(ReadOnlyMemory<byte> key, in EntryInfo info) =>
+        Find(key.Span, info, isUse: false, out _) is { } pointer ? LoadAsync(key, info, pointer, Timeout.InfiniteTimeSpan) : default;
+
+    /// <summary>Records a use that needs no value here: a refresh, or a read that another node has answered.</summary>
+    public void NoteUse(ReadOnlySpan<byte> key, in EntryInfo info)
+    {
+        if (
+            Find(key, info, isUse: true, out var shouldReturn) is { } pointer
+            && shouldReturn
+            && Volatile.Read(ref _returningBytes) < MaximumReturningBytes
+            && room.HasRoomFor(pointer.Length)
+        )
+        {
+            _ = ReturnLaterAsync(key.ToArray(), info, pointer);
+        }
+    }
+
+    private DiskPointer? Find(ReadOnlySpan<byte> key, in EntryInfo info, bool isUse, out bool shouldReturn)
+    {
+        var keyHash = state.Hash.Compute(key);
+        var shard = state.ShardOf(keyHash);
+        var pointer = shard.Tier.Find(keyHash, key, info.Version, isUse, out var isHot);
+
+        // Values are evicted when the ring is full, or earlier if their keys fill the memory. The oldest quarter goes next.
+        var (head, evictedAt) = (ring.Head, shard.Counters.EvictedPosition);
+        var span = evictedAt == 0 ? ring.Capacity : Math.Min(ring.Capacity, head - evictedAt);
+        shouldReturn = isHot || (isUse && head - pointer?.Position > span - (span / 4));
+        return pointer;
+    }
+
+    private async ValueTask<LoadedEntry> LoadAsync(ReadOnlyMemory<byte> key, EntryInfo info, DiskPointer pointer, TimeSpan patience)
+    {
+        // After a failure or a time-out the disk may still write to the buffer, so the buffer is left to the garbage collector.
+        var buffer = ValueBufferPool.Rent(pointer.Length);
+        var read = reads.ReadAsync(pointer.Position, buffer.AsMemory(0, pointer.Length)).AsTask();
+        await ((Task)read).WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!read.IsCompleted)
+        {
+            return new LoadedEntry(LoadOutcome.TimedOut, info);
+        }
+
+        var failure = await read.ConfigureAwait(false);
+        var loaded = new LoadedEntry(LoadOutcome.Found, info, buffer, pointer.Length);
+        if (failure is null && Crc32C.Of(loaded.Value.Span, DiskPointer.SeedOf(key.Span, info.Version)) == pointer.Checksum)
+        {
+            return loaded;
+        }
+
+        // If the entry has changed meanwhile, its segment may have been deleted, and the disk is not at fault.
+        var keyHash = state.Hash.Compute(key.Span);
+        if (!state.ShardOf(keyHash).Tier.Discard(keyHash, key.Span, pointer.Position, time.GetUtcNow().ToUnixTimeMilliseconds()))
+        {
+            return default;
+        }
+
+        health.Report(TierProblem.ReadFailed, failure ?? WrongChecksum);
+        return new LoadedEntry(LoadOutcome.Lost, info);
+    }
+
+    private async Task ReturnLaterAsync(byte[] key, EntryInfo info, DiskPointer pointer)
+    {
+        Interlocked.Add(ref _returningBytes, pointer.Length);
+        try
+        {
+            using var loaded = await LoadAsync(key, info, pointer, Timeout.InfiniteTimeSpan).ConfigureAwait(false);
+            if (loaded.Outcome == LoadOutcome.Found)
+            {
+                ReturnToMemory(key, loaded);
+            }
+        }
+        catch (ObjectDisposedException)
+        {
+            // The store was disposed meanwhile.
+        }
+        finally
+        {
+            Interlocked.Add(ref _returningBytes, -pointer.Length);
+        }
+    }
+
+    /// <summary>A read must not evict other entries, so the value stays on disk while memory is short.</summary>
+    private void ReturnToMemory(ReadOnlySpan<byte> key, in LoadedEntry loaded)
+    {
+        room.Expect(loaded.Length);
+        if (room.HasRoomFor(loaded.Length))
+        {
+            var value = new ReadOnlySequence<byte>(loaded.Value);
+            var write = new EntryWrite(state.Hash.Compute(key), key, loaded.Info, value, ReplaceCondition.None)
+            {
+                Move = TierMove.ToMemory,
+            };
+            writer.Apply(ref write, Admission.Copy);
+            noteWrite(write.AddedBytes);
+        }
+    }
+}
