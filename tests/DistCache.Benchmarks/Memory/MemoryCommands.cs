@@ -15,5 +15,6 @@ internal static class MemoryCommands
             ["expire"] = ExpireNumbers.Run,
             ["objects"] = ObjectNumbers.Run,
             ["traces"] = TraceNumbers.Run,
+            ["tier"] = TierNumbers.Run,
         };
 }

@@ -31,6 +31,12 @@ internal sealed class StoreConsistencyCheck
             check.VerifyShard(shard);
         }
 
+        var descriptors = (long)check._memory.RegionCount * check._memory.Geometry.RegionInfoBytes;
+        Require(
+            state.Pool.FreeBytes
+                == state.SizeLimit - state.FixedBytes - descriptors - state.Shards.Sum(static shard => shard.Store.HeldBytes),
+            "The free bytes of the pool do not match the shards."
+        );
         Require(check._slotCounts.AsSpan().SequenceEqual(state.SlotCounts), "The entry counts by slot do not match the entries.");
         Require(check._slotDigests.AsSpan().SequenceEqual(state.SlotDigests), "The digests by slot do not match the entries.");
         Require(
@@ -101,7 +107,13 @@ internal sealed class StoreConsistencyCheck
             );
             CountEntry(handle, sizeClass, counted, store.Index);
             CountProtected(handle, sizeClass, counted);
+            CountForDiskTier(handle, sizeClass, counted);
         });
+        Require(
+            (counted.OnDisk, counted.OnDiskBytes, counted.MovableBytes, counted.MovableProtectedBytes)
+                == (shard.Counters.OnDisk, shard.Counters.OnDiskBytes, shard.Counters.MovableBytes, shard.Counters.MovableProtectedBytes),
+            "The shard's counters for the disk tier do not match its entries."
+        );
         var indexed = VerifyIndex(store.Index);
         Require(indexed.SetEquals(listed) && store.Count == listed.Count, "The index and the lists have different entries.");
         Require(
@@ -179,6 +191,28 @@ internal sealed class StoreConsistencyCheck
         if (shape.Segment == Segment.ProtectedTombstones)
         {
             counted.ProtectedTombstoneBytes += isLarge ? shape.TotalBytes : bytes;
+        }
+    }
+
+    private void CountForDiskTier(uint handle, int sizeClass, ShardCounters counted)
+    {
+        var header = _memory.Header(handle);
+        if (header.Shape.IsOnDisk)
+        {
+            var pointer = DiskPointer.Of(_memory, handle);
+            Require(
+                header.Newer == 0 || DiskPointer.Of(_memory, header.Newer).Position >= pointer.Position + pointer.Length,
+                "The entries on disk are not in the order of the ring."
+            );
+            counted.OnDisk++;
+            counted.OnDiskBytes += pointer.Length;
+        }
+        else if (sizeClass >= _state.FirstMovableClass)
+        {
+            var isLarge = sizeClass == _state.Classes.LargeClass;
+            var bytes = isLarge ? LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle)) : _state.Classes.ChunkBytes(sizeClass);
+            counted.MovableBytes += header.Segment <= Segment.Reused ? bytes : 0;
+            counted.MovableProtectedBytes += header.Segment is Segment.Protected or Segment.Presumed ? bytes : 0;
         }
     }
 

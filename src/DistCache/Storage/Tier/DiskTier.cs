@@ -57,7 +57,7 @@ internal sealed class DiskTier : IDisposable
         _reads = new TierReads(_ring, _health, time);
         _room = new TierRoom(state);
         _mover = new ValueMover(state, writer, _ring, _reads, _health, time);
-        Loader = new ValueLoader(state, writer, _ring, _reads, _room, _health, NoteWrite, time);
+        Loader = new ValueLoader(state, writer, _reads, new ReturnPolicy(state, _ring, _room, _mover), _health, NoteWrite, time);
         using var flow = ExecutionContext.SuppressFlow();
         _timer = time.CreateTimer(_ => Tick(), null, TickInterval, TickInterval);
     }
@@ -292,7 +292,7 @@ internal sealed class DiskTier : IDisposable
         var (freed, now) = (0, _time.GetUtcNow().ToUnixTimeMilliseconds());
         while (
             freed < _batchBytes
-            && _room.ResidentShare > 1
+            && _room.MeasureResidentShare() > 1
             && Statistics.Entries > 0
             && _state.Shards.MaxBy(static shard => shard.Tier.ResidentBytes)!.Tier.TryEvictResident(now)
         )

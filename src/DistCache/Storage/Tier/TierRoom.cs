@@ -30,19 +30,22 @@ internal sealed class TierRoom(StoreState state)
     public bool MayBeShort => FreeBytes < _usualFreeBytes + LargestBytes;
 
     /// <summary>Values should move to disk.</summary>
-    public bool IsShort => MayBeShort && FreeBytes < WantedBytes(LargestBytes);
+    public bool IsShort => MissingBytes > 0;
 
-    /// <summary>The resident entries as a share of what they may take. Above 1, the oldest of them must be evicted.</summary>
-    public double ResidentShare
-    {
-        get
-        {
-            var open = state.SizeLimit - state.FixedBytes - Math.Min(state.ProtectedShare.UsedBytes, state.ProtectedShare.LimitBytes);
-            return (double)state.Shards.Sum(static shard => shard.Tier.ResidentBytes) / (open - (open / PartForValues));
-        }
-    }
+    /// <summary>The bytes that will move to disk even if nothing more is written.</summary>
+    public long MissingBytes => MayBeShort ? Math.Max(0, WantedBytes(LargestBytes) - FreeBytes) : 0;
+
+    /// <summary>The last result of <see cref="MeasureResidentShare"/>.</summary>
+    public double ResidentShare { get; private set; }
 
     private long LargestBytes => Math.Max(Volatile.Read(ref _largest), Volatile.Read(ref _largestBefore));
+
+    /// <summary>The resident entries as a share of what they may take. Above 1, the oldest of them must be evicted.</summary>
+    public double MeasureResidentShare()
+    {
+        var open = state.SizeLimit - state.FixedBytes - Math.Min(state.ProtectedShare.UsedBytes, state.ProtectedShare.LimitBytes);
+        return ResidentShare = (double)state.Shards.Sum(static shard => shard.Tier.ResidentBytes) / (open - (open / PartForValues));
+    }
 
     /// <summary>Whether work that can wait may take these bytes. It leaves half of the free part to the application's writes.</summary>
     public bool HasRoomFor(long bytes) =>

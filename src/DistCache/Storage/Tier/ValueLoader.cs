@@ -4,17 +4,13 @@ using DistCache.Protocol;
 
 namespace DistCache.Storage;
 
-/// <summary>
-/// Reads values from disk and verifies them. A value returns to memory at its second use within a short time, or at its first use shortly
-/// before it would be evicted. So a scan over all keys writes little, and a value that is in use is not dropped. Thread-safe.
-/// </summary>
+/// <summary>Reads values from disk, verifies them, and brings those that are in use back to memory. Thread-safe.</summary>
 /// <remarks>Each method takes an entry that a look-up has found on disk. The outcome is a miss if the entry has changed since.</remarks>
 internal sealed class ValueLoader(
     StoreState state,
     EntryWriter writer,
-    SegmentRing ring,
     TierReads reads,
-    TierRoom room,
+    ReturnPolicy returns,
     TierHealth health,
     Action<long> noteWrite,
     TimeProvider time
@@ -69,7 +65,6 @@ internal sealed class ValueLoader(
             Find(key, info, isUse: true, out var shouldReturn) is { } pointer
             && shouldReturn
             && Volatile.Read(ref _returningBytes) < MaximumReturningBytes
-            && room.HasRoomFor(pointer.Length)
         )
         {
             _ = ReturnLaterAsync(key.ToArray(), info, pointer);
@@ -81,11 +76,8 @@ internal sealed class ValueLoader(
         var keyHash = state.Hash.Compute(key);
         var shard = state.ShardOf(keyHash);
         var pointer = shard.Tier.Find(keyHash, key, info.Version, isUse, out var isHot);
-
-        // Values are evicted when the ring is full, or earlier if their keys fill the memory. The oldest quarter goes next.
-        var (head, evictedAt) = (ring.Head, shard.Counters.EvictedPosition);
-        var span = evictedAt == 0 ? ring.Capacity : Math.Min(ring.Capacity, head - evictedAt);
-        shouldReturn = isHot || (isUse && head - pointer?.Position > span - (span / 4));
+        shouldReturn =
+            isUse && pointer is { } found && (isHot || returns.IsNearEviction(shard, found)) && returns.Allows(shard, found.Length);
         return pointer;
     }
 
@@ -139,17 +131,15 @@ internal sealed class ValueLoader(
         }
     }
 
-    /// <summary>A read must not evict other entries, so the value stays on disk while memory is short.</summary>
+    /// <summary>Asks the policy again, because other values may have taken the room during the read.</summary>
     private void ReturnToMemory(ReadOnlySpan<byte> key, in LoadedEntry loaded)
     {
-        room.Expect(loaded.Length);
-        if (room.HasRoomFor(loaded.Length))
+        var keyHash = state.Hash.Compute(key);
+        if (returns.Allows(state.ShardOf(keyHash), loaded.Length))
         {
+            returns.Count(loaded.Length);
             var value = new ReadOnlySequence<byte>(loaded.Value);
-            var write = new EntryWrite(state.Hash.Compute(key), key, loaded.Info, value, ReplaceCondition.None)
-            {
-                Move = TierMove.ToMemory,
-            };
+            var write = new EntryWrite(keyHash, key, loaded.Info, value, ReplaceCondition.None) { Move = TierMove.ToMemory };
             writer.Apply(ref write, Admission.Copy);
             noteWrite(write.AddedBytes);
         }
