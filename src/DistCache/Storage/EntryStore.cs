@@ -24,9 +24,6 @@ internal sealed class EntryStore : IDisposable
     /// <summary>How often expired entries are removed.</summary>
     public static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>With the shard's number, a cursor has 46 bits. The scan cursor of the Redis port has no room for more.</summary>
-    private const int CursorPositionBits = 40;
-
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly StoreTestOptions _tuning;
@@ -364,22 +361,7 @@ internal sealed class EntryStore : IDisposable
         TryGetMemory(out var state) && state.Hash.Compute(key) is var keyHash && state.ShardOf(keyHash).Forget(keyHash, key, version: null);
 
     /// <summary>The slots that have entries.</summary>
-    public SlotSet HeldSlots()
-    {
-        var held = new SlotSet();
-        if (_state is { } state)
-        {
-            for (var i = 0; i < Slot.Count; i++)
-            {
-                if (Volatile.Read(ref state.SlotCounts[i]) > 0)
-                {
-                    held.Add(new Slot(i));
-                }
-            }
-        }
-
-        return held;
-    }
+    public SlotSet HeldSlots() => _state?.HeldSlots() ?? [];
 
     /// <summary>
     /// The sum of <see cref="EntryDigest"/> over the slot's entries. It is equal on two nodes that store the same versions of the same
@@ -393,28 +375,8 @@ internal sealed class EntryStore : IDisposable
     /// once, and twice only if it is written again meanwhile. An entry that is added or removed meanwhile may be missed. The cursor stays
     /// valid during writes, but only for this store.
     /// </summary>
-    public bool Visit(SlotSet slots, ref ScanCursor cursor, IScanVisitor visitor)
-    {
-        if (!TryGetMemory(out var state))
-        {
-            return true;
-        }
-
-        // The cursor is the shard, followed by the position in its index.
-        for (var shard = cursor.Position >> CursorPositionBits; shard < (ulong)state.Shards.Length; shard++)
-        {
-            var position = cursor.Position - (shard << CursorPositionBits);
-            if (!state.Shards[shard].Scan.Show(slots, ref position, visitor, Now))
-            {
-                cursor = new ScanCursor((shard << CursorPositionBits) + position);
-                return false;
-            }
-
-            cursor = new ScanCursor((shard + 1) << CursorPositionBits);
-        }
-
-        return true;
-    }
+    public bool Visit(SlotSet slots, ref ScanCursor cursor, IScanVisitor visitor) =>
+        !TryGetMemory(out var state) || state.Visit(slots, ref cursor, visitor, _time);
 
     /// <summary>The prefixes that were cleared recently.</summary>
     public ClearedPrefixes Cleared { get; }

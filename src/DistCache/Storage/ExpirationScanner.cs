@@ -145,7 +145,11 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
             shard.Compact();
         }
 
-        state.Pool.Trim();
+        // A disk tier keeps pages free for the next writes. Releasing them would split huge pages, which slows down all reads.
+        if (store.Tier is null || state.Pool.FreeBytes > state.SizeLimit / 2)
+        {
+            state.Pool.Trim();
+        }
     }
 
     private bool SweepPageLocked(EntryRemoval removal, int page, long now)

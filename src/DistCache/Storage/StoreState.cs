@@ -15,6 +15,9 @@ internal sealed class StoreState : IDisposable
     /// <summary>Tombstones take at most one tenth of the budget.</summary>
     public const int TombstoneShare = 10;
 
+    /// <summary>With the shard's number, a cursor has 46 bits. The scan cursor of the Redis port has no room for more.</summary>
+    private const int CursorPositionBits = 40;
+
     private const int BaseBuckets = 64;
     private const int LargestShardCount = 64;
 
@@ -229,6 +232,39 @@ internal sealed class StoreState : IDisposable
     public int NextShardToAsk() => Interlocked.Increment(ref _askedShard) & (ShardCount - 1);
 
     public Shard ShardOf(ulong keyHash) => Shards[HashBits.Shard(keyHash, Shards.Length)];
+
+    public SlotSet HeldSlots()
+    {
+        var held = new SlotSet();
+        for (var i = 0; i < Slot.Count; i++)
+        {
+            if (Volatile.Read(ref SlotCounts[i]) > 0)
+            {
+                held.Add(new Slot(i));
+            }
+        }
+
+        return held;
+    }
+
+    /// <inheritdoc cref="EntryStore.Visit"/>
+    public bool Visit(SlotSet slots, ref ScanCursor cursor, IScanVisitor visitor, TimeProvider time)
+    {
+        // The cursor is the shard, followed by the position in its index.
+        for (var shard = cursor.Position >> CursorPositionBits; shard < (ulong)Shards.Length; shard++)
+        {
+            var position = cursor.Position - (shard << CursorPositionBits);
+            if (!Shards[shard].Scan.Show(slots, ref position, visitor, time.GetUtcNow().ToUnixTimeMilliseconds()))
+            {
+                cursor = new ScanCursor((shard << CursorPositionBits) + position);
+                return false;
+            }
+
+            cursor = new ScanCursor((shard + 1) << CursorPositionBits);
+        }
+
+        return true;
+    }
 
     /// <inheritdoc cref="StoreScan.RemoveWhere"/>
     public void RemoveWhere(Func<ReadOnlySpan<byte>, EntryVersion, bool> matches) =>

@@ -67,7 +67,7 @@ internal sealed partial class EntryStoreLimitTests
             Is.EqualTo(stored)
         );
         Assert.That(tier.Put("key0", 2, TierFace.Value(1_000)), Is.EqualTo(ApplyOutcome.Applied), "it takes no more room");
-        Assert.That(tier.Put("key0", 3, TierFace.Value(1_001)), Is.EqualTo(ApplyOutcome.TooLarge));
+        Assert.That(tier.Put("key0", 3, TierFace.Value(2_100)), Is.EqualTo(ApplyOutcome.TooLarge));
 
         for (var i = 0; i < stored; i += 2)
         {

@@ -47,6 +47,9 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
     public void Evict(uint handle, bool couldMove = true)
     {
         ref var header = ref _memory.Header(handle);
+
+        // The next entry of the list is unlinked now and evicted next, and is in no processor cache.
+        _memory.PrefetchWithKey(header.Newer);
         if (header.Shape.IsOnDisk)
         {
             counters.EvictedPosition = DiskPointer.Of(_memory, handle).Position;

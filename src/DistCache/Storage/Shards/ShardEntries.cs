@@ -26,11 +26,8 @@ internal sealed class ShardEntries
     private readonly ShardCounters _counters;
     private readonly StripedReadBuffer _notes;
     private readonly int _shard;
-
-    /// <summary>The numbers of protected values and of presumed sessions in each size class.</summary>
-    private readonly (int Certain, int Presumed)[] _protectedCounts;
+    private readonly ShardTally _tally;
     private long _uses;
-    private long _largeBytes;
 
     public ShardEntries(StoreState state, int shard, int baseBuckets, Eviction eviction, ShardCounters counters, StripedReadBuffer notes)
     {
@@ -40,7 +37,7 @@ internal sealed class ShardEntries
         _counters = counters;
         _notes = notes;
         _shard = shard;
-        _protectedCounts = new (int, int)[_classes.Count];
+        _tally = new ShardTally(state, this, counters);
         Index = new KeyIndex(state.Pool, shard, state.Hash, baseBuckets);
         Lists = new RecencyLists(_memory, _classes);
         Slabs = new SlabAllocator(state.Pool, _classes, shard);
@@ -72,7 +69,7 @@ internal sealed class ShardEntries
     public bool WantsPage { get; private set; }
 
     /// <summary>The bytes of the budget that the shard holds. Other shards read it without the lock.</summary>
-    public long HeldBytes => ((long)(Slabs.PageCount + TablePageCount) * _memory.Geometry.PageBytes) + Volatile.Read(ref _largeBytes);
+    public long HeldBytes => ((long)(Slabs.PageCount + TablePageCount) * _memory.Geometry.PageBytes) + _tally.LargeBytes;
 
     /// <summary>
     /// The bytes by which shards are compared: all but the protected values within their share. Otherwise a shard with a large protected
@@ -272,14 +269,14 @@ internal sealed class ShardEntries
     private void Overwrite(uint handle, int sizeClass, Segment segment, in EntryWrite write)
     {
         ref var header = ref _memory.Header(handle);
-        Tally(handle, sizeClass, -1);
+        _tally.Count(handle, sizeClass, -1);
         var (newer, older, before) = (header.Newer, header.Older, header.Segment);
         var room = write.WriteHead(_memory, handle);
         (header.Newer, header.Older, header.Segment) = (newer, older, before);
         write.Value.CopyTo(room);
         if (segment == Segment.Window ? before <= Segment.Reused : before == segment && !write.Info.IsTombstone)
         {
-            Tally(handle, sizeClass, 1);
+            _tally.Count(handle, sizeClass, 1);
             SettleUse(handle, sizeClass);
             return;
         }
@@ -313,7 +310,7 @@ internal sealed class ShardEntries
     {
         ref var header = ref _memory.Header(handle);
         header.Segment = segment;
-        Tally(handle, sizeClass, 1);
+        _tally.Count(handle, sizeClass, 1);
         header.UsedAt = (uint)(_uses++ >> UsesPerTickShift);
         if (segment == Segment.Window)
         {
@@ -336,7 +333,7 @@ internal sealed class ShardEntries
     private void Unlink(uint handle)
     {
         var sizeClass = Lists.SizeClassOf(handle);
-        Tally(handle, sizeClass, -1);
+        _tally.Count(handle, sizeClass, -1);
         Lists.Remove(handle, sizeClass);
         if (sizeClass != _classes.LargeClass)
         {
@@ -353,101 +350,6 @@ internal sealed class ShardEntries
         }
 
         LargeEntries.Free(_state.Pool, head);
-    }
-
-    private void Tally(uint handle, int sizeClass, int sign)
-    {
-        ref var header = ref _memory.Header(handle);
-        Interlocked.Add(ref _state.SlotCounts[header.Shape.Slot.Number], sign);
-        Interlocked.Add(
-            ref _state.SlotDigests[header.Shape.Slot.Number],
-            sign * (long)EntryDigest.Of(Index.KeyOf(handle), header.Version, header.Shape.IsTombstone)
-        );
-        _counters.PayloadBytes += sign * (long)(header.Shape.KeyLength + header.Shape.ValueLength);
-        if (sizeClass == _classes.LargeClass)
-        {
-            _largeBytes += sign * LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle));
-        }
-
-        if (sign > 0 && header.Shape.Expires)
-        {
-            ref var page = ref _memory.Info(_memory.PageOf(handle));
-            page.EarliestDue = Math.Min(page.EarliestDue, Departures.LookedAtAgain(handle, now: 0));
-        }
-
-        if (header.Shape.IsOnDisk)
-        {
-            _counters.OnDisk += sign;
-            _counters.OnDiskBytes += sign * DiskPointer.Of(_memory, handle).Length;
-            return;
-        }
-
-        if (sizeClass >= _state.FirstMovableClass)
-        {
-            TallyMovable(handle, sizeClass, sign);
-        }
-
-        if (header.Segment >= Segment.Pinned)
-        {
-            TallyUnevictable(handle, sizeClass, sign);
-        }
-        else if (!header.Shape.IsTombstone && EntryKey.IsRateLimit(Index.KeyOf(handle)))
-        {
-            _state.CountRateLimit(sign * (long)header.Shape.TotalBytes);
-        }
-
-        if (header.Shape.IsTombstone)
-        {
-            _counters.Tombstones += sign;
-            var bytes = sign * (long)(sizeClass == _classes.LargeClass ? header.Shape.TotalBytes : _classes.ChunkBytes(sizeClass));
-            _counters.TombstoneBytes += bytes;
-            _counters.ProtectedTombstoneBytes += header.Segment == Segment.ProtectedTombstones ? bytes : 0;
-        }
-    }
-
-    private void TallyMovable(uint handle, int sizeClass, int sign)
-    {
-        var segment = Lists.SegmentOf(handle);
-        var bytes =
-            sizeClass == _classes.LargeClass
-                ? LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle))
-                : _classes.ChunkBytes(sizeClass);
-        _counters.MovableBytes += segment <= Segment.Reused ? sign * bytes : 0;
-        _counters.MovableProtectedBytes += segment is Segment.Protected or Segment.Presumed ? sign * bytes : 0;
-    }
-
-    private void TallyUnevictable(uint handle, int sizeClass, int sign)
-    {
-        ref var header = ref _memory.Header(handle);
-        var isLarge = sizeClass == _classes.LargeClass;
-        var bytes = isLarge ? LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle)) : _classes.ChunkBytes(sizeClass);
-        _counters.UnevictableLargeBytes += isLarge ? sign * bytes : 0;
-        if (header.Segment == Segment.Pinned)
-        {
-            _state.CountPinned(Index.KeyOf(handle), sign, header.Shape.TotalBytes);
-        }
-        else if (!header.Shape.IsTombstone)
-        {
-            var charged = sign * (bytes + ProtectedShare.TableBytesPerEntry);
-            _counters.ProtectedBytes += charged;
-            if (header.Segment == Segment.Presumed)
-            {
-                _counters.PresumedBytes += charged;
-                _counters.PresumedLargeBytes += isLarge ? sign * bytes : 0;
-            }
-
-            _state.ProtectedShare.Add(header.Segment, charged, sign * (isLarge ? bytes : CountInClass(header.Segment, sizeClass, sign)));
-        }
-    }
-
-    /// <summary>Counts a protected value in or out. Returns the bytes of a page if the value is the only one in its page, else 0.</summary>
-    private int CountInClass(Segment segment, int sizeClass, int sign)
-    {
-        ref var count = ref segment == Segment.Protected
-            ? ref _protectedCounts[sizeClass].Certain
-            : ref _protectedCounts[sizeClass].Presumed;
-        var others = sign > 0 ? count++ : --count;
-        return others % _classes.ChunksPerPage(sizeClass) == 0 ? _classes.PageBytes : 0;
     }
 
     /// <summary>Converts an idle time, counted in uses of the shard, to an age as <c>AgeOf</c> returns it. Rounds up.</summary>

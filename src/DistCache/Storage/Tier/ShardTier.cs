@@ -9,7 +9,7 @@ namespace DistCache.Storage;
 internal sealed class ShardTier(StoreState state, SequenceLock shardLock, ShardEntries store, ShardCounters counters, ColdValues cold)
 {
     /// <summary>The number of entries that are evicted before the lock is released.</summary>
-    private const int EntriesPerLock = 16;
+    private const int EntriesPerLock = 4;
 
     private readonly PageMemory _memory = state.Pool.Memory;
 
@@ -107,28 +107,21 @@ internal sealed class ShardTier(StoreState state, SequenceLock shardLock, ShardE
         }
     }
 
-    /// <summary>Evicts the entries whose values begin before a position.</summary>
-    public void EvictBefore(long position, long now)
+    /// <summary>Evicts a few of the entries whose values begin before a position. False if there was none.</summary>
+    public bool TryEvictBefore(long position, long now)
     {
-        for (var sizeClass = 0; sizeClass < state.Classes.Count; )
+        using var change = shardLock.Change();
+        var evicted = 0;
+        for (var sizeClass = 0; sizeClass < state.Classes.Count && evicted < EntriesPerLock; sizeClass++)
         {
-            using var change = shardLock.Change();
-            for (var evicted = 0; evicted < EntriesPerLock && sizeClass < state.Classes.Count; )
+            for (; evicted < EntriesPerLock && PositionOf(store.Lists.Oldest(sizeClass, Segment.OnDisk)) < position; evicted++)
             {
-                var handle = store.Lists.Oldest(sizeClass, Segment.OnDisk);
-                if (PositionOf(handle) < position)
-                {
-                    store.Departures.Evict(handle);
-                    evicted++;
-                }
-                else
-                {
-                    sizeClass++;
-                }
+                store.Departures.Evict(store.Lists.Oldest(sizeClass, Segment.OnDisk));
             }
-
-            store.Departures.LeaveTombstones(now);
         }
+
+        store.Departures.LeaveTombstones(now);
+        return evicted > 0;
     }
 
     /// <inheritdoc cref="Evictor.TryGiveResidentPage"/>

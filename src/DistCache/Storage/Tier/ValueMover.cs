@@ -161,7 +161,16 @@ internal sealed class ValueMover(
         while (ring.UsedBytes + bytes > ring.Capacity && ring.UsedBytes >= ring.SegmentBytes)
         {
             var end = ring.Tail + ring.SegmentBytes;
-            Array.ForEach(state.Shards, shard => shard.Tier.EvictBefore(end, Now));
+            for (var isMore = true; isMore; )
+            {
+                // The shards take turns. Otherwise a writer would wait until all entries of its shard are evicted.
+                isMore = false;
+                foreach (var shard in state.Shards)
+                {
+                    isMore |= shard.Tier.TryEvictBefore(end, Now);
+                }
+            }
+
             await ring.DeleteBeforeAsync(end).ConfigureAwait(false);
         }
     }

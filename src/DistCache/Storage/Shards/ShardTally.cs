@@ -1,0 +1,113 @@
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>Keeps the counters and digests up to date as entries enter and leave a shard. Callers hold the shard's lock.</summary>
+internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCounters counters)
+{
+    private readonly PageMemory _memory = state.Pool.Memory;
+    private readonly SizeClasses _classes = state.Classes;
+
+    /// <summary>The numbers of protected values and of presumed sessions in each size class.</summary>
+    private readonly (int Certain, int Presumed)[] _protectedCounts = new (int, int)[state.Classes.Count];
+    private long _largeBytes;
+
+    /// <summary>The memory of the large entries. Other shards read it without the lock.</summary>
+    public long LargeBytes => Volatile.Read(ref _largeBytes);
+
+    /// <summary>Counts an entry in (sign 1) or out (sign -1).</summary>
+    public void Count(uint handle, int sizeClass, int sign)
+    {
+        ref var header = ref _memory.Header(handle);
+        Interlocked.Add(ref state.SlotCounts[header.Shape.Slot.Number], sign);
+        Interlocked.Add(
+            ref state.SlotDigests[header.Shape.Slot.Number],
+            sign * (long)EntryDigest.Of(store.Index.KeyOf(handle), header.Version, header.Shape.IsTombstone)
+        );
+        counters.PayloadBytes += sign * (long)(header.Shape.KeyLength + header.Shape.ValueLength);
+        if (sizeClass == _classes.LargeClass)
+        {
+            _largeBytes += sign * LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle));
+        }
+
+        if (sign > 0 && header.Shape.Expires)
+        {
+            ref var page = ref _memory.Info(_memory.PageOf(handle));
+            page.EarliestDue = Math.Min(page.EarliestDue, store.Departures.LookedAtAgain(handle, now: 0));
+        }
+
+        if (header.Shape.IsOnDisk)
+        {
+            counters.OnDisk += sign;
+            counters.OnDiskBytes += sign * DiskPointer.Of(_memory, handle).Length;
+            return;
+        }
+
+        if (sizeClass >= state.FirstMovableClass)
+        {
+            CountMovable(handle, sizeClass, sign);
+        }
+
+        if (header.Segment >= Segment.Pinned)
+        {
+            CountUnevictable(handle, sizeClass, sign);
+        }
+        else if (!header.Shape.IsTombstone && EntryKey.IsRateLimit(store.Index.KeyOf(handle)))
+        {
+            state.CountRateLimit(sign * (long)header.Shape.TotalBytes);
+        }
+
+        if (header.Shape.IsTombstone)
+        {
+            counters.Tombstones += sign;
+            var bytes = sign * (long)(sizeClass == _classes.LargeClass ? header.Shape.TotalBytes : _classes.ChunkBytes(sizeClass));
+            counters.TombstoneBytes += bytes;
+            counters.ProtectedTombstoneBytes += header.Segment == Segment.ProtectedTombstones ? bytes : 0;
+        }
+    }
+
+    private void CountMovable(uint handle, int sizeClass, int sign)
+    {
+        var segment = store.Lists.SegmentOf(handle);
+        var bytes =
+            sizeClass == _classes.LargeClass
+                ? LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle))
+                : _classes.ChunkBytes(sizeClass);
+        counters.MovableBytes += segment <= Segment.Reused ? sign * bytes : 0;
+        counters.MovableProtectedBytes += segment is Segment.Protected or Segment.Presumed ? sign * bytes : 0;
+    }
+
+    private void CountUnevictable(uint handle, int sizeClass, int sign)
+    {
+        ref var header = ref _memory.Header(handle);
+        var isLarge = sizeClass == _classes.LargeClass;
+        var bytes = isLarge ? LargeEntries.CommittedBytes(_memory, _memory.PageOf(handle)) : _classes.ChunkBytes(sizeClass);
+        counters.UnevictableLargeBytes += isLarge ? sign * bytes : 0;
+        if (header.Segment == Segment.Pinned)
+        {
+            state.CountPinned(store.Index.KeyOf(handle), sign, header.Shape.TotalBytes);
+        }
+        else if (!header.Shape.IsTombstone)
+        {
+            var charged = sign * (bytes + ProtectedShare.TableBytesPerEntry);
+            counters.ProtectedBytes += charged;
+            if (header.Segment == Segment.Presumed)
+            {
+                counters.PresumedBytes += charged;
+                counters.PresumedLargeBytes += isLarge ? sign * bytes : 0;
+            }
+
+            state.ProtectedShare.Add(header.Segment, charged, sign * (isLarge ? bytes : CountInClass(header.Segment, sizeClass, sign)));
+        }
+    }
+
+    /// <summary>Counts a protected value in or out. Returns the bytes of a page if the value is the only one in its page, else 0.</summary>
+    private int CountInClass(Segment segment, int sizeClass, int sign)
+    {
+        ref var count = ref segment == Segment.Protected
+            ? ref _protectedCounts[sizeClass].Certain
+            : ref _protectedCounts[sizeClass].Presumed;
+        var others = sign > 0 ? count++ : --count;
+        return others % _classes.ChunksPerPage(sizeClass) == 0 ? _classes.PageBytes : 0;
+    }
+}
