@@ -35,7 +35,7 @@ internal sealed class EntryScanner(EntryStore store, PeerClient peerClient, Repl
             await store
                 .LoadEachAsync(onDisk, (key, loaded) =>
                 {
-                    if (!loaded.Info.IsTombstone)
+                    if (loaded is { Outcome: LoadOutcome.Found, Info.IsTombstone: false })
                     {
                         visitor(key, loaded.Info.Version, new ScannedValue(loaded.Value.Span));
                     }

@@ -41,8 +41,7 @@ internal sealed class ImportPause(EntryStore store, TimeProvider time)
         if (
             routing.SelfIndex < 0
             || !routing.OtherServers.Any(static member => member.State == MemberState.Leaving)
-            || store.Statistics.Bytes < NearlyFull * store.SizeLimit
-            || store.Tier?.Fullness < NearlyFull
+            || (store.Tier?.Fullness ?? ((double)store.UsedBytes / store.SizeLimit)) < NearlyFull
             || (routing.Waiting.IsEmpty && !HoldsManyForeignSlots(routing))
         )
         {

@@ -91,6 +91,14 @@ internal sealed class SlotRebalancer(
 
         void Add(byte[] key, LoadedEntry loaded)
         {
+            if (loaded.Outcome == LoadOutcome.TimedOut)
+            {
+                // The import must end. One version lower, a tombstone removes older values and lets another owner's copy in.
+                var lifetime = routingManager.Current.TombstoneTime(options);
+                batch.Entries.Add(new EntryRecord(key, loaded.Info.Version.Previous(), lifetime, EntryFlags.Tombstone, default));
+                return;
+            }
+
             var remaining = loaded.Info.ToRemaining(time.GetUtcNow().ToUnixTimeMilliseconds());
             batch.Entries.Add(new EntryRecord(key, loaded.Info.Version, remaining, loaded.Info.Flags, loaded.Value.ToArray()));
         }

@@ -166,6 +166,11 @@ internal sealed class SlotSync(
     {
         using var loaded = await store.LoadAsync(entry.Key).ConfigureAwait(false);
         var (outcome, info, _, length) = loaded;
+        if (outcome == LoadOutcome.TimedOut)
+        {
+            return null;
+        }
+
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
         if (outcome == LoadOutcome.Miss && IsEvictedAsPrimary(entry))
         {

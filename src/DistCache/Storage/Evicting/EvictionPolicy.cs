@@ -28,6 +28,9 @@ internal class EvictionPolicy(RecencyLists lists)
     /// <summary>Restores what this policy knew about a value in an earlier run, apart from its age.</summary>
     public virtual void Restore(uint handle, ulong keyHash, Recency recency) { }
 
+    /// <summary>Keeps the policy's lists in proportion when a value leaves the class without <see cref="ChooseVictim"/>.</summary>
+    public virtual void Shrink(int sizeClass) { }
+
     /// <summary>The value to evict; 0 if the class has none.</summary>
     public virtual uint ChooseVictim(int sizeClass) => Eldest(sizeClass);
 

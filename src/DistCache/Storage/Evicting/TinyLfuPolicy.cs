@@ -29,10 +29,7 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
         sketch.Increment(keyHash);
         _reuse[sizeClass].Wait(Lists.Count(sizeClass, Segment.Probation), ++_uses);
         Lists.AddNewest(handle, sizeClass, Segment.Window);
-        if (Lists.Count(sizeClass, Segment.Window) > WindowTarget(sizeClass))
-        {
-            Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Window), sizeClass, Segment.Probation);
-        }
+        LimitWindow(sizeClass);
 
         _misses++;
         Report();
@@ -56,11 +53,7 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
         }
 
         Lists.MoveToNewest(handle, sizeClass, Segment.Reused);
-        var main = Lists.ValueCount(sizeClass) - Lists.Count(sizeClass, Segment.Window);
-        if (Lists.Count(sizeClass, Segment.Reused) > main * ReusedShare)
-        {
-            Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Reused), sizeClass, Segment.Probation);
-        }
+        LimitReused(sizeClass);
     }
 
     public override void Count(uint handle)
@@ -89,6 +82,12 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
         {
             Lists.MoveToNewest(handle, Lists.SizeClassOf(handle), (Segment)Math.Min(recency.Segment, (byte)Segment.Reused));
         }
+    }
+
+    public override void Shrink(int sizeClass)
+    {
+        LimitWindow(sizeClass);
+        LimitReused(sizeClass);
     }
 
     public override uint ChooseVictim(int sizeClass)
@@ -132,6 +131,23 @@ internal sealed class TinyLfuPolicy(RecencyLists lists, FrequencySketch sketch, 
     public override long StaleAfter(int sizeClass) => _reuse[sizeClass].Interval;
 
     public override bool TryResize(int entries) => sketch.TryResize(entries);
+
+    private void LimitWindow(int sizeClass)
+    {
+        if (Lists.Count(sizeClass, Segment.Window) > WindowTarget(sizeClass))
+        {
+            Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Window), sizeClass, Segment.Probation);
+        }
+    }
+
+    private void LimitReused(int sizeClass)
+    {
+        var main = Lists.ValueCount(sizeClass) - Lists.Count(sizeClass, Segment.Window);
+        if (Lists.Count(sizeClass, Segment.Reused) > main * ReusedShare)
+        {
+            Lists.MoveToNewest(Lists.Oldest(sizeClass, Segment.Reused), sizeClass, Segment.Probation);
+        }
+    }
 
     private uint OldestOfMain(int sizeClass)
     {

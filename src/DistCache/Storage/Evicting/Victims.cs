@@ -81,15 +81,17 @@ internal sealed class Victims(ProtectedShare share, ShardEntries store, RecencyL
     /// <summary>The tombstone to drop from a class that has no value to evict; 0 if there is none.</summary>
     public uint Tombstone(int sizeClass)
     {
-        var hasProtected = lists.Count(sizeClass, Segment.Protected) + lists.Count(sizeClass, Segment.Presumed) > 0;
-        var ordinary = _reach == Reach.Values && hasProtected ? 0 : lists.Oldest(sizeClass, Segment.Tombstones);
+        var hasSpared =
+            lists.Count(sizeClass, Segment.OnDisk) + lists.Count(sizeClass, Segment.Protected) + lists.Count(sizeClass, Segment.Presumed)
+            > 0;
+        var ordinary = _reach == Reach.Values && hasSpared ? 0 : lists.Oldest(sizeClass, Segment.Tombstones);
         return ordinary == 0 && _reach == Reach.Protected ? lists.Oldest(sizeClass, Segment.ProtectedTombstones) : ordinary;
     }
 
     /// <summary>The tombstone to drop from a shard that has no value to evict; 0 if there is none.</summary>
     public uint Tombstone()
     {
-        var ordinary = _reach == Reach.Values && counters.ProtectedBytes > 0 ? 0 : OldestIn(Segment.Tombstones);
+        var ordinary = _reach == Reach.Values && (counters.ProtectedBytes > 0 || counters.OnDisk > 0) ? 0 : OldestIn(Segment.Tombstones);
         return ordinary == 0 && _reach == Reach.Protected ? OldestIn(Segment.ProtectedTombstones) : ordinary;
     }
 

@@ -16,9 +16,22 @@ internal sealed class ColdValues(StoreState state, SequenceLock shardLock, Shard
 
     private readonly PageMemory _memory = state.Pool.Memory;
     private long _chosenProtectedBytes;
+    private uint _measuredAtTick;
+    private double _recentTicks;
 
     /// <summary>The age at which the last value was chosen. A value that is used more often than that belongs into memory.</summary>
     public uint Age { get; private set; }
+
+    /// <summary>
+    /// The age of the coldest value, in a unit that all shards share if they are all measured before each batch. A shard's own ticks
+    /// count its uses, so they run faster in a shard with a hot key.
+    /// </summary>
+    public double MeasureIdleTime(MoveBatch batch)
+    {
+        using var change = shardLock.Change();
+        (_recentTicks, _measuredAtTick, _chosenProtectedBytes) = ((0.98 * _recentTicks) + (store.Tick - _measuredAtTick), store.Tick, 0);
+        return FindOldestClass(batch) is (>= 0 and var sizeClass, _) ? store.AgeOf(Eldest(sizeClass, batch)) / (1 + _recentTicks) : -1;
+    }
 
     /// <summary>
     /// Fills the batch with the values that would be evicted next. Evicts those that cannot move, and returns the length of the longest of
@@ -44,6 +57,12 @@ internal sealed class ColdValues(StoreState state, SequenceLock shardLock, Shard
                 if (handle == 0 || store.AgeOf(handle) < leastAge)
                 {
                     break;
+                }
+
+                if (batch.Count > 0 && store.AgeOf(handle) < Age / 2)
+                {
+                    // Other shards may have colder values.
+                    return longestEvicted;
                 }
 
                 var length = _memory.Header(handle).Shape.ValueLength;
@@ -130,6 +149,7 @@ internal sealed class ColdValues(StoreState state, SequenceLock shardLock, Shard
 
         // If the disk is too slow, writers evict the oldest values. These must not be the values that are just being written.
         store.Lists.MoveToNewest(handle, sizeClass, shape.Segment);
+        store.Policy.Shrink(sizeClass);
         return true;
     }
 

@@ -38,6 +38,7 @@ internal sealed class DiskTier : IDisposable
     private readonly int _batchBytes;
     private TaskCompletionSource? _progress;
     private long _addedBytes;
+    private long _freeAtRest;
     private long _seenUnmoved;
     private long _seenWrittenBytes;
     private int _tick;
@@ -55,7 +56,7 @@ internal sealed class DiskTier : IDisposable
         _ring = new SegmentRing(_disk, settings.SizeLimit);
         _health = new TierHealth(_disk, time, logger);
         _reads = new TierReads(_ring, _health, time);
-        _room = new TierRoom(state);
+        _room = new TierRoom(state, settings.SizeLimit);
         _mover = new ValueMover(state, writer, _ring, _reads, _health, time);
         Loader = new ValueLoader(state, writer, _reads, new ReturnPolicy(state, _ring, _room, _mover), _health, NoteWrite, time);
         using var flow = ExecutionContext.SuppressFlow();
@@ -70,8 +71,9 @@ internal sealed class DiskTier : IDisposable
     /// <summary>The loop has nothing to do.</summary>
     public bool IsIdle => !Volatile.Read(ref _isRunning);
 
-    /// <summary>How near the tier is to evicting entries, from 0 to 1.</summary>
-    public double Fullness => IsWorking ? Math.Max((double)Statistics.ValueBytes / _ring.Capacity, _room.ResidentShare) : 1;
+    /// <summary>How near the tier is to evicting, from 0 to 1; null while it fails. Gaps count unless compaction can free them.</summary>
+    public double? Fullness =>
+        IsWorking ? Math.Max(Math.Min(_ring.UsedBytes, 2.0 * Statistics.ValueBytes) / _ring.Capacity, _room.ResidentShare) : null;
 
     public TierStatistics Statistics =>
         new(
@@ -101,7 +103,13 @@ internal sealed class DiskTier : IDisposable
         }
 
         _room.Expect(bytes);
-        if (IsIdle && _room.MayBeShort && Interlocked.Add(ref _addedBytes, bytes) >= _batchBytes)
+
+        // Few bytes can take much memory, because the first value of a size class takes a whole page.
+        if (
+            IsIdle
+            && _room.MayBeShort
+            && (Interlocked.Add(ref _addedBytes, bytes) >= _batchBytes || _room.FreeBytes < Volatile.Read(ref _freeAtRest) * 3 / 4)
+        )
         {
             Wake();
         }
@@ -219,6 +227,7 @@ internal sealed class DiskTier : IDisposable
         }
         finally
         {
+            Volatile.Write(ref _freeAtRest, _room.FreeBytes);
             Volatile.Write(ref _isRunning, false);
             SignalProgress();
         }
@@ -276,9 +285,10 @@ internal sealed class DiskTier : IDisposable
     /// <summary>One round of the loop. False if there was nothing to do.</summary>
     private async Task<bool> TryWorkAsync()
     {
-        var hasWorked = TryEvictResident();
+        var (hasWorked, before) = (TryEvictResident(), _ring.WrittenBytes);
         hasWorked |= _room.IsShort && await _mover.TrySpillAsync().ConfigureAwait(false);
-        for (var i = 0; i < CompactionsPerSpill && await _mover.TryCompactAsync().ConfigureAwait(false); i++)
+        var spilledBatches = Math.Max(1, (_ring.WrittenBytes - before) / _batchBytes);
+        for (var i = 0; i < CompactionsPerSpill * spilledBatches && await _mover.TryCompactAsync().ConfigureAwait(false); i++)
         {
             hasWorked = true;
         }

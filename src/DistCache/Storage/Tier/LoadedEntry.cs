@@ -25,7 +25,9 @@ internal enum LoadOutcome
 internal readonly record struct LoadedEntry(LoadOutcome Outcome, EntryInfo Info = default, byte[]? Rented = null, int Length = 0)
     : IDisposable
 {
-    public ReadOnlyMemory<byte> Value => Rented.AsMemory(0, Length);
+    /// <exception cref="IOException">The read has timed out. A snapshot fails with this error, and keeps the earlier files.</exception>
+    public ReadOnlyMemory<byte> Value =>
+        Outcome == LoadOutcome.TimedOut ? throw new IOException("the disk tier does not respond") : Rented.AsMemory(0, Length);
 
     public void Dispose()
     {
@@ -46,8 +48,8 @@ internal static class EntryLoading
     private const int ConcurrentLoads = 8;
 
     /// <summary>
-    /// Reads the present entry of a key, without counting a use. The outcome is <see cref="LoadOutcome.Found"/> or
-    /// <see cref="LoadOutcome.Miss"/>. Completes at once unless the value is on disk.
+    /// Reads the present entry of a key, without counting a use. The outcome is never <see cref="LoadOutcome.Lost"/>.
+    /// Completes at once unless the value is on disk.
     /// </summary>
     public static async ValueTask<LoadedEntry> LoadAsync(this EntryStore store, ReadOnlyMemory<byte> key)
     {
@@ -68,7 +70,8 @@ internal static class EntryLoading
 
             if (
                 outcome == LookupOutcome.OnDisk
-                && await store.Tier!.Loader.CopyAsync(key, info).ConfigureAwait(false) is { Outcome: LoadOutcome.Found } loaded
+                && await store.Tier!.Loader.CopyAsync(key, info).ConfigureAwait(false)
+                    is { Outcome: LoadOutcome.Found or LoadOutcome.TimedOut } loaded
             )
             {
                 return loaded;
@@ -76,7 +79,10 @@ internal static class EntryLoading
         }
     }
 
-    /// <summary>Passes the present entries of the keys to <paramref name="take"/>, one after another. Skips keys that are gone.</summary>
+    /// <summary>
+    /// Passes the present entries of the keys to <paramref name="take"/>, one after another, also those that have timed out and so have no
+    /// value. Skips keys that are gone.
+    /// </summary>
     public static async ValueTask LoadEachAsync(this EntryStore store, IEnumerable<byte[]> keys, Action<byte[], LoadedEntry> take)
     {
         foreach (var few in keys.Chunk(ConcurrentLoads))
@@ -85,7 +91,7 @@ internal static class EntryLoading
             for (var i = 0; i < few.Length; i++)
             {
                 using var loaded = loads[i];
-                if (loaded.Outcome == LoadOutcome.Found)
+                if (loaded.Outcome != LoadOutcome.Miss)
                 {
                     take(few[i], loaded);
                 }

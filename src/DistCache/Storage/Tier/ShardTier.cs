@@ -14,14 +14,17 @@ internal sealed class ShardTier(StoreState state, SequenceLock shardLock, ShardE
     private readonly PageMemory _memory = state.Pool.Memory;
 
     /// <summary>The memory that moving values cannot free, without protected values within their share. Read without the lock.</summary>
-    public long ResidentBytes
+    public long ResidentBytes => store.ContestedBytes - store.MovableBytes - FreeChunkBytes;
+
+    /// <summary>The unused room in the pages of movable values. Read without the lock.</summary>
+    public long FreeChunkBytes
     {
         get
         {
-            var bytes = store.ContestedBytes - store.MovableBytes;
+            var bytes = 0L;
             for (var sizeClass = state.FirstMovableClass; sizeClass < state.Classes.Count; sizeClass++)
             {
-                bytes -= (long)store.Slabs.FreeChunks(sizeClass) * state.Classes.ChunkBytes(sizeClass);
+                bytes += (long)store.Slabs.FreeChunks(sizeClass) * state.Classes.ChunkBytes(sizeClass);
             }
 
             return bytes;

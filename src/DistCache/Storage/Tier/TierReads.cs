@@ -4,7 +4,7 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// Reads from the ring, and bounds what a hanging disk costs. After a second, callers with a deadline are refused, so that other owners
-/// answer. After 20 s the reads fail, which evicts their entries. Time is counted in ticks, so a pause of the process evicts nothing.
+/// answer. After 20 s the reads fail. Time is counted in ticks, so a pause of the process does not count.
 /// </summary>
 internal sealed class TierReads(SegmentRing ring, TierHealth health, TimeProvider time)
 {
@@ -17,7 +17,7 @@ internal sealed class TierReads(SegmentRing ring, TierHealth health, TimeProvide
     /// <summary>With this many late reads the whole disk is at fault, and not one bad block.</summary>
     private const int ManyReads = 8;
 
-    private const string NoResponse = "the disk did not respond";
+    public const string NoResponse = "the disk did not respond";
 
     private readonly Lock _lock = new();
 

@@ -8,7 +8,7 @@ namespace DistCache.Storage;
 /// </code>
 /// Writes use the free part while the tier moves values to disk, so no write waits for the disk. All numbers are read without locks.
 /// </summary>
-internal sealed class TierRoom(StoreState state)
+internal sealed class TierRoom(StoreState state, long tierBytes)
 {
     /// <summary>At 100 MB/s of writes this much free memory bridges a stall of the disk of 0.3 s.</summary>
     private const long UsualFreeBytes = 32 << 20;
@@ -19,7 +19,7 @@ internal sealed class TierRoom(StoreState state)
     /// <summary>Memory is kept free for a large value during one to two periods of this length after it was written.</summary>
     private const int TicksPerPeriod = 300;
 
-    private readonly long _usualFreeBytes = Math.Clamp(UsualFreeBytes, state.SizeLimit / 16, state.SizeLimit / 4);
+    private readonly long _usualFreeBytes = Math.Min(Math.Clamp(UsualFreeBytes, state.SizeLimit / 16, state.SizeLimit / 4), tierBytes / 2);
     private long _largest;
     private long _largestBefore;
     private int _ticks;
@@ -44,7 +44,11 @@ internal sealed class TierRoom(StoreState state)
     public double MeasureResidentShare()
     {
         var open = state.SizeLimit - state.FixedBytes - Math.Min(state.ProtectedShare.UsedBytes, state.ProtectedShare.LimitBytes);
-        return ResidentShare = (double)state.Shards.Sum(static shard => shard.Tier.ResidentBytes) / (open - (open / PartForValues));
+
+        // Free chunks serve only their own size class. In a tiny budget they can take most pages, and evicting all keys would not help.
+        var unused = Math.Min(state.Shards.Sum(static shard => shard.Tier.FreeChunkBytes), open / 4);
+        return ResidentShare =
+            (double)(state.Shards.Sum(static shard => shard.Tier.ResidentBytes) + unused) / (open - (open / PartForValues));
     }
 
     /// <summary>Whether work that can wait may take these bytes. It leaves half of the free part to the application's writes.</summary>

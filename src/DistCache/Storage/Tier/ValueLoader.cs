@@ -93,6 +93,12 @@ internal sealed class ValueLoader(
         }
 
         var failure = await read.ConfigureAwait(false);
+        if (failure == TierReads.NoResponse && patience == Timeout.InfiniteTimeSpan)
+        {
+            // A caller must be able to go on without the value. But a scan would evict all entries, although the disk may come back.
+            return new LoadedEntry(LoadOutcome.TimedOut, info);
+        }
+
         var loaded = new LoadedEntry(LoadOutcome.Found, info, buffer, pointer.Length);
         if (failure is null && Crc32C.Of(loaded.Value.Span, DiskPointer.SeedOf(key.Span, info.Version)) == pointer.Checksum)
         {

@@ -20,6 +20,7 @@ internal sealed class ValueMover(
     private readonly byte[] _buffer = GC.AllocateUninitializedArray<byte>(MoveBatch.BytesFor(state.SizeLimit));
     private readonly byte[] _pointer = new byte[DiskPointer.Bytes];
     private long _movedBytes;
+    private long _largestBatchBytes;
 
     /// <summary>The bytes that compaction may write. Each byte that leaves memory earns 1.5, and each written byte costs 1.</summary>
     private long _credit;
@@ -35,7 +36,8 @@ internal sealed class ValueMover(
 
     /// <summary>The ring will soon drop values, although over a third of it is taken by values that were replaced or removed.</summary>
     private bool NeedsCompaction =>
-        ring.UsedBytes > ring.Capacity - Math.Max(ring.Capacity / 8, 2 * ring.SegmentBytes)
+        ring.UsedBytes
+            > ring.Capacity - Math.Max(ring.Capacity / 8, 2 * ring.SegmentBytes) - Math.Min(2 * _largestBatchBytes, ring.Capacity / 2)
         && state.Shards.Sum(static shard => shard.Counters.OnDiskBytes) < ring.UsedBytes * 2 / 3;
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -44,7 +46,8 @@ internal sealed class ValueMover(
     public async Task<bool> TrySpillAsync()
     {
         _batch.Clear();
-        foreach (var shard in state.Shards.OrderByDescending(static shard => shard.Store.MovableBytes))
+        var coldestFirst = state.Shards.OrderByDescending(shard => (shard.Cold.MeasureIdleTime(_batch), shard.Store.MovableBytes));
+        foreach (var shard in coldestFirst)
         {
             var longestEvicted = shard.Cold.Choose(_batch, ring.Capacity / 2, Now);
             if (longestEvicted > ring.SizeLimit / 2)
@@ -121,6 +124,7 @@ internal sealed class ValueMover(
     /// <summary>Sets the targets of the items. A value that is longer than the buffer is written in several parts.</summary>
     private async Task WriteBatchAsync(ValueSource copy)
     {
+        _largestBatchBytes = Math.Max(_largestBatchBytes, _batch.ValueBytes);
         await MakeRoomAsync(_batch.ValueBytes).ConfigureAwait(false);
         var filled = 0;
         for (var i = 0; i < _batch.Count; i++)
@@ -197,9 +201,10 @@ internal sealed class ValueMover(
             }
 
             _window = default;
-            if (await reads.ReadAsync(start, bytes.AsMemory(0, (int)(end - start))).ConfigureAwait(false) is not null)
+            if (await reads.ReadAsync(start, bytes.AsMemory(0, (int)(end - start))).ConfigureAwait(false) is { } failure)
             {
-                return false;
+                // A disk that hangs ends the compaction, and evicts nothing.
+                return failure == TierReads.NoResponse ? throw new IOException(failure) : false;
             }
 
             _window = (bytes, start, end);

@@ -32,20 +32,21 @@ internal sealed class DiskTierFaultTests
         tiered.Time.Advance(62_000);
         tiered.Fill("after", 3_000);
 
-        Assert.That((tiered.Count("before", 1_000), tiered.Count("after", 3_000)), Is.EqualTo((1_000, 3_000)));
+        Assert.That((tiered.Count("before", 1_000), tiered.Count("after", 3_000)), Is.EqualTo((fault == "full" ? 0 : 1_000, 3_000)));
         Assert.That((tiered.Tier.Problem, tiered.Events.Last()), Is.EqualTo(((string?)null, 408)));
     }
 
-    [Test]
-    public void Disk_SmallerThanTheLimit_HoldsTheNewestValues()
+    [TestCase(10, 4_000)]
+    [TestCase(3, 1_000)]
+    public void Disk_SmallerThanTheLimit_HoldsTheNewestValues(int mebibytes, int count)
     {
         using var tiered = new TieredStore(sizeLimit: 64 << 20);
-        tiered.Disk.Room = 10 << 20;
+        tiered.Disk.Room = mebibytes << 20;
 
         tiered.Fill("old", 10_000);
-        tiered.Fill("new", 4_000);
+        tiered.Fill("new", count);
 
-        Assert.That(tiered.Count("new", 4_000), Is.EqualTo(4_000));
+        Assert.That(tiered.Count("new", count), Is.EqualTo(count));
         Assert.That(tiered.Tier.Problem, Does.Contain("is full"));
     }
 
@@ -85,7 +86,7 @@ internal sealed class DiskTierFaultTests
     }
 
     [Test]
-    public void BackgroundWork_OnADiskThatHangsForGood_Ends()
+    public void BackgroundWork_OnADiskThatHangsForLong_EndsAndEvictsNothing()
     {
         using var tiered = new TieredStore();
         tiered.Fill("a", 2_000);
@@ -94,12 +95,17 @@ internal sealed class DiskTierFaultTests
 
         var room = tiered.Store.WaitForRoomAsync(2_000);
         var copy = tiered
-            .Store.LoadEachAsync(Enumerable.Range(0, 1_000).Select(static i => Key($"a{i}")), static (_, _) => Assert.Fail())
+            .Store.LoadEachAsync(Enumerable.Range(0, 1_000).Select(static i => Key($"a{i}")), static (_, loaded) =>
+                Assert.That(loaded.Outcome, Is.EqualTo(LoadOutcome.TimedOut))
+            )
             .AsTask();
         Assert.That((room.IsCompleted, copy.IsCompleted), Is.EqualTo((false, false)));
         tiered.Time.Advance((TierReads.FailedAfterTicks + 1) * 1_000);
 
         Assert.That((room.IsCompletedSuccessfully, copy.IsCompletedSuccessfully), Is.EqualTo((true, true)));
+        Assert.That(tiered.Get("a1000").Outcome, Is.EqualTo(LoadOutcome.Lost), "a caller goes on without the value");
+        tiered.Disk.Resume();
+        Assert.That(tiered.Count("a", 1_000), Is.EqualTo(1_000));
     }
 
     [Test]

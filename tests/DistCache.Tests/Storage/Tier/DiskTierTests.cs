@@ -193,6 +193,63 @@ internal sealed class DiskTierTests
     }
 
     [Test]
+    public void Overwrites_OfLargeValues_DoNotEvictUnusedValues()
+    {
+        using var tiered = new TieredStore();
+        tiered.Fill("unused", 1_300);
+
+        for (var round = 0; round < 20; round++)
+        {
+            tiered.Fill("a", 7, 300_000);
+        }
+
+        Assert.That((tiered.Count("unused", 1_300), tiered.Count("a", 7, 300_000)), Is.EqualTo((1_300, 7)));
+    }
+
+    [Test]
+    public void HotValue_LargerThanTheOtherShards_StaysInMemory()
+    {
+        using var tiered = new TieredStore(budget: 8 << 20, shards: 4);
+        tiered.Fill("hot", 1, 1_500_000);
+
+        for (var round = 0; round < 100; round++)
+        {
+            tiered.Fill($"{round}:", 60);
+            Assert.That(tiered.Store.Read(Key("hot0"), new byte[1], renew: true, out _, out _), Is.EqualTo(LookupOutcome.TooSmall));
+        }
+    }
+
+    [Test]
+    public void HotValues_WithLfu_StayInMemoryWhileKeysFillIt()
+    {
+        using var tiered = new TieredStore(sizeLimit: 1 << 30, eviction: Eviction.Lfu);
+        tiered.Fill("hot", 10, 600);
+
+        for (var round = 0; round < 1_000; round++)
+        {
+            Assert.That(Enumerable.Range(0, 10).Select(i => tiered.Store.Get($"hot{i}")), Has.None.Null, $"round {round}");
+            tiered.Fill($"{round}:", 25, 600);
+        }
+    }
+
+    [Category("Slow")]
+    [Test]
+    public void Values_OfManySizes_MoveWhileOtherEntriesFillTheMemory()
+    {
+        using var tiered = new TieredStore(budget: 64 << 20, sizeLimit: 1 << 30, shards: 2);
+        var random = new Random(1);
+        tiered.Fill("first", 3_000, 20_000);
+        tiered.Fill("small", 150_000, 400);
+
+        for (var i = 0; i < 10_000; i++)
+        {
+            tiered.Put($"a{i}", Value((int)(600 * Math.Pow(50, random.NextDouble()))));
+        }
+
+        Assert.That(tiered.Statistics.EvictedUnmoved, Is.Zero);
+    }
+
+    [Test]
     public void Files_OfExpiredValues_AreDeleted()
     {
         using var tiered = new TieredStore();
