@@ -31,8 +31,9 @@ internal sealed class DistCacheOptionsValidator : IValidateOptions<DistCacheOpti
         CheckReplication(options.Replication, failures);
         CheckHybrid(options.Hybrid, failures);
         failures.AddRange(ClientSettings.FindFailures(options));
+        failures.AddRange(DiskTierSettings.FindFailures(options));
         CheckEnum("Persistence.OnMissingMembers", options.Persistence.OnMissingMembers, failures);
-        if (options.Persistence.Folder is { } folder && FolderPath.Check(folder, options.Cluster) is { } failure)
+        if (options.Persistence.Folder is { } folder && FolderPath.Check("Persistence.Folder", folder, options.Cluster) is { } failure)
         {
             failures.Add(failure);
         }

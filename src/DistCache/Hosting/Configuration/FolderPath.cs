@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Hosting;
 
-/// <summary>Checks <see cref="PersistenceOptions.Folder"/>, and fills in its placeholders.</summary>
+/// <summary>Checks <see cref="PersistenceOptions.Folder"/> and <see cref="DiskTierOptions.Folder"/>, and fills in placeholders.</summary>
 internal static partial class FolderPath
 {
     private const string Node = "{node}";
@@ -23,37 +23,53 @@ internal static partial class FolderPath
                 : match.Value);
 
     /// <summary>Why the setting is refused; null if it is valid.</summary>
-    public static string? Check(string folder, ClusterOptions cluster)
+    /// <param name="option">The name of the option.</param>
+    /// <param name="folder">The value of the option.</param>
+    /// <param name="cluster">The options that decide the values of the placeholders.</param>
+    /// <param name="harm">A clause that says why the folder must be the same at each start, where that is not obvious.</param>
+    public static string? Check(string option, string folder, ClusterOptions cluster, string harm = "")
     {
-        if (string.IsNullOrWhiteSpace(folder) || folder.Contains('\0', StringComparison.Ordinal))
+        if (!IsPath(folder))
         {
-            return $"Persistence.Folder is \"{folder}\"; it must be the path of a folder that only this node uses, or not be set.";
+            return $"{option} is \"{folder}\"; it must be the path of a folder that only this node uses, or not be set.";
         }
 
         var hasRandomPort = cluster.Listen is { } listen && PeerAddressRange.TryParse(listen, out var range) && range.FirstPort == 0;
         var needsPort = Has(folder, Port) || (Has(folder, Node) && cluster is { NodeName: null, Advertise: null });
         return hasRandomPort && needsPort
-            ? $"Persistence.Folder is \"{folder}\", but Cluster.Listen has the port 0, so each start would use another folder. "
+            ? $"{option} is \"{folder}\", but Cluster.Listen has the port 0, so each start would use another folder{harm}. "
                 + $"Listen on a fixed port or a range of ports, or use {Node} with Cluster.NodeName."
             : null;
     }
 
-    public static void WarnIfUnused(PersistenceOptions options, ILogger logger)
+    /// <summary>Compares the full paths as text, so links and placeholders are not resolved.</summary>
+    public static bool AreSame(string first, string second) =>
+        IsPath(first) && IsPath(second) && Path.GetRelativePath(first, second) == ".";
+
+    public static void WarnIfUnused(DistCacheOptions options, ILogger logger)
     {
-        if (options is { Folder: null, OnMissingMembers: not OnMissingMembers.Wait })
+        if (options.Persistence is { Folder: null, OnMissingMembers: not OnMissingMembers.Wait })
         {
             Log.PersistenceSettingUnused(logger, "Persistence.OnMissingMembers", "Persistence.Folder is not set");
         }
 
-        foreach (var match in Placeholder().Matches(options.Folder ?? "").Where(static match => !Is(match, Node) && !Is(match, Port)))
+        WarnOfUnknownPlaceholders("Persistence.Folder", options.Persistence.Folder, logger);
+        WarnOfUnknownPlaceholders("DiskTier.Folder", options.DiskTier.Folder, logger);
+    }
+
+    private static void WarnOfUnknownPlaceholders(string option, string? folder, ILogger logger)
+    {
+        foreach (var match in Placeholder().Matches(folder ?? "").Where(static match => !Is(match, Node) && !Is(match, Port)))
         {
             Log.PersistenceSettingUnused(
                 logger,
-                $"{match.Value} in Persistence.Folder",
+                $"{match.Value} in {option}",
                 $"the placeholders are {Node} and {Port}, so it stays in the path as it is"
             );
         }
     }
+
+    private static bool IsPath(string folder) => !string.IsNullOrWhiteSpace(folder) && !folder.Contains('\0', StringComparison.Ordinal);
 
     private static bool Has(string folder, string placeholder) => folder.Contains(placeholder, StringComparison.OrdinalIgnoreCase);
 

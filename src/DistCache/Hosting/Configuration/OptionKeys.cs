@@ -12,6 +12,7 @@ internal static class OptionKeys
         ["Cluster"] = typeof(ClusterOptions).GetProperties(),
         ["Cluster:Tls"] = typeof(TlsOptions).GetProperties(),
         ["Memory"] = typeof(MemoryOptions).GetProperties(),
+        ["DiskTier"] = typeof(DiskTierOptions).GetProperties(),
         ["Near"] = typeof(NearOptions).GetProperties(),
         ["Persistence"] = typeof(PersistenceOptions).GetProperties(),
         ["Replication"] = typeof(ReplicationOptions).GetProperties(),

@@ -16,8 +16,7 @@ namespace DistCache.Hosting;
 
 /// <summary>
 /// Connects a <see cref="CacheEngine"/> to a real port, TLS, a folder and the system's clocks. <see cref="NodeLife"/> decides when the node
-/// starts and stops. The constructor opens no port and starts no thread or timer, except for the disk tier of a node that
-/// needs no start.
+/// starts and stops. The constructor opens no port and starts no thread or timer.
 /// </summary>
 internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
 {
@@ -56,13 +55,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         HasPort = Options.Cluster.Listen is not null && BuildTool.Name is null;
         _folderPattern = BuildTool.Name is null && Options.Persistence.Folder is { } path ? Path.GetFullPath(path) : null;
         _tierFolder = BuildTool.Name is null && Options.DiskTier.Folder is { } tierPath ? Path.GetFullPath(tierPath) : null;
-        HasStart = HasPort || _folderPattern is not null;
+        HasStart = HasPort || _folderPattern is not null || _tierFolder is not null;
         Logger = new SafeLogger((loggers ?? NullLoggerFactory.Instance).CreateLogger("DistCache"), Events);
         ReplacedOptions.Warn(Options, Logger);
         MemoryBudget.WarnIfUnused(Options, Logger);
         ClientSettings.WarnIfUnused(Options, Logger);
         ProtectedPrefixes.WarnIfUnused(Options.Memory, Logger);
-        FolderPath.WarnIfUnused(Options.Persistence, Logger);
+        FolderPath.WarnIfUnused(Options, Logger);
         MemoryBudgetCheck.Run(Options.Memory.SizeLimit, Logger);
 
         var clock = new HybridClock(time);
@@ -89,11 +88,6 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
         var isNamed = !HasPort || Options.Cluster.NodeName is not null;
         Metrics.Nodes.Add(this, () => isNamed || Engine.Membership.Current is not null ? Engine.ReadStatistics() : null);
-        if (!HasStart)
-        {
-            NameFolders(seams.Self.Self.Name, port: 0);
-            Engine.Store.StartTier();
-        }
     }
 
     public CacheEngine Engine { get; }
@@ -112,10 +106,10 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>The node opens a port and joins a cluster. False for a local cache.</summary>
     public bool HasPort { get; }
 
-    /// <summary>The node must be started and stopped, because it has a port or a persistence folder.</summary>
+    /// <summary>The node must be started and stopped, because it has a port or a folder that only one node can use.</summary>
     public bool HasStart { get; }
 
-    /// <summary>Opens the port and joins the cluster. A local cache only loads its files, if it has a folder.</summary>
+    /// <summary>Opens the port and joins the cluster. A local cache only opens its folders, if it has any.</summary>
     /// <exception cref="PortTakenException">All ports are in use. Nothing has happened yet, so the node can be started again.</exception>
     /// <exception cref="IOException">The port cannot be opened for another reason.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
@@ -196,8 +190,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         }
     }
 
-    /// <summary>Makes a stopped node an empty local cache.</summary>
-    public void GoOnAlone() => Engine.Lifecycle.GoOnAlone(NodeMembership.Alone(Options, _time));
+    /// <summary>Makes a stopped node an empty local cache in memory. The node that replaces it needs the disk tier's folder.</summary>
+    public void GoOnAlone()
+    {
+        Engine.Store.Tier?.Dispose();
+        Engine.Lifecycle.GoOnAlone(NodeMembership.Alone(Options, _time));
+        Engine.Seams.TierDisk?.Dispose();
+    }
 
     /// <inheritdoc/>
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, PeerRequest request, CancellationToken cancellationToken) =>
@@ -248,6 +247,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Log.LocalCache(Logger, "Cluster.Listen is not set");
         IMembership membership = new LoneMembership(Engine.Routing.Members);
         NameFolders(membership.View.Self.Name, port: 0);
+        if (_folderPattern is null)
+        {
+            // There are no files to load, so the engine's background work is not needed.
+            Engine.Store.StartTier();
+            return Task.CompletedTask;
+        }
+
         return Engine.Lifecycle.StartAsync(() => Task.FromResult(membership), cancellationToken);
     }
 
