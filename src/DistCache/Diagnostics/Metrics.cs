@@ -332,10 +332,31 @@ internal static class Metrics
             "{member}",
             "Members of the cluster as the node sees them, by state."
         ),
+        TierGauge("distcache.tier.entries", "{entry}", "Entries whose values are in the disk tier.", static tier => tier.Entries),
+        TierGauge("distcache.tier.used", "By", "The size of the disk tier's files.", static tier => tier.FileBytes),
+        TierGauge("distcache.tier.live", "By", "The part of the files that holds current values.", static tier => tier.ValueBytes),
+        TierGauge("distcache.tier.limit", "By", "The size limit of the disk tier.", static tier => tier.LimitBytes),
+        TierCounter("distcache.tier.hits", "{read}", "Reads that the disk tier has answered.", static tier => tier.Hits),
+        TierCounter("distcache.tier.written", "By", "Bytes written to the disk tier's files.", static tier => tier.WrittenBytes),
+        Meter.CreateObservableCounter(
+            "distcache.tier.evicted",
+            static () =>
+                Nodes
+                    .MeasureTiers(static tier => tier.EvictedUnreadable, Reason("unreadable"))
+                    .Concat(Nodes.MeasureTiers(static tier => tier.EvictedUnmoved, Reason("too_slow"))),
+            "{entry}",
+            "Entries evicted because the disk tier failed or was too slow."
+        ),
     ];
 
     private static ObservableUpDownCounter<long> Gauge(string name, string unit, string description, Func<NodeStatistics, long> value) =>
         Meter.CreateObservableUpDownCounter(name, () => Nodes.Measure(value), unit, description);
+
+    private static ObservableUpDownCounter<long> TierGauge(string name, string unit, string text, Func<TierStatistics, long> value) =>
+        Meter.CreateObservableUpDownCounter(name, () => Nodes.MeasureTiers(value), unit, text);
+
+    private static ObservableCounter<long> TierCounter(string name, string unit, string text, Func<TierStatistics, long> value) =>
+        Meter.CreateObservableCounter(name, () => Nodes.MeasureTiers(value), unit, text);
 
     private static KeyValuePair<string, object?> Tag(string name, string value) => new(name, value);
 

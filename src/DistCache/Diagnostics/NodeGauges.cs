@@ -15,6 +15,7 @@ namespace DistCache.Diagnostics;
 /// <param name="NearHits">Reads that near copies have answered.</param>
 /// <param name="ProtectedBytes">Memory used by protected entries.</param>
 /// <param name="ProtectedLimitBytes">The share of the protected entries.</param>
+/// <param name="Tier">The disk tier; null if the node has none.</param>
 internal sealed record NodeStatistics(
     string Node,
     long Entries,
@@ -26,7 +27,8 @@ internal sealed record NodeStatistics(
     int ImportingSlots,
     long NearHits,
     long ProtectedBytes,
-    long ProtectedLimitBytes
+    long ProtectedLimitBytes,
+    TierStatistics? Tier
 );
 
 /// <summary>
@@ -43,6 +45,12 @@ internal sealed class NodeGauges
 
     public IEnumerable<Measurement<long>> Measure(Func<NodeStatistics, long> value) =>
         ReadAll().Select(reading => new Measurement<long>(value(reading), NodeTag(reading)));
+
+    /// <summary>A node without a disk tier gives no measurement.</summary>
+    public IEnumerable<Measurement<long>> MeasureTiers(Func<TierStatistics, long> value, params KeyValuePair<string, object?>[] tags) =>
+        from reading in ReadAll()
+        where reading.Tier is not null
+        select new Measurement<long>(value(reading.Tier.GetValueOrDefault()), [NodeTag(reading), .. tags]);
 
     public IEnumerable<Measurement<long>> MeasureMembers() =>
         ReadAll()

@@ -47,6 +47,9 @@ internal sealed record NodeStatus(
     /// <summary>The result of the search that was asked for; null from a node of release 0.2.</summary>
     public FoundKeys? Found { get; init; }
 
+    /// <summary>Its disk tier; null if it has none.</summary>
+    public TierStatus? Tier { get; init; }
+
     /// <summary>Reads the status in a reply. Null if it has another form: another release may use the same names differently.</summary>
     public static NodeStatus? Parse(ReadOnlySpan<byte> json)
     {
@@ -62,6 +65,9 @@ internal sealed record NodeStatus(
 
     public StatusReply ToReply() => new(JsonSerializer.SerializeToUtf8Bytes(this, StatusJson.Default.NodeStatus));
 }
+
+/// <summary>The part of <see cref="TierStatistics"/> that the dashboard shows, and the tier's problem if it has one.</summary>
+internal sealed record TierStatus(long Entries, long FileBytes, long LimitBytes, long Hits, long WrittenBytes, string? Problem);
 
 /// <summary>What a search has found among the entries of which one member is the primary.</summary>
 /// <param name="Keys">The first keys that match.</param>

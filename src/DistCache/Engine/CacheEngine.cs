@@ -333,7 +333,8 @@ internal sealed class CacheEngine : IDisposable
             routing.Import.PendingSlots().Count,
             nearCopies.Hits,
             entries.ProtectedBytes,
-            Store.ProtectedLimit
+            Store.ProtectedLimit,
+            Store.Tier?.Statistics
         );
     }
 

@@ -164,6 +164,7 @@ internal sealed class DashboardPageTests : ClusterTest
         await page.GotoAsync($"{application.Urls.Single()}/distcache");
         await page.GetByText("1 alive").WaitForAsync();
         Assert.That(await page.Locator("#hot-card").IsVisibleAsync(), Is.EqualTo(showsKeys));
+        Assert.That(await page.Locator("#tier").IsVisibleAsync(), Is.False, "The node has no disk tier.");
 
         await page.GetByLabel("Key", new() { Exact = true }).FillAsync("absent&key");
         await page.GetByRole(AriaRole.Button, new() { Name = showsKeys ? "Search" : "Look up" }).ClickAsync();
@@ -239,6 +240,14 @@ internal sealed class DashboardPageTests : ClusterTest
             )
             {
                 Singletons = ["outbox", Markup],
+                Tier = new TierStatus(
+                    780_000,
+                    3L << 30,
+                    6L << 30,
+                    1_000,
+                    5L << 30,
+                    $"The disk tier cannot write: {Markup}. Check the disk."
+                ),
             }
         );
         var released = uneven with { Name = "node-2", Share = 0.5, Status = null };
@@ -249,6 +258,8 @@ internal sealed class DashboardPageTests : ClusterTest
             [uneven, released],
             [new ClusterEvent("node-2", DateTimeOffset.UnixEpoch, IsWarning: true, Markup)]
         );
+        var tier = uneven.Status!.Tier! with { Hits = 1_500, WrittenBytes = (5L << 30) + (24 << 20) };
+        var later = picture with { At = 2_000, Members = [uneven with { Status = uneven.Status with { Tier = tier } }, released] };
 
         var builder = WebApplication.CreateBuilder(["--environment=Development", "--urls=http://127.0.0.1:0"]);
         builder.Services.AddDistCache();
@@ -266,13 +277,7 @@ internal sealed class DashboardPageTests : ClusterTest
         context.SetDefaultTimeout(Chromium.PatienceMilliseconds);
         var page = await context.NewPageAsync();
         await page.RouteAsync("**/live", route =>
-            route.FulfillAsync(
-                new()
-                {
-                    ContentType = "text/event-stream",
-                    Body = $"data: {JsonSerializer.Serialize(picture, DashboardJson.Default.ClusterPicture)}\n\n",
-                }
-            )
+            route.FulfillAsync(new() { ContentType = "text/event-stream", Body = EventOf(picture) + EventOf(later) })
         );
 
         // The first answer is a proxy's during a deployment, after which a browser does not ask again by itself.
@@ -292,6 +297,11 @@ internal sealed class DashboardPageTests : ClusterTest
                 .And.Contain($"of an average member {Markup}")
         );
         Assert.That(await page.Locator("#events").InnerTextAsync(), Does.EndWith($"node-2: {Markup}"));
+        await page.Locator("#tiers tr", new() { HasText = "250/s" }).GetByText("12 MiB/s").WaitForAsync();
+        Assert.That(
+            await page.Locator("#tiers tr").InnerTextAsync(),
+            Does.Contain("50 % of 6 GiB").And.Contain("780K").And.Contain(Markup)
+        );
         await Chromium.TakePictureAsync(page, "dashboard-busy-1280");
         await page.EmulateMediaAsync(new() { ColorScheme = ColorScheme.Dark });
         foreach (var width in new[] { 1_181, 861, 390 })
@@ -304,4 +314,7 @@ internal sealed class DashboardPageTests : ClusterTest
             await Chromium.TakePictureAsync(page, $"dashboard-busy-{width}");
         }
     }
+
+    private static string EventOf(ClusterPicture picture) =>
+        $"data: {JsonSerializer.Serialize(picture, DashboardJson.Default.ClusterPicture)}\n\n";
 }

@@ -28,9 +28,9 @@ internal sealed class EmittedMetricsTests
         using var listener = new MeterListener();
         listener.InstrumentPublished = (instrument, _) =>
         {
-            // The tests of DistCache.Redis cover the instruments of the Redis port.
-            var isOfRedis = instrument.Name.StartsWith("distcache.redis.", StringComparison.Ordinal);
-            if (instrument.Meter.Name == Metrics.MeterName && !isOfRedis && silent.TryAdd(instrument.Name, true))
+            // The tests of DistCache.Redis cover the instruments of the Redis port, and TierMetricsTests those of the disk tier.
+            var isCovered = instrument.Name.Split('.') is [_, "redis" or "tier", ..];
+            if (instrument.Meter.Name == Metrics.MeterName && !isCovered && silent.TryAdd(instrument.Name, true))
             {
                 listener.EnableMeasurementEvents(instrument);
             }

@@ -59,7 +59,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             ),
             _ => (HealthStatus.Healthy, $"{alive} members are alive."),
         };
-        if (life.Phase != NodePhase.Leaving && FindDiskProblem() is { } diskProblem)
+        if (life.Phase != NodePhase.Leaving && Join(FindPersistenceProblem(), node.Engine.Store.Tier?.Problem) is { } diskProblem)
         {
             (status, description) =
                 status == HealthStatus.Healthy ? (HealthStatus.Degraded, diskProblem) : (status, $"{description} {diskProblem}");
@@ -109,7 +109,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             [.. addresses.Select(node.Engine.Seams.Transport.FindRefusal).OfType<string>()];
     }
 
-    private string? FindDiskProblem() =>
+    private string? FindPersistenceProblem() =>
         node.Engine.DiskLog switch
         {
             { Problem: { } problem } => $"Entries are not written to Persistence.Folder: {problem}.",
@@ -118,8 +118,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         };
 
     /// <summary>Says which saved files the cluster waits for; null if it lacks none that matter.</summary>
-    private string? FindWaitForFiles() =>
-        string.Join(' ', new[] { node.Engine.WarmStart?.Wait, node.Engine.Roster.Refusal }.OfType<string>()) is { Length: > 0 } wait
-            ? wait
-            : null;
+    private string? FindWaitForFiles() => Join(node.Engine.WarmStart?.Wait, node.Engine.Roster.Refusal);
+
+    private static string? Join(params string?[] problems) => string.Join(' ', problems.OfType<string>()) is [_, ..] text ? text : null;
 }

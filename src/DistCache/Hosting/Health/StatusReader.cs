@@ -58,6 +58,9 @@ internal sealed class StatusReader(
         {
             Evictions = engine.Store.Statistics.EvictedForSize,
             Singletons = singletons.Length > 0 ? singletons : null,
+            Tier = numbers.Tier is { } tier
+                ? new(tier.Entries, tier.FileBytes, tier.LimitBytes, tier.Hits, tier.WrittenBytes, engine.Store.Tier?.Problem)
+                : null,
         };
     }
 }
