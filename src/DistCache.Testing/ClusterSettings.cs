@@ -76,5 +76,10 @@ internal sealed class ClusterSettings(Func<IEnumerable<string>> runningAddresses
         {
             options.Persistence.Folder = Path.Combine(_folder.Value.FullName, nodeName);
         }
+
+        if (options.DiskTier.Folder is not null)
+        {
+            options.DiskTier.Folder = Path.Combine(_folder.Value.FullName, $"{nodeName}-tier");
+        }
     }
 }

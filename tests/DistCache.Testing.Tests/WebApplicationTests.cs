@@ -27,6 +27,8 @@ internal sealed class WebApplicationTests : IDisposable
         {
             Assert.That(cluster[0].Services.GetRequiredService<IConfiguration>()["DistCache:Cluster:Name"], Is.EqualTo("shop"));
             folders = [.. cluster.Nodes.Select(static node => OptionsOf(node).Persistence.Folder!)];
+            folders = [.. folders, .. cluster.Nodes.Select(static node => OptionsOf(node).DiskTier.Folder!)];
+            await Wait.UntilAsync(() => folders.All(static folder => Directory.Exists(folder) && Directory.EnumerateFiles(folder).Any()));
             await cluster[0].Cache.SetStringAsync("key", "value", token);
             await cluster[0].Cluster.SaveAsync(token);
 

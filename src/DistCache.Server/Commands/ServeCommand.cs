@@ -22,6 +22,8 @@ internal static class ServeCommand
         For(Keys.HttpListen, "--http", "host:port|off", $"The port for dashboard and health. The default is {Defaults.HttpListen}."),
         For(Keys.SizeLimit, "--memory", "size", "The memory for entries, such as 2GB. The default is half of all memory."),
         For(Keys.Folder, "--data", "folder", "The folder in which the entries survive a restart. By default nothing is saved."),
+        For(Keys.TierFolder, "--tier", "folder", "A folder on an SSD for values that do not fit into memory. It needs --tier-size."),
+        For(Keys.TierSizeLimit, "--tier-size", "size", "The disk space for the folder of --tier, such as 20GB."),
         For(Keys.DefaultLogLevel, "--log-level", "level", LogLevels),
     ];
 

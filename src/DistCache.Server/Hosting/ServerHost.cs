@@ -26,9 +26,7 @@ internal sealed class ServerHost(ServerSettings settings)
         var stopping = host.Services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         try
         {
-            var options = CheckSettings(host.Services, logger);
-            var folder = options.Persistence.Folder is { } path ? Path.GetFullPath(path) : "off";
-            Log.ServerStarting(logger, (double)options.Memory.SizeLimit / (1 << 20), folder);
+            LogStart(CheckSettings(host.Services, logger), logger);
             await host.StartAsync(CancellationToken.None);
             Log.ServerReady(logger, HttpPort.UrlOf(host) ?? "off");
         }
@@ -100,11 +98,24 @@ internal sealed class ServerHost(ServerSettings settings)
         return options;
     }
 
+    private static void LogStart(DistCacheOptions options, ILogger logger)
+    {
+        var folder = options.Persistence.Folder is { } path ? Path.GetFullPath(path) : "off";
+        Log.ServerStarting(logger, (double)options.Memory.SizeLimit / (1 << 20), folder);
+        if (options.DiskTier is { Folder: { } tierPath, SizeLimit: { } size })
+        {
+            var tierFolder = Path.GetFullPath(tierPath);
+            Log.TierConfigured(logger, (double)size / (1 << 20), tierFolder);
+        }
+    }
+
     /// <summary>The libraries name their C# API, and do not know the sections that a server adds.</summary>
     private static string InTermsOfSettings(string message) =>
         message
             .Replace($"keys of {Keys.Root} are ", $"keys of {Keys.Root} are Redis, Http, ", StringComparison.Ordinal)
             .Replace($"{nameof(RedisPortOptions)}.", "Redis:", StringComparison.Ordinal)
+            .Replace("DiskTier.Folder is", "DiskTier.Folder (--tier) is", StringComparison.Ordinal)
+            .Replace("DiskTier.SizeLimit is", "DiskTier.SizeLimit (--tier-size) is", StringComparison.Ordinal)
             .Replace(nameof(DistCacheRedisExtensions.AddDistCacheRedisPort), Port.Redis.Flag, StringComparison.Ordinal)
             .Replace(" (Parameter 'configure')", "", StringComparison.Ordinal);
 }

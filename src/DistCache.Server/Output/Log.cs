@@ -36,4 +36,7 @@ internal static partial class Log
         "An HTTP client at {Address} sent a wrong password. Correct that client's password, or keep it away from the HTTP port."
     )]
     public static partial void WrongHttpPassword(ILogger logger, IPAddress? address);
+
+    [LoggerMessage(956, LogLevel.Information, "Disk tier: {Mebibytes:0.#} MiB in {Folder}")]
+    public static partial void TierConfigured(ILogger logger, double mebibytes, string folder);
 }

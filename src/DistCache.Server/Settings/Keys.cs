@@ -13,6 +13,8 @@ internal static class Keys
     public const string SizeLimit = "DistCache:Memory:SizeLimit";
     public const string ProtectedPrefixes = "DistCache:Memory:ProtectedPrefixes";
     public const string Folder = "DistCache:Persistence:Folder";
+    public const string TierFolder = "DistCache:DiskTier:Folder";
+    public const string TierSizeLimit = "DistCache:DiskTier:SizeLimit";
 
     public const string Redis = "DistCache:Redis";
     public const string RedisListen = "DistCache:Redis:Listen";

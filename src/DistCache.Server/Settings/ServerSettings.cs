@@ -7,7 +7,17 @@ internal sealed class ServerSettings
 {
     private static readonly string[] UsedSections = [Keys.Root, Keys.LogLevels, Keys.LogFormat, "$schema"];
     private static readonly string[] SectionsOfApplications = ["DistCache:Hybrid", "DistCache:DataProtection"];
-    private static readonly string[] SectionNames = ["Cluster", "Memory", "Near", "Persistence", "Replication", "Redis", "Http"];
+    private static readonly string[] SectionNames =
+    [
+        "Cluster",
+        "Memory",
+        "DiskTier",
+        "Near",
+        "Persistence",
+        "Replication",
+        "Redis",
+        "Http",
+    ];
 
     private readonly SettingValues _values = Defaults.Create();
     private readonly List<(string Names, string Reason)> _ignored = [];

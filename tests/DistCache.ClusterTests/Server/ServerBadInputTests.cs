@@ -33,6 +33,8 @@ internal sealed class ServerBadInputTests : ServerTest
     [TestCase("--secret-file .", "it is a folder")]
     [TestCase("--data secret/cache", "secret is a file.*--data")]
     [TestCase("--data secret/{node} --node-name a", "cannot be saved in .*secret.a.*--data")]
+    [TestCase("--tier cold", "cold.*--tier-size. is not set.*such as 6GiB")]
+    [TestCase("--tier-size 1GB", "--tier. is not set")]
     public Task Setting_ThatIsWrong_StopsTheStart(string flags, string pattern) => AssertFailsAsync($"serve {flags}", pattern);
 
     [TestCase("--config", "{\n\"DistCache\": never-printed }", "not valid JSON at line 2")]

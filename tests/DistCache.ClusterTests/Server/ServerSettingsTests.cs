@@ -30,6 +30,18 @@ internal sealed class ServerSettingsTests : ServerTest
         Assert.That((await server.GetAsync("key?name=greeting")).Text, Does.Contain("hello"));
     }
 
+    [Test]
+    public async Task Tier_InTheFolderOfARunningServer_IsReportedByStatus_AndTheServerRuns()
+    {
+        var first = await ServeAsync("--tier cold --tier-size 1GB");
+        Assert.That(first.Process.Output, Does.Match("Disk tier: 1024 MiB in .*cold"));
+        await Wait.UntilAsync(() => File.Exists(Path.Combine(Folder, "cold", "tier.lock")));
+
+        var second = await ServeAsync("--tier cold --tier-size 1GB");
+        await Wait.UntilAsync(() => second.Process.Output.Contains("[407]", StringComparison.Ordinal));
+        Assert.That(await RunAsync($"status {second.Url}"), Does.Match("Degraded.*another node uses its folder"));
+    }
+
     /// <summary>The variable makes the garbage collector behave as in a container of 1 GiB.</summary>
     [Test]
     public async Task Memory_InAContainer_IsHalfOfTheLimitAndLeavesRoomForTheHeap()
