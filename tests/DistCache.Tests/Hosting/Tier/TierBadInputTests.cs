@@ -1,0 +1,165 @@
+using DistCache.Hosting;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace DistCache.Tests.Hosting;
+
+/// <summary>With real files that fail, the cache goes on, says so, and returns no wrong value.</summary>
+internal sealed class TierBadInputTests : TierTest
+{
+    private const int LargeBytes = 64 << 20;
+
+    [Test]
+    public async Task Folder_ThatCannotBeCreated_LeavesTheMemory([Values] bool hasPort)
+    {
+        await File.WriteAllTextAsync(Folder, "a file");
+        await AssertRunsFromMemoryAsync(await StartAsync(hasPort ? Listen : null), "a folder that this process can write");
+    }
+
+    /// <summary>Permissions do not stop root, but a folder in the place of the lock file does.</summary>
+    [Test]
+    public async Task Folder_ThatCannotBeWritten_LeavesTheMemory()
+    {
+        Directory.CreateDirectory(Path.Combine(Folder, "tier.lock"));
+        await AssertRunsFromMemoryAsync(await StartAsync(), "a folder that this process can write");
+    }
+
+    [TestCase(1)]
+    [TestCase((8 << 20) - 1)]
+    public async Task Size_ThatIsTooSmall_LeavesTheMemory(int size) =>
+        await AssertRunsFromMemoryAsync(await StartAsync(options => options.DiskTier.SizeLimit = size), $"is {size} bytes. Raise it");
+
+    [Test]
+    public async Task Folder_OfAnotherNode_IsLeftToThatNode()
+    {
+        var first = await StartAsync();
+        await FloodAsync(first);
+        var (files, second) = (Segments, await StartAsync());
+
+        await AssertRunsFromMemoryAsync(second, "another node uses its folder");
+        second.GetRequiredService<IHost>().Dispose();
+
+        Assert.That(files, Is.Not.Empty.And.All.Exist);
+        Assert.That(await CountHitsAsync(first), Is.EqualTo(FloodCount));
+    }
+
+    [Test]
+    [Category("Slow")]
+    public async Task Folder_ThatBecomesUsable_IsUsedWithoutARestart()
+    {
+        await File.WriteAllTextAsync(Folder, "a file");
+        var node = await StartAsync();
+        await AssertReportsAsync(node, "is not used");
+
+        File.Delete(Folder);
+        await Wait.UntilAsync(() => Log.Collector.GetSnapshot().Any(static record => record.Id == 408));
+
+        await PushToDiskAsync(node, "flood:0");
+        Assert.That((await node.HealthAsync(default)).Status, Is.EqualTo(HealthStatus.Healthy));
+    }
+
+    [Test]
+    [Category("Slow")]
+    [Platform(Exclude = "Win", Reason = "Windows protects the open files.")]
+    public async Task Files_ThatAreDeleted_AreReportedAndCostNoValue([Values] bool withFolder)
+    {
+        var node = await StartAsync();
+        await FloodAsync(node);
+        await Wait.UntilAsync(() => StoreOf(node).Tier!.IsIdle);
+
+        Array.ForEach(Segments, File.Delete);
+        if (withFolder)
+        {
+            Directory.Delete(Folder, recursive: true);
+        }
+
+        await FloodAsync(node, first: FloodCount);
+        await AssertReportsAsync(node, "were deleted");
+        Assert.That(await CountHitsAsync(node), Is.EqualTo(FloodCount));
+    }
+
+    [TestCase(true, "a file was truncated")]
+    [TestCase(false, "a checksum is wrong")]
+    [Platform(Exclude = "Win", Reason = "Windows protects the open files.")]
+    [Category("Slow")]
+    public async Task File_ThatIsDamaged_GivesMissesUntilTheValuesAreSetAgain(bool isTruncated, string problem)
+    {
+        var node = await StartAsync();
+        await FloodAsync(node);
+        using (var file = File.OpenHandle(Segments.Min()!, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
+        {
+            if (isTruncated)
+            {
+                RandomAccess.SetLength(file, ValueBytes + 1);
+            }
+            else
+            {
+                await RandomAccess.WriteAsync(file, ValueOf(-1, 1 << 20), fileOffset: 1);
+            }
+        }
+
+        Assert.That(FloodCount - await CountHitsAsync(node), Is.Positive.And.EqualTo(TierOf(node).EvictedUnreadable));
+        await AssertReportsAsync(node, problem);
+        await FloodAsync(node);
+        Assert.That(await CountHitsAsync(node), Is.EqualTo(FloodCount));
+    }
+
+    [Test]
+    [Category("Slow")]
+    public async Task Values_Of64MiB_AreReadFromDisk()
+    {
+        var node = await SetLargeValuesAsync(tierBytes: 1 << 30);
+
+        Assert.That(IsOnDisk(node, "large:0", LargeBytes));
+        for (var i = 0; i < 4; i++)
+        {
+            Assert.That((await node.Cache().GetAsync($"large:{i}")).AsSpan().SequenceEqual(ValueOf(i, LargeBytes)), $"value {i}");
+        }
+    }
+
+    [Test]
+    [Category("Slow")]
+    public async Task Values_LargerThanTheTier_AreEvictedAndReported()
+    {
+        var node = await SetLargeValuesAsync(tierBytes: 32 << 20);
+
+        await AssertReportsAsync(node, "exceeds half of the disk tier");
+        Assert.That(await node.Cache().GetAsync("large:0") is null);
+        Assert.That((await node.Cache().GetAsync("large:3")).AsSpan().SequenceEqual(ValueOf(3, LargeBytes)));
+    }
+
+    private async Task<IServiceProvider> SetLargeValuesAsync(long tierBytes)
+    {
+        var node = await StartAsync(options =>
+            (options.Memory.SizeLimit, options.Memory.MaximumValueBytes, options.DiskTier.SizeLimit) = (256 << 20, LargeBytes, tierBytes)
+        );
+        for (var i = 0; i < 4; i++)
+        {
+            await StoreOf(node).WaitForRoomAsync(LargeBytes);
+            await node.Cache().SetAsync($"large:{i}", ValueOf(i, LargeBytes));
+        }
+
+        return node;
+    }
+
+    private async Task AssertRunsFromMemoryAsync(IServiceProvider node, string problem)
+    {
+        await AssertReportsAsync(node, problem);
+        var withoutTier = await StartAsync(static options => (options.DiskTier.Folder, options.DiskTier.SizeLimit) = (null, null));
+        await Task.WhenAll(FloodAsync(node), FloodAsync(withoutTier));
+        Assert.That(await CountHitsAsync(node), Is.EqualTo(await CountHitsAsync(withoutTier)).Within(10).Percent);
+    }
+
+    private async Task AssertReportsAsync(IServiceProvider node, string problem)
+    {
+        await Wait.UntilAsync(() => Log.Collector.GetSnapshot().Any(static record => record.Id == 407));
+        var (health, topology) = (await node.HealthAsync(default), node.GetRequiredService<Node>().Engine.Topology);
+        var status = await topology.AskStatusAsync(topology.Current.Self, eventsAfter: null);
+
+        Assert.That(Log.Lines, Has.One.Contains(problem));
+        Assert.That(health.Status, Is.EqualTo(HealthStatus.Degraded));
+        Assert.That(new[] { health.Description, status?.Tier?.Problem }, Is.All.Contains(problem));
+    }
+}
