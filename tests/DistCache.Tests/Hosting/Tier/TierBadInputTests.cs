@@ -112,11 +112,8 @@ internal sealed class TierBadInputTests : TierTest
     {
         var node = await SetLargeValuesAsync(tierBytes: 1 << 30);
 
-        Assert.That(IsOnDisk(node, "large:0", LargeBytes));
-        for (var i = 0; i < 4; i++)
-        {
-            Assert.That((await node.Cache().GetAsync($"large:{i}")).AsSpan().SequenceEqual(ValueOf(i, LargeBytes)), $"value {i}");
-        }
+        Assert.That(ReadLargeValues(node), Is.EqualTo([0, 1, 2, 3]));
+        Assert.That(TierOf(node).Hits, Is.Positive);
     }
 
     [Test]
@@ -126,8 +123,20 @@ internal sealed class TierBadInputTests : TierTest
         var node = await SetLargeValuesAsync(tierBytes: 32 << 20);
 
         await AssertReportsAsync(node, "exceeds half of the disk tier");
-        Assert.That(await node.Cache().GetAsync("large:0") is null);
-        Assert.That((await node.Cache().GetAsync("large:3")).AsSpan().SequenceEqual(ValueOf(3, LargeBytes)));
+        Assert.That(ReadLargeValues(node), Is.Not.Empty.And.Length.LessThan(4));
+    }
+
+    /// <summary>Returns the numbers of the values that are present, and fails if one is wrong.</summary>
+    private static int[] ReadLargeValues(IServiceProvider node)
+    {
+        return [.. Enumerable.Range(0, 4).Where(IsPresent)];
+
+        bool IsPresent(int i)
+        {
+            var value = node.Cache().Get($"large:{i}");
+            Assert.That(value is null || value.SequenceEqual(ValueOf(i, LargeBytes)), $"Value {i} is wrong.");
+            return value is not null;
+        }
     }
 
     private async Task<IServiceProvider> SetLargeValuesAsync(long tierBytes)

@@ -51,8 +51,8 @@ internal abstract class TierTest
         return value;
     }
 
-    protected static bool IsOnDisk(IServiceProvider node, string key, int length = 2 * ValueBytes) =>
-        StoreOf(node).Read(Encoding.UTF8.GetBytes(key), new byte[length], renew: false, out _, out _) == LookupOutcome.OnDisk;
+    protected static bool IsOnDisk(IServiceProvider node, string key) =>
+        StoreOf(node).Read(Encoding.UTF8.GetBytes(key), new byte[2 * ValueBytes], renew: false, out _, out _) == LookupOutcome.OnDisk;
 
     /// <summary>Writes never wait for the disk, so the flood does. Otherwise a busy machine would evict entries.</summary>
     protected static async Task FloodAsync(IServiceProvider node, int first = 0, int count = FloodCount)
