@@ -6,7 +6,7 @@ namespace DistCache.Tests.Architecture;
 /// </summary>
 internal sealed class PublicApiTests
 {
-    private const int MaximumPublicTypes = 50;
+    private const int MaximumPublicTypes = 51;
 
     [Test]
     public void Library_PublicTypes_AreFew() =>

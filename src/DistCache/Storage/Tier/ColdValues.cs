@@ -24,13 +24,15 @@ internal sealed class ColdValues(StoreState state, SequenceLock shardLock, Shard
 
     /// <summary>
     /// The age of the coldest value, in a unit that all shards share if they are all measured before each batch. A shard's own ticks
-    /// count its uses, so they run faster in a shard with a hot key.
+    /// count its uses, so they run faster in a shard with a hot key. A few large values all fall into one tick, and then the oldest write
+    /// goes first.
     /// </summary>
-    public double MeasureIdleTime(MoveBatch batch)
+    public (double Age, ulong WriteAge) MeasureIdleTime(MoveBatch batch)
     {
         using var change = shardLock.Change();
         (_recentTicks, _measuredAtTick, _chosenProtectedBytes) = ((0.98 * _recentTicks) + (store.Tick - _measuredAtTick), store.Tick, 0);
-        return FindOldestClass(batch) is (>= 0 and var sizeClass, _) ? store.AgeOf(Eldest(sizeClass, batch)) / (1 + _recentTicks) : -1;
+        var handle = FindOldestClass(batch) is (>= 0 and var sizeClass, _) ? Eldest(sizeClass, batch) : 0;
+        return handle == 0 ? (-1, 0) : (Math.Max(0, store.AgeOf(handle) - 1L) / (1 + _recentTicks), ~_memory.Header(handle).Clock);
     }
 
     /// <summary>

@@ -11,7 +11,7 @@ public sealed class DiskTierOptions
 
     /// <summary>
     /// The most bytes that the files in <see cref="Folder"/> take, from 8 MiB to 16 TiB. It is required with a folder. Keys stay in memory,
-    /// so each value on disk also takes about 70 bytes plus its key from <see cref="MemoryOptions.SizeLimit"/>.
+    /// so each value on disk also takes about 70 bytes plus its key from the memory budget.
     /// </summary>
     public long? SizeLimit { get; set; }
 }

@@ -46,7 +46,7 @@ internal sealed class ValueMover(
     public async Task<bool> TrySpillAsync()
     {
         _batch.Clear();
-        var coldestFirst = state.Shards.OrderByDescending(shard => (shard.Cold.MeasureIdleTime(_batch), shard.Store.MovableBytes));
+        var coldestFirst = state.Shards.OrderByDescending(shard => shard.Cold.MeasureIdleTime(_batch));
         foreach (var shard in coldestFirst)
         {
             var longestEvicted = shard.Cold.Choose(_batch, ring.Capacity / 2, Now);

@@ -38,6 +38,9 @@ internal sealed class TierNode : IDisposable
         _provider = services.BuildServiceProvider();
         _cache = (IBufferDistributedCache)_provider.GetRequiredService<IDistributedCache>();
         Store = _provider.GetRequiredService<Node>().Engine.Store;
+
+        // The first use starts the tier.
+        _cache.Refresh("start");
     }
 
     public string Folder { get; }

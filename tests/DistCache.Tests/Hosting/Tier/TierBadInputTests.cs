@@ -123,7 +123,7 @@ internal sealed class TierBadInputTests : TierTest
         var node = await SetLargeValuesAsync(tierBytes: 32 << 20);
 
         await AssertReportsAsync(node, "exceeds half of the disk tier");
-        Assert.That(ReadLargeValues(node), Is.Not.Empty.And.Length.LessThan(4));
+        Assert.That(ReadLargeValues(node), Has.Length.LessThan(4).And.Contain(3));
     }
 
     /// <summary>Returns the numbers of the values that are present, and fails if one is wrong.</summary>

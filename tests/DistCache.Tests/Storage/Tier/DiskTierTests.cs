@@ -220,6 +220,19 @@ internal sealed class DiskTierTests
     }
 
     [Test]
+    public void LargeValues_InSeveralShards_MoveInTheOrderOfTheirWrites([Range(1, 4)] int seed)
+    {
+        using var tiered = new TieredStore(budget: 8 << 20, shards: 4, seed: seed);
+
+        tiered.Fill("a", 8, 1_500_000);
+
+        Assert.That(
+            Enumerable.Range(0, 8).Select(i => tiered.IsOnDisk($"a{i}")),
+            Is.Ordered.Descending.And.Contain(true).And.Contain(false)
+        );
+    }
+
+    [Test]
     public void HotValues_WithLfu_StayInMemoryWhileKeysFillIt()
     {
         using var tiered = new TieredStore(sizeLimit: 1 << 30, eviction: Eviction.Lfu);
