@@ -23,7 +23,9 @@ public sealed class RestartSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
 
-    public static string Run(int seed)
+    public static string Run(int seed) => Run(seed, hasTier: false);
+
+    internal static string Run(int seed, bool hasTier)
     {
         var shape = new Random(seed);
         var nodes = shape.Next(1, 6);
@@ -37,7 +39,7 @@ public sealed class RestartSwarm
             },
             WriteAck = WriteAck.All,
         };
-        using var cluster = new CacheCluster(nodes, seed, options: options, disks: nodes);
+        using var cluster = new CacheCluster(nodes, seed, options: options, disks: nodes, hasTier: hasTier);
         cluster.Members.Seeds.Clear();
         cluster.Nodes.ToList().ForEach(node => cluster.Members.Seeds.Add(node.Address));
         cluster.Form();
@@ -45,6 +47,7 @@ public sealed class RestartSwarm
         // In its first ten minutes a cluster forgets no removal, so only an older one has a horizon.
         cluster.Simulation.Run(TimeSpan.FromMinutes(seed % 3 == 0 ? 11 : 0));
         new RestartRun(cluster, shape).Run(steps: 10);
+        cluster.CheckDiskHits();
         return cluster.Simulation.Fingerprint;
     }
 }

@@ -3,6 +3,7 @@ using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Routing;
 using DistCache.Simulation.Membership;
+using DistCache.Simulation.Tier;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Simulation.Replication;
@@ -21,6 +22,7 @@ internal sealed class CacheCluster : IDisposable
     private static readonly string? NearCopies = Environment.GetEnvironmentVariable("DISTCACHE_NEAR");
 
     private readonly int _keys;
+    private readonly List<CacheProcess> _withTier = [];
 
     public CacheCluster(
         int nodes,
@@ -33,7 +35,8 @@ internal sealed class CacheCluster : IDisposable
         bool hasObjects = false,
         Action<SimulatedNode, CacheProcess>? composed = null,
         int clients = 0,
-        ClusterProfile profile = ClusterProfile.Fast
+        ClusterProfile profile = ClusterProfile.Fast,
+        bool hasTier = false
     )
     {
         _keys = keys;
@@ -50,12 +53,18 @@ internal sealed class CacheCluster : IDisposable
                     seams,
                     membership,
                     node.IsClient ? ClientOptions : Options,
-                    sizeLimit,
+                    hasTier ? CacheProcess.TierMemoryBytes : sizeLimit,
                     hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"),
                     hasObjects,
                     node.Number < disks ? node.Disk.Mount(node.Life) : null,
-                    OnMissingMembers
+                    OnMissingMembers,
+                    hasTier ? new SimulatedTierDisk(node.Simulation, node.Life) : null
                 );
+                if (hasTier)
+                {
+                    _withTier.Add(cache);
+                }
+
                 composed?.Invoke(node, cache);
                 return cache;
             }
@@ -342,6 +351,12 @@ internal sealed class CacheCluster : IDisposable
         Members.Network.Sent = null;
         Assert.That(copies, Is.Zero, () => $"Nobody writes, and copies are compared or sent. {Simulation.Describe()}");
     }
+
+    /// <summary>If the nodes have disk tiers, callers have read values from them.</summary>
+    public void CheckDiskHits() =>
+        Assert.That(_withTier.Count == 0 || _withTier.Exists(static cache => cache.Store.Tier?.Loader.Hits > 0), () =>
+            $"No value was read from disk. {Simulation.Describe()}"
+        );
 
     public void CheckBudgets()
     {

@@ -9,6 +9,7 @@ using DistCache.Persistence;
 using DistCache.Protocol;
 using DistCache.Restart;
 using DistCache.Simulation.Membership;
+using DistCache.Simulation.Tier;
 using DistCache.Storage;
 using DistCache.TestHarness;
 using Microsoft.Extensions.Caching.Distributed;
@@ -24,6 +25,12 @@ internal sealed class CacheProcess : IProcess
 
     /// <summary>What goes by the bulk channel too, and more than fits into one batch of a transfer.</summary>
     public const int MaximumValueBytes = PeerLimits.InlineBytes + (4 << 10);
+
+    /// <summary>The memory of a node with a disk tier.</summary>
+    public const long TierMemoryBytes = 2 << 20;
+
+    /// <summary>With a disk tier all values are padded to this size, so that only a few stay in memory.</summary>
+    private const int TierValueBytes = 60_000;
 
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(10);
 
@@ -47,6 +54,7 @@ internal sealed class CacheProcess : IProcess
     /// <param name="hasObjects">Its application has a HybridCache.</param>
     /// <param name="disk">Where it saves its entries; null if it does not.</param>
     /// <param name="onMissingMembers">Whether its files wait for other members.</param>
+    /// <param name="tierDisk">Where its cold values move; null if they are evicted.</param>
     public CacheProcess(
         Seams seams,
         Func<Seams, MembershipProcess> membership,
@@ -55,9 +63,11 @@ internal sealed class CacheProcess : IProcess
         bool hasNearCopies,
         bool hasObjects,
         IDisk? disk,
-        OnMissingMembers onMissingMembers
+        OnMissingMembers onMissingMembers,
+        SimulatedTierDisk? tierDisk = null
     )
     {
+        TierDisk = tierDisk;
         _time = seams.Time;
         _trace = line => seams.Logger.Log(LogLevel.Information, default, line, null, (text, _) => text);
         Clock = new HybridClock(seams.Time);
@@ -74,18 +84,27 @@ internal sealed class CacheProcess : IProcess
             Memory = { SizeLimit = (sizeLimit + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = Eviction.Lru },
             Near = { Enabled = hasNearCopies, SizeLimit = forNearCopies },
             HasHybridCache = hasObjects,
+            DiskTier = { SizeLimit = tierDisk is null ? null : SimulatedTierDisk.SizeLimit },
         };
         Engine = new CacheEngine(
             options,
             new EngineSeams(Membership.View, transport, Clock, seams.Time, seams.Random, seams.Logger)
             {
                 Disk = disk,
+                TierDisk = tierDisk,
                 StoreLayout = new StoreTestOptions(Shards: 1, HashSeed: 1),
             }
         );
         Caches = new NodeCaches(Engine, recordAge: TimeSpan.FromMinutes(1));
         Engine.Gate.Close(() => _time.Rejoin(_hasStarted.Task));
+        if (tierDisk is not null)
+        {
+            // A tier that expects a huge value keeps seven eighths of the memory free, so values move to disk early.
+            _time.CreateTimer(_ => Store.Tier?.NoteWrite(sizeLimit), null, TimeSpan.Zero, TimeSpan.FromSeconds(1));
+        }
     }
+
+    public SimulatedTierDisk? TierDisk { get; }
 
     public HybridClock Clock { get; }
 
@@ -222,7 +241,7 @@ internal sealed class CacheProcess : IProcess
 
     public async Task<bool> WriteAsync(string key, int? value, DistributedCacheEntryOptions? options = null, int valueBytes = sizeof(int))
     {
-        var bytes = new byte[valueBytes];
+        var bytes = new byte[Math.Max(valueBytes, TierDisk is null ? 0 : TierValueBytes)];
         BitConverter.TryWriteBytes(bytes, value ?? 0);
         try
         {
@@ -334,6 +353,7 @@ internal sealed class CacheProcess : IProcess
         return Store.Read(Encoding.UTF8.GetBytes(key), _room, renew: false, out var info, out _) switch
         {
             LookupOutcome.Hit => (info.Version, BitConverter.ToInt32(_room)),
+            LookupOutcome.OnDisk => (info.Version, TierDisk!.Inspect(Store, Encoding.UTF8.GetBytes(key))),
             LookupOutcome.Tombstone => (info.Version, null),
             _ => null,
         };

@@ -34,7 +34,7 @@ public sealed class CacheSwarm
     /// <summary>Gives what tells one run from another.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    private static string Run(int seed, int clients)
+    internal static string Run(int seed, int clients, bool hasTier = false)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions
@@ -57,7 +57,8 @@ public sealed class CacheSwarm
             Keys,
             ReplicaReadCheck.Adjust(options),
             isLarge ? LargeSizeLimit : CacheProcess.SizeLimit,
-            clients: clients
+            clients: clients,
+            hasTier: hasTier
         )
         {
             ValueBytes = isLarge ? CacheProcess.MaximumValueBytes : sizeof(int),
@@ -89,6 +90,7 @@ public sealed class CacheSwarm
 
         cluster.StopLoad();
         cluster.CheckEverything();
+        cluster.CheckDiskHits();
         cluster.CheckQuiet();
         return cluster.Simulation.Fingerprint;
     }

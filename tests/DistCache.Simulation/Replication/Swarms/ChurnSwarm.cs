@@ -27,7 +27,9 @@ public sealed class ChurnSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Changes_OneAtATime_NoWriteFailsAndEveryReadIsAsPromised(int batch) => Seeds.Run(batch, Run, unlessSet: 40);
 
-    private static void Run(int seed)
+    private static void Run(int seed) => Run(seed, hasTier: false);
+
+    internal static void Run(int seed, bool hasTier)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions
@@ -41,7 +43,7 @@ public sealed class ChurnSwarm
 
         // Not both: a large value that others have superseded twice is not stamped on where an owner is silent, and links that are slow make that likely.
         var isLarge = !isSlow && seed % 4 == 0;
-        using var cluster = new CacheCluster(nodes, seed, Keys, options)
+        using var cluster = new CacheCluster(nodes, seed, Keys, options, hasTier: hasTier)
         {
             ValueBytes = isLarge ? CacheProcess.MaximumValueBytes : sizeof(int),
         };
@@ -77,6 +79,7 @@ public sealed class ChurnSwarm
         cluster.StopLoad();
         Assert.That(cluster.UnacknowledgedWrites, Is.Zero, () => $"Writes failed. {simulation.Describe()}");
         cluster.CheckEverything();
+        cluster.CheckDiskHits();
     }
 
     private static void ChangeOne(CacheCluster cluster)

@@ -28,7 +28,7 @@ public sealed class NearSwarm
 
     private static void Run(int seed) => Run(seed, clients: 0);
 
-    private static void Run(int seed, int clients)
+    internal static void Run(int seed, int clients, bool hasTier = false)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { ReplicaCount = shape.Next(3), WriteAck = (WriteAck)shape.Next(3) };
@@ -38,7 +38,8 @@ public sealed class NearSwarm
             Keys,
             ReplicaReadCheck.Adjust(options),
             hasNearCopies: true,
-            clients: clients
+            clients: clients,
+            hasTier: hasTier
         )
         {
             EraLength = TimeSpan.FromSeconds(5),
@@ -82,6 +83,7 @@ public sealed class NearSwarm
         cluster.StopLoad();
         cluster.CheckErrors();
         cluster.CheckEverything();
+        cluster.CheckDiskHits();
     }
 
     private static int HitsOf(CacheCluster cluster) =>

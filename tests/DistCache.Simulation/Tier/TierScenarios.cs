@@ -1,0 +1,104 @@
+using System.Text;
+using DistCache.Simulation.Replication;
+using DistCache.Storage;
+using static DistCache.Simulation.Replication.CacheCluster;
+
+namespace DistCache.Simulation.Tier;
+
+/// <summary>Three nodes, each with about three times its memory in values.</summary>
+internal sealed class TierScenarios
+{
+    private const string Key = "k0";
+    private const int Keys = 160;
+
+    [Test]
+    public void Read_WhenThePrimarysDiskIsFaulty_GetsTheValueAndThePrimaryKeepsIt(
+        [Values] DiskFault fault,
+        [Values] ReadFrom from,
+        [Values] bool isAtPrimary
+    )
+    {
+        using var cluster = Fill(from);
+        var owners = cluster.OwnersOf(Key, cluster.Nodes[0]);
+        var primary = CacheOf(owners[0]);
+        primary.TierDisk!.Fault = fault;
+        var reader = isAtPrimary ? primary : CacheOf(cluster.Nodes.Except(owners).Single());
+
+        Assert.That(Await(cluster, reader.ReadAsync(Key)).Value, Is.EqualTo(1));
+        cluster.Simulation.Run(TimeSpan.FromSeconds(1));
+        Assert.That(primary.Held(Key)?.Value, Is.EqualTo(1));
+        cluster.CheckErrors();
+    }
+
+    [Test]
+    public void Write_DuringADiskRead_IsNotUndone([Values] bool isRemove)
+    {
+        using var cluster = Fill();
+        var primary = cluster.OwnersOf(Key, cluster.Nodes[0])[0];
+        CacheOf(primary).TierDisk!.Latency = TimeSpan.FromMilliseconds(100);
+
+        // The second read would return the value to memory.
+        var reads = Task.WhenAll(CacheOf(primary).ReadAsync(Key), CacheOf(primary).ReadAsync(Key));
+        cluster.Simulation.Observe(cluster.WriteAsync(primary, Key, isRemove));
+        Await(cluster, reads);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(1));
+        cluster.CheckReads(prefix: Key);
+    }
+
+    [Test]
+    public void Rebalancing_WithADiskSlowerThanTheNetwork_LosesNothing()
+    {
+        using var cluster = Fill();
+        cluster.Members.Add().Start();
+        foreach (var node in cluster.Nodes)
+        {
+            CacheOf(node).TierDisk!.Latency = TimeSpan.FromMilliseconds(15);
+        }
+
+        cluster.Settle();
+        cluster.Simulation.Run(TimeSpan.FromSeconds(10));
+        cluster.Nodes[0].Crash();
+        cluster.Simulation.Run(TimeSpan.FromSeconds(2));
+        cluster.Settle();
+        cluster.Nodes[1].Leave();
+        cluster.Simulation.RunUntil(() => !cluster.Nodes[1].IsRunning, TimeSpan.FromMinutes(1), "the node leaves");
+        cluster.Settle();
+        cluster.CheckReads();
+        Assert.That(cluster.Nodes.Select(static node => CacheOf(node).Store.Tier!.Statistics.EvictedUnmoved), Is.All.Zero);
+    }
+
+    [Test]
+    public void Restart_FromSnapshotsLargerThanMemory_LosesNothing()
+    {
+        using var cluster = Fill(disks: 3);
+        Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None));
+        cluster.Nodes.ToList().ForEach(static node => node.Crash());
+        cluster.StartNodes();
+        cluster.Simulation.RunUntil(() => cluster.Nodes.All(static node => CacheOf(node).HasStarted), TimeSpan.FromMinutes(1), "all start");
+        cluster.CheckReads();
+    }
+
+    private static CacheCluster Fill(ReadFrom from = ReadFrom.Primary, int disks = 0)
+    {
+        var cluster = new CacheCluster(3, options: new() { ReadFrom = from }, disks: disks, hasTier: true).Form();
+        for (var i = 0; i < Keys; i++)
+        {
+            cluster.Simulation.Observe(cluster.WriteAsync(cluster.Nodes[0], $"k{i}"));
+            cluster.Simulation.Run(TimeSpan.FromMilliseconds(30));
+        }
+
+        foreach (var owner in cluster.OwnersOf(Key, cluster.Nodes[0]))
+        {
+            var outcome = CacheOf(owner).Store.Read(Encoding.UTF8.GetBytes(Key), new byte[1], renew: false, out _, out _);
+            Assert.That(outcome, Is.EqualTo(LookupOutcome.OnDisk));
+        }
+
+        return cluster;
+    }
+
+    private static T Await<T>(CacheCluster cluster, Task<T> call)
+    {
+        cluster.Simulation.RunUntil(() => call.IsCompleted, TimeSpan.FromMinutes(1), "the call ends");
+        return call.Result;
+    }
+}
