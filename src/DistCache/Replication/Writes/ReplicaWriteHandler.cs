@@ -58,7 +58,11 @@ internal sealed class ReplicaWriteHandler(
         var room = store.WaitForRoomAsync(copy.Entry.Value.Length);
         await room.WaitAsync(options.Timeouts.PrimaryReply + (copy.ExtraTime / 2), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return await StoreAndReplyAsync(from, copy).ConfigureAwait(false);
+
+        // Storing the copy without room would evict an acknowledged entry. After a fault the sender keeps the copy and offers it again.
+        return room.IsCompleted
+            ? await StoreAndReplyAsync(from, copy).ConfigureAwait(false)
+            : new PeerFault(FaultKind.Failed, "The disk tier has not made room in time.");
     }
 
     private ValueTask<PeerReply> StoreAndReplyAsync(NodeIdentity from, ReplicateRequest copy)
