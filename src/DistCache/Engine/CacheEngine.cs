@@ -95,20 +95,19 @@ internal sealed class CacheEngine : IDisposable
         // Reads.
         var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, replication);
         Accesses = new AccessSync(Routing, Store, PeerClient, Tasks, time, replication);
-        Reads = new ReadCoordinator(
+        Responder = new ReadResponder(Routing, Store, Accesses, PauseDetector, NearDirectory, time, replication);
+        Reads = new ReadCoordinator(Routing, Store, PeerClient, repair, Responder, NearCopies, replicaReads, time, replication);
+        Reader = new EntryReader(
             Routing,
-            Store,
-            PeerClient,
-            repair,
-            Accesses,
-            PauseDetector,
+            Reads,
+            Responder,
             NearCopies,
             replicaReads,
-            NearDirectory,
+            Accesses,
+            PauseDetector,
             time,
-            replication
+            mayClockJump: time != seams.Time
         );
-        Reader = new EntryReader(Routing, Reads, NearCopies, replicaReads, Accesses, PauseDetector, time, mayClockJump: time != seams.Time);
 
         // Changes: the atomic operations and the locks.
         LockWaiters = new LockWaiters(clock, time, seams.Random);
@@ -254,6 +253,8 @@ internal sealed class CacheEngine : IDisposable
     public PrefixCleaner Cleaner { get; }
 
     public AccessSync Accesses { get; }
+
+    public ReadResponder Responder { get; }
 
     public ReadCoordinator Reads { get; }
 

@@ -119,8 +119,8 @@ internal sealed class RequestRoutes(CacheEngine engine)
         read.AsHolder switch
         {
             true when IsReadingFiles => StillStarting,
-            false when !IsOpen => ReadCoordinator.NotMine(engine.Routing.Current),
-            _ => WithDoubt(await engine.Reads.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
+            false when !IsOpen => ReadResponder.NotMine(engine.Routing.Current),
+            _ => WithDoubt(await engine.Responder.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
         };
 
     private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>

@@ -21,6 +21,7 @@ namespace DistCache.Engine;
 internal sealed class EntryReader(
     RoutingManager routingManager,
     ReadCoordinator reads,
+    ReadResponder responder,
     NearCopies nearCopies,
     ReplicaReads replicaReads,
     AccessSync accesses,
@@ -123,7 +124,7 @@ internal sealed class EntryReader(
             return false;
         }
 
-        var outcome = reads.ReadLocal(key, destination, renew: true, out _, out var copied);
+        var outcome = responder.ReadLocal(key, destination, renew: true, out _, out var copied);
         length = outcome == LookupOutcome.Hit ? copied : null;
         return outcome is not (LookupOutcome.TooSmall or LookupOutcome.OnDisk);
     }
@@ -133,7 +134,7 @@ internal sealed class EntryReader(
     {
         if (reads.CanReadLocally(key, out slot))
         {
-            reads.ReadLocal(key, [], renew: true, out _, out _);
+            responder.ReadLocal(key, [], renew: true, out _, out _);
             return true;
         }
 
@@ -249,7 +250,7 @@ internal sealed class EntryReader(
         ticket = default;
         if (isOwn)
         {
-            return reads.ReadLocal(key, destination, isUse, out info, out length);
+            return responder.ReadLocal(key, destination, isUse, out info, out length);
         }
 
         var outcome = LookAtReplica(key, slot, isUse, destination, out info, out length, out ticket);
@@ -280,7 +281,7 @@ internal sealed class EntryReader(
     {
         (info, length) = (default, 0);
         var outcome = replicaReads.TryBegin(key, slot, out ticket)
-            ? reads.ReadLocal(key, destination, isUse, out info, out length, _isForPrimary)
+            ? responder.ReadLocal(key, destination, isUse, out info, out length, _isForPrimary)
             : LookupOutcome.Miss;
 
         // A read whose buffer is too small looks again. A refresh has no buffer.

@@ -24,7 +24,7 @@ internal sealed class QuorumRead(
     PendingRead pending,
     RoutingSnapshot routing,
     RoutingManager routingManager,
-    Func<ReadRequest, ValueTask<PeerReply>> askSelf,
+    ReadResponder responder,
     PeerClient peerClient,
     ReadRepair repair,
     TimeProvider time,
@@ -172,7 +172,7 @@ internal sealed class QuorumRead(
                     (
                         owner,
                         routing.IsSelf(owner)
-                            ? askSelf(request).AsTask()
+                            ? responder.HandleAsync(request).AsTask()
                             : peerClient.SendAsync(owner, request, routing, RequestTimeout, cancellationToken).AsTask()
                     )
                 );
@@ -311,7 +311,7 @@ internal sealed class QuorumRead(
         var asHolder = pending.Request with { SlotMapHash = routing.SlotMap.Hash, AsHolder = true };
         var asked = holders.Select(holder =>
             holder == routing.View.Self.Address
-                ? askSelf(asHolder).AsTask()
+                ? responder.HandleAsync(asHolder).AsTask()
                 : peerClient.SendAsync(holder, asHolder, RequestTimeout, cancellationToken).AsTask()
         );
         foreach (var reply in await Task.WhenAll(asked).ConfigureAwait(false))

@@ -24,20 +24,13 @@ internal sealed class ReadCoordinator(
     EntryStore store,
     PeerClient peerClient,
     ReadRepair repair,
-    AccessSync accesses,
-    PauseDetector pauseDetector,
+    ReadResponder responder,
     NearCopies nearCopies,
     ReplicaReads replicaReads,
-    NearCopyDirectory nearDirectory,
     TimeProvider time,
     ReplicationOptions options
 )
 {
-    /// <summary>The first buffer for a value of unknown length; most values fit.</summary>
-    private const int FirstRentBytes = 4_096;
-
-    private static readonly PeerFault DiskTimedOut = new(FaultKind.Failed, "The disk tier did not respond in time.");
-
     private readonly PendingReads _pool = new(time);
     private volatile bool _isClosed;
 
@@ -76,7 +69,7 @@ internal sealed class ReadCoordinator(
             return false;
         }
 
-        var role = RoleOf(slot, out var routing);
+        var role = responder.RoleOf(slot, out var routing);
         if (routing.IsAlone)
         {
             return true;
@@ -90,28 +83,6 @@ internal sealed class ReadCoordinator(
                 SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
                 _ => false,
             };
-    }
-
-    /// <summary>
-    /// Reads this node's memory, and tells the other owners about the use. A use also counts if <paramref name="destination"/> is too small
-    /// for the value, or the caller wants none.
-    /// </summary>
-    public LookupOutcome ReadLocal(
-        ReadOnlySpan<byte> key,
-        Span<byte> destination,
-        bool renew,
-        out EntryInfo info,
-        out int valueLength,
-        RenewalVeto? veto = null
-    )
-    {
-        var outcome = store.Read(key, destination, renew, out info, out valueLength, veto);
-        if (renew && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk)
-        {
-            accesses.Used(key, info);
-        }
-
-        return outcome;
     }
 
     /// <summary>
@@ -171,7 +142,7 @@ internal sealed class ReadCoordinator(
                 asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
             }
 
-            var quorum = new QuorumRead(read, routing, routingManager, HandleAsync, peerClient, repair, time, options, cancellationToken);
+            var quorum = new QuorumRead(read, routing, routingManager, responder, peerClient, repair, time, options, cancellationToken);
             return await quorum.RunAsync(primary, asked).ConfigureAwait(false);
         }
         finally
@@ -194,7 +165,7 @@ internal sealed class ReadCoordinator(
     private async ValueTask<ReadReply?> ReadOwnAsync(PendingRead read, CancellationToken cancellationToken)
     {
         var routing = routingManager.Current;
-        var own = HandleAsync(read.Request, read).AsTask();
+        var own = responder.HandleAsync(read.Request, read).AsTask();
         if (routing.IsAlone)
         {
             await own.WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -213,7 +184,7 @@ internal sealed class ReadCoordinator(
         }
 
         routing = routingManager.Current;
-        var quorum = new QuorumRead(read, routing, routingManager, HandleAsync, peerClient, repair, time, options, cancellationToken);
+        var quorum = new QuorumRead(read, routing, routingManager, responder, peerClient, repair, time, options, cancellationToken);
         return await quorum
             .RunAsync(routing.SelfIndex < 0 ? routing.View.Self : routing.Owners[routing.SelfIndex], own)
             .ConfigureAwait(false);
@@ -268,133 +239,4 @@ internal sealed class ReadCoordinator(
         ValueBufferPool.Copy(reply.Value.Span, value);
         return value;
     }
-
-    /// <summary>Answers a read from this node's entries, with the value in a pooled buffer. Waits only for a value on disk.</summary>
-    public ValueTask<PeerReply> HandleAsync(ReadRequest request) => HandleAsync(request, caller: null);
-
-    /// <param name="request">The read.</param>
-    /// <param name="caller">The read of a caller on this node, who may wait longer than another node would.</param>
-    private ValueTask<PeerReply> HandleAsync(ReadRequest request, PendingRead? caller)
-    {
-        var key = request.Key.Span;
-        var slot = Slot.Of(key);
-        var role = RoleOf(slot, out var routing);
-        if (role == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale) && (caller is null || !routing.IsAlone))
-        {
-            return new(NotMine(routing));
-        }
-
-        if (role == SlotRole.Primary)
-        {
-            nearDirectory.Mark(key, request.Holder);
-        }
-
-        // The transport gives the buffer of an inline read back at once.
-        var buffer = request.WithValue ? ValueBufferPool.Rent(request.IsInline ? PeerLimits.InlineBytes : FirstRentBytes) : [];
-        var found = ReadLocal(key, buffer, request.Renew, out var info, out var length);
-        while (found == LookupOutcome.TooSmall && request.WithValue)
-        {
-            ValueBufferPool.Return(buffer);
-            if (request.IsInline)
-            {
-                return new(PeerFault.ForBulk);
-            }
-
-            buffer = ValueBufferPool.Rent(length);
-            found = ReadLocal(key, buffer, request.Renew, out info, out length);
-        }
-
-        var isHit = found is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk;
-        var outcome =
-            isHit ? ReadOutcome.Hit
-            : found == LookupOutcome.Tombstone ? ReadOutcome.Tombstone
-            : ReadOutcome.Miss;
-        var remaining =
-            !isHit ? default
-            : info.Expiration == Expiration.None ? RemainingTime.Unlimited
-            : info.ToRemaining(Now);
-        var reply = new ReadReply(
-            outcome,
-            role,
-            routing.SlotMap.Hash,
-            info.Version,
-            remaining,
-            buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0)
-        )
-        {
-            Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
-            Rented = buffer,
-            EndsAt = isHit ? info.Expiration.EndsAt : 0,
-        };
-        if (found != LookupOutcome.OnDisk)
-        {
-            return new(reply);
-        }
-
-        ValueBufferPool.Return(buffer);
-        return request.IsInline && length > PeerLimits.InlineBytes
-            ? new(PeerFault.ForBulk)
-            : AddValueFromDiskAsync(request, caller, reply, info, length);
-    }
-
-    /// <summary>The reply describes the moment of the look-up. It only leaves later, as if the network were slower.</summary>
-    private async ValueTask<PeerReply> AddValueFromDiskAsync(
-        ReadRequest request,
-        PendingRead? caller,
-        ReadReply reply,
-        EntryInfo info,
-        int length
-    )
-    {
-        if (length > PeerLimits.InlineBytes)
-        {
-            caller?.OnFollows();
-        }
-
-        var patience =
-            (caller is null ? options.Timeouts.DiskRead : options.Timeout)
-            + (length > PeerLimits.InlineBytes ? PeerLimits.TimeFor(PeerLimits.MaximumValueBytes) : default);
-        var loaded = await store.Tier!.Loader.ReadAsync(request.Key, info, request.Renew, patience).ConfigureAwait(false);
-        return loaded.Outcome switch
-        {
-            LoadOutcome.Found => reply with { Value = loaded.Value, Rented = loaded.Rented },
-            LoadOutcome.TimedOut => DiskTimedOut,
-
-            // A replica's miss does not settle a read. So the reader asks the other owners, and repairs this node with their value.
-            // The version keeps an older value of another owner from winning.
-            LoadOutcome.Lost => new ReadReply(
-                ReadOutcome.Miss,
-                reply.Role == SlotRole.Primary ? SlotRole.Replica : reply.Role,
-                reply.SlotMapHash,
-                info.Version.Previous(),
-                default,
-                default
-            )
-            {
-                Holders = reply.Holders,
-            },
-            _ => await HandleAsync(request, caller).ConfigureAwait(false),
-        };
-    }
-
-    /// <summary>The answer of a node that does not own the slot in its slot map.</summary>
-    public static ReadReply NotMine(RoutingSnapshot routing) =>
-        new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.SlotMap.Hash, default, default, default);
-
-    /// <summary>
-    /// This node's role for the slot, after a check for a pause. The routing is read after that check: the thread that notices a pause,
-    /// this one or another, has changed it by then.
-    /// </summary>
-    private SlotRole RoleOf(Slot slot, out RoutingSnapshot routing)
-    {
-        if (!routingManager.Current.IsAlone)
-        {
-            pauseDetector.CheckForPause();
-        }
-
-        routing = routingManager.Current;
-        return routing.RoleOf(slot);
-    }
-
-    private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
 }

@@ -88,8 +88,9 @@ public sealed class ReadCoordinatorTests
 
         return await cluster
                 .Nodes[0]
-                .Engine.Reads.HandleAsync(new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline })
-            == PeerFault.ForBulk;
+                .Engine.Responder.HandleAsync(
+                    new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline }
+                ) == PeerFault.ForBulk;
     }
 
     /// <summary>The others go on without it: what it holds may be overwritten by now.</summary>
