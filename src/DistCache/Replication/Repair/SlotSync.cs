@@ -164,7 +164,14 @@ internal sealed class SlotSync(
     /// </summary>
     private async Task<int?> SendAsync(Member member, KeyVersion entry, RoutingSnapshot routing)
     {
+        var epoch = routingManager.Current.Epoch;
         using var loaded = await store.LoadAsync(entry.Key).ConfigureAwait(false);
+        if (routingManager.Current.Epoch != epoch)
+        {
+            // This node may have reset while it waited for its disk. The value could then bring back a key that was removed long ago.
+            return null;
+        }
+
         var (outcome, info, _, length) = loaded;
         if (outcome == LoadOutcome.TimedOut)
         {
