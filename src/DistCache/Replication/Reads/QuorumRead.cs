@@ -180,7 +180,10 @@ internal sealed class QuorumRead(
 
             var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
             var mayHedge = owners.Count > 0 && !any.IsCompleted;
-            await (mayHedge ? Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None)) : (Task)any).ConfigureAwait(false);
+            var next = mayHedge ? Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None)) : (Task)any;
+
+            // The token ends the requests to other nodes, but not a read of this node's disk.
+            await next.WaitAsync(cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
             if (_asked.Find(static asked => asked.Reply.IsCompleted) is not ({ } answered, var reply))
             {
