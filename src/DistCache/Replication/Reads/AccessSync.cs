@@ -83,7 +83,8 @@ internal sealed class AccessSync
     }
 
     /// <summary>Records a read of this node's own entry; <paramref name="before"/> is its state before that use.</summary>
-    public void Used(ReadOnlySpan<byte> key, in EntryInfo before)
+    /// <remarks>A read that <paramref name="goesOn"/> to a near copy or to the primary enters the round of reports there.</remarks>
+    public void Used(ReadOnlySpan<byte> key, in EntryInfo before, bool goesOn = false)
     {
         var now = before.Expiration.Window == 0 ? 0 : Now;
         if (MovesExpiration(before, now))
@@ -94,7 +95,7 @@ internal sealed class AccessSync
                 Gather(key, before, now);
             }
         }
-        else if (HasOtherHolders(key) && _rounds.TryEnter(key))
+        else if (!goesOn && HasOtherHolders(key) && _rounds.TryEnter(key))
         {
             _rounds.Enqueue(key, before.Version, now);
         }

@@ -38,7 +38,8 @@ internal sealed class ReadResponder(
         var outcome = store.Read(key, destination, renew, out info, out valueLength, veto);
         if (renew && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall or LookupOutcome.OnDisk)
         {
-            accesses.Used(key, info);
+            // Only a replica under a lease passes a veto. It does not read its disk, so its tier has yet to learn of this use.
+            accesses.Used(key, info, goesOn: outcome == LookupOutcome.OnDisk && veto is not null);
         }
 
         return outcome;
