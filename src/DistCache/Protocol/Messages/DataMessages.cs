@@ -182,6 +182,9 @@ internal sealed record ReplicateRequest(EntryRecord Entry, ulong SlotMapHash, bo
     /// <summary>The sender is the writer, and invalidates its own near copy of the key. So the primary need not send it a drop.</summary>
     public bool DropsOwnNearCopy { get; init; }
 
+    /// <summary>The copy is part of a hand-off or a repair. No caller waits for it, and it is offered again after a fault.</summary>
+    public bool IsBackground { get; init; }
+
     public override PeerChannel Channel => Entry.Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
     public override TimeSpan ExtraTime => PeerLimits.TimeFor(Entry.Value.Length);

@@ -193,7 +193,10 @@ internal sealed class SlotSync(
 
         var remaining = info.ToRemaining(now);
         var record = new EntryRecord(entry.Key, info.Version, remaining, info.Flags, loaded.Value);
-        var request = new ReplicateRequest(record, routing.SlotMap.Hash, IsTemporary: routing.SlotMap.IndexOf(member.Name) < 0);
+        var request = new ReplicateRequest(record, routing.SlotMap.Hash, IsTemporary: routing.SlotMap.IndexOf(member.Name) < 0)
+        {
+            IsBackground = true,
+        };
         return await SendAsync(member, request, routing).ConfigureAwait(false) switch
         {
             ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older } => length,

@@ -50,7 +50,10 @@ internal sealed class ReplicaWriteHandler(
     /// had the version, because the drops for that version may still be in flight.
     /// </summary>
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, ReplicateRequest copy) =>
-        store.Tier is null || IsUnderWay(copy.Entry) ? StoreAndReplyAsync(from, copy) : StoreWithRoomAsync(from, copy);
+        store.Tier is not null && IsBackground(copy) ? StoreWithRoomAsync(from, copy) : StoreAndReplyAsync(from, copy);
+
+    /// <summary>Read repairs and earlier releases do not mark their copies. Then the age of the version decides.</summary>
+    private bool IsBackground(ReplicateRequest copy) => copy.IsBackground || (!copy.WaitsForAllOwners && !IsUnderWay(copy.Entry));
 
     /// <summary>No caller waits for the copies of a hand-off or a repair, so they may wait for the disk tier.</summary>
     private async ValueTask<PeerReply> StoreWithRoomAsync(NodeIdentity from, ReplicateRequest copy)

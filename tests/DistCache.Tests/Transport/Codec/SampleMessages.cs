@@ -100,6 +100,7 @@ internal static class SampleMessages
         yield return new LeaseRequest(Table);
         yield return new LeaseRequest(Table) { WantsReplicas = true };
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { WaitsForAllOwners = true };
+        yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { IsBackground = true };
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { DropsOwnNearCopy = true };
         yield return new CompareRequest([], Table) { IgnoresEvicted = true };
         yield return new WriteRequest(Bytes("key"), false, Version, default, default, WriteAck.All, Table, false)

@@ -130,7 +130,11 @@ internal static class EntryFormats
             write: (ref writer, request) =>
             {
                 writer.Write(request.Entry).Write(request.SlotMapHash).Write(request.IsTemporary);
-                if (request.WaitsForAllOwners || request.DropsOwnNearCopy)
+                if (request.IsBackground)
+                {
+                    writer.Write(request.WaitsForAllOwners).Write(request.DropsOwnNearCopy).Flag(request.IsBackground);
+                }
+                else if (request.WaitsForAllOwners || request.DropsOwnNearCopy)
                 {
                     writer.Write(request.WaitsForAllOwners).Flag(request.DropsOwnNearCopy);
                 }
@@ -140,6 +144,7 @@ internal static class EntryFormats
                 {
                     WaitsForAllOwners = reader.ReadFlag(),
                     DropsOwnNearCopy = reader.ReadFlag(),
+                    IsBackground = reader.ReadFlag(),
                 }
         ),
         MessageFormat.Reply<ReplicateReply>(
