@@ -16,6 +16,7 @@ internal static class Program
         ["application"] = ApplicationSwarm.Run,
         ["source"] = SourceSwarm.Run,
         ["restart"] = RestartSwarm.Run,
+        ["tier"] = Tier.TierSwarm.Run,
     };
 
     private static int Main(string[] arguments)

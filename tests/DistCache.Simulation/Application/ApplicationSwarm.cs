@@ -25,11 +25,18 @@ public sealed class ApplicationSwarm
     /// <summary>Returns what tells one run from another.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
-    private static string Run(int seed, int clients)
+    internal static string Run(int seed, int clients, bool hasTier = false)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
-        using var cluster = new CacheCluster(shape.Next(1, 6), seed, options: options, hasObjects: true, clients: clients).Form();
+        using var cluster = new CacheCluster(
+            shape.Next(hasTier ? 3 : 1, 6),
+            seed,
+            options: options,
+            hasObjects: true,
+            clients: clients,
+            hasTier: hasTier
+        ).Form();
         var faults = new CacheFaults(cluster, withCuts: shape.Next(2) == 0, withLateRequests: true);
         var simulation = cluster.Simulation;
         RunCalm(cluster, "before");
@@ -48,6 +55,7 @@ public sealed class ApplicationSwarm
         disturbed.Check();
 
         RunCalm(cluster, "after");
+        cluster.CheckDiskHits();
         return cluster.Simulation.Fingerprint;
     }
 

@@ -213,7 +213,7 @@ internal sealed class Workload
                 1 => cache.RemoveByTagAsync(_name, token),
 
                 // Not cancelled: a set whose outcome is unknown may replace the next one of another process.
-                _ => cache.SetAsync($"{_name}/object", row, tags: [_name], cancellationToken: CancellationToken.None),
+                _ => cache.SetAsync($"{_name}/object", ObjectOf(row), tags: [_name], cancellationToken: CancellationToken.None),
             }
         );
         _invalidatedRow = row;
@@ -232,20 +232,30 @@ internal sealed class Workload
     }
 
     /// <summary>The factory reads the row first and returns later, so an update may come in between.</summary>
-    private ValueTask<int> GetAsync(HybridCache cache, Life life, CancellationToken token) =>
-        cache.GetOrCreateAsync(
-            $"{_name}/object",
-            async factoryToken =>
-            {
-                var row = _row;
-                Note(life, $"its factory reads row {row}");
-                await WorkAsync(life);
-                factoryToken.ThrowIfCancellationRequested();
-                return row;
-            },
-            tags: [_name],
-            cancellationToken: token
+    private async ValueTask<int> GetAsync(HybridCache cache, Life life, CancellationToken token) =>
+        BitConverter.ToInt32(
+            await cache.GetOrCreateAsync(
+                $"{_name}/object",
+                async factoryToken =>
+                {
+                    var row = _row;
+                    Note(life, $"its factory reads row {row}");
+                    await WorkAsync(life);
+                    factoryToken.ThrowIfCancellationRequested();
+                    return ObjectOf(row);
+                },
+                tags: [_name],
+                cancellationToken: token
+            )
         );
+
+    /// <summary>With a disk tier the object exceeds the memory that values may keep, so it moves to disk although it is hot.</summary>
+    private byte[] ObjectOf(int row)
+    {
+        var bytes = new byte[CacheCluster.CacheOf(_cluster.Nodes[0]).TierDisk is null ? sizeof(int) : CacheProcess.TierMemoryBytes / 8];
+        BitConverter.TryWriteBytes(bytes, row);
+        return bytes;
+    }
 
     private Task WorkAsync(Life life)
     {

@@ -55,14 +55,14 @@ internal sealed class SimulatedTierDisk(Simulation simulation, Life life) : ITie
 
     public Task DeleteAsync(long segment) => RunAsync(() => _segments.Remove(segment));
 
-    /// <summary>Reads a value for a check, at once and without faults.</summary>
-    public int Inspect(EntryStore store, byte[] key)
+    /// <summary>Reads a value for a check, at once and without faults. Null if the tier has given up its hanging disk.</summary>
+    public int? Inspect(EntryStore store, byte[] key)
     {
         _isInspected = true;
         var load = store.LoadAsync(key).AsTask();
         _isInspected = false;
         using var loaded = load.IsCompleted ? load.Result : throw new InvalidOperationException("An inspection has to wait.");
-        return BitConverter.ToInt32(loaded.Value.Span);
+        return loaded.Length == 0 ? null : BitConverter.ToInt32(loaded.Value.Span);
     }
 
     public void Dispose() => _segments.Clear();

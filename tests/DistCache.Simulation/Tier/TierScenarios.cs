@@ -46,9 +46,50 @@ internal sealed class TierScenarios
     }
 
     [Test]
-    public void Rebalancing_WithADiskSlowerThanTheNetwork_LosesNothing()
+    public void HangingDisks_DelayNoMemoryHit_AndAWaitingReadCanBeCancelled([Values] ReadFrom from)
+    {
+        using var cluster = Fill(from);
+        cluster.Nodes.ToList().ForEach(static node => CacheOf(node).TierDisk!.Fault = DiskFault.Hangs);
+        var primary = CacheOf(cluster.OwnersOf(Key, cluster.Nodes[0])[0]);
+        using var cancellation = new CancellationTokenSource();
+        var waiting = primary.Caches.Distributed.GetAsync(Key, cancellation.Token);
+
+        Assert.That(Await(cluster, primary.WriteAsync("new", 7)), Is.True);
+        Assert.That(Await(cluster, primary.ReadAsync("new")).Value, Is.EqualTo(7));
+
+        // By now the replica has given up, and only the primary's own disk is awaited. With a majority, both give up at that time.
+        cluster.Simulation.Run(cluster.Options.Timeout * (from == ReadFrom.Majority ? 0.1 : 0.6));
+        Assert.That(waiting.IsCompleted, Is.False);
+        cancellation.Cancel();
+        cluster.Simulation.RunUntil(() => waiting.IsCanceled, TimeSpan.FromMilliseconds(20), "the read is cancelled");
+
+        cluster.Nodes.ToList().ForEach(static node => CacheOf(node).TierDisk!.Fault = DiskFault.None);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(2));
+        cluster.CheckReads();
+    }
+
+    [Test]
+    public void Pause_DuringADiskRead_EvictsNothingAndBringsNothingBack([Values(1, 30, 900)] int seconds)
     {
         using var cluster = Fill();
+        var owners = cluster.OwnersOf(Key, cluster.Nodes[0]);
+        var primary = CacheOf(owners[0]);
+        var reads = Task.WhenAll(primary.ReadAsync(Key), primary.ReadAsync(Key));
+        owners[0].Pause();
+        cluster.Simulation.Observe(cluster.WriteAsync(owners[1], Key, isRemove: true));
+        cluster.Simulation.Run(TimeSpan.FromSeconds(seconds));
+        owners[0].Resume();
+
+        Await(cluster, reads);
+        cluster.CheckEverything();
+        Assert.That(primary.Store.Tier!.Statistics.EvictedUnreadable, Is.Zero);
+    }
+
+    [Test]
+    public void Rebalancing_WithADiskSlowerThanTheNetwork_LosesNothing([Values(1, 10)] int timeoutSeconds)
+    {
+        // With the long time-out, the entries are so young that their writers could still be waiting.
+        using var cluster = Fill(timeoutSeconds: timeoutSeconds);
         cluster.Members.Add().Start();
         foreach (var node in cluster.Nodes)
         {
@@ -78,9 +119,14 @@ internal sealed class TierScenarios
         cluster.CheckReads();
     }
 
-    private static CacheCluster Fill(ReadFrom from = ReadFrom.Primary, int disks = 0)
+    private static CacheCluster Fill(ReadFrom from = ReadFrom.Primary, int disks = 0, int timeoutSeconds = 1)
     {
-        var cluster = new CacheCluster(3, options: new() { ReadFrom = from }, disks: disks, hasTier: true).Form();
+        var cluster = new CacheCluster(
+            3,
+            options: new() { ReadFrom = from, Timeout = TimeSpan.FromSeconds(timeoutSeconds) },
+            disks: disks,
+            hasTier: true
+        ).Form();
         for (var i = 0; i < Keys; i++)
         {
             cluster.Simulation.Observe(cluster.WriteAsync(cluster.Nodes[0], $"k{i}"));

@@ -1,9 +1,11 @@
+using DistCache.Simulation.Application;
 using DistCache.Simulation.Persistence;
 using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Tier;
 
 /// <summary>Other swarms with their own invariants, on nodes that keep only a few values in memory and the rest on a healthy disk.</summary>
+[Category("Slow")]
 public sealed class TierSwarm
 {
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
@@ -20,6 +22,10 @@ public sealed class TierSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Restarts_WithValuesOnDisk_LoseNothing(int batch) =>
         Seeds.Run(batch, static seed => RestartSwarm.Run(seed, hasTier: true), unlessSet: 6);
+
+    [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
+    public void Application_WithObjectsOnDisk_KeepsThePromises(int batch) =>
+        Seeds.Run(batch, static seed => ApplicationSwarm.Run(seed, clients: 0, hasTier: true), unlessSet: 3);
 
     [Test]
     public void Seed_WithATier_IsTheSameRunAgain()

@@ -120,6 +120,9 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>So much older than promised a read may be, where messages are lost; one of which all messages were lost has no answer.</summary>
     public TimeSpan Staleness { get; init; }
 
+    /// <summary>Disks are faulty, so a read of the load may miss or fail. A value that it returns is still judged.</summary>
+    public bool MayLoseValues { get; init; }
+
     public int Reads { get; private set; }
 
     /// <summary>But for those that a node refused because it had stopped.</summary>
@@ -427,7 +430,8 @@ internal sealed class CacheCluster : IDisposable
         hadStopped |= waitsForOwnWrite && cache.HasStopped;
         Reads++;
         var wrong =
-            answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed)
+            MayLoseValues && value is null ? null
+            : answered ? History.Judge(key, value, start - Staleness, Simulation.Elapsed)
             : hadStopped || Staleness > TimeSpan.Zero ? null
             : $"{key} was not answered";
         History.Use(key, Simulation.Elapsed);

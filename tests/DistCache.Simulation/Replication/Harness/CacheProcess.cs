@@ -30,7 +30,7 @@ internal sealed class CacheProcess : IProcess
     public const long TierMemoryBytes = 2 << 20;
 
     /// <summary>With a disk tier all values are padded to this size, so that only a few stay in memory.</summary>
-    private const int TierValueBytes = 60_000;
+    public const int TierValueBytes = 60_000;
 
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(10);
 

@@ -10,7 +10,7 @@ public sealed class RepeatTests
 
     [Test]
     [Category("Processes")]
-    public async Task Seed_IsTheSameRunInAnotherProcess([Values("cache", "application", "source", "restart")] string swarm)
+    public async Task Seed_IsTheSameRunInAnotherProcess([Values("cache", "application", "source", "restart", "tier")] string swarm)
     {
         var there = ChildProcess.RunAsync(
             Programs.DotNet,
