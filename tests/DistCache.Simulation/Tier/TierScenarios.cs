@@ -113,10 +113,45 @@ internal sealed class TierScenarios
     {
         using var cluster = Fill(disks: 3);
         Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None));
+        CrashAllAndStart(cluster);
+        cluster.CheckReads();
+    }
+
+    [Test]
+    public void Snapshot_OnHangingDisks_FailsAndKeepsTheOldFiles()
+    {
+        using var cluster = Fill(disks: 3);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(2));
+        cluster.Nodes.ToList().ForEach(static node => CacheOf(node).TierDisk!.Fault = DiskFault.Hangs);
+
+        Assert.That(Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None)), Is.Not.Null);
+        Assert.That(
+            cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("the disk tier does not respond")),
+            Is.Positive
+        );
+        CrashAllAndStart(cluster);
+        cluster.CheckReads();
+    }
+
+    [Test]
+    public void Join_WhileSourceDisksHang_EndsAndGetsTheValuesLater([Values(1, 3)] int hanging)
+    {
+        using var cluster = Fill();
+        var disks = cluster.Nodes.Take(hanging).Select(static node => CacheOf(node).TierDisk!).ToList();
+        disks.ForEach(static disk => disk.Fault = DiskFault.Hangs);
+        cluster.Members.Add().Start();
+        cluster.Simulation.Run(TimeSpan.FromMinutes(1));
+        cluster.Settle();
+
+        disks.ForEach(static disk => disk.Fault = DiskFault.None);
+        cluster.CheckEverything();
+    }
+
+    private static void CrashAllAndStart(CacheCluster cluster)
+    {
         cluster.Nodes.ToList().ForEach(static node => node.Crash());
         cluster.StartNodes();
         cluster.Simulation.RunUntil(() => cluster.Nodes.All(static node => CacheOf(node).HasStarted), TimeSpan.FromMinutes(1), "all start");
-        cluster.CheckReads();
     }
 
     private static CacheCluster Fill(ReadFrom from = ReadFrom.Primary, int disks = 0, int timeoutSeconds = 1)
