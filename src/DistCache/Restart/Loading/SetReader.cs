@@ -65,6 +65,7 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
                     isLog ? length : Math.Min(length, await EndOfClearsAsync(name).ConfigureAwait(false)),
                     isLog ? Index : AddClear,
                     static _ => { },
+                    pace: null,
                     cancellationToken
                 )
                 .ConfigureAwait(false);
@@ -83,12 +84,13 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
 
     private async Task RestoreAllAsync(Action<int> progress, CancellationToken cancellationToken)
     {
+        Func<long, Task>? pace = store.Tier is { } tier ? tier.WaitForRoomAsync : null;
         try
         {
             foreach (var (name, length) in set.Files)
             {
                 _skipsRecency = _latest.HasRecency && !FileNames.Is(name, FileNames.Log);
-                await ReadAsync(name, length, Restore, EndBlock, cancellationToken).ConfigureAwait(false);
+                await ReadAsync(name, length, Restore, EndBlock, pace, cancellationToken).ConfigureAwait(false);
             }
         }
         finally
@@ -115,10 +117,10 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
         long length,
         Action<RecordKind, ReadOnlyMemory<byte>> visit,
         Action<int> progress,
+        Func<long, Task>? pace,
         CancellationToken cancellationToken
     )
     {
-        Func<long, Task>? pace = store.Tier is { } tier ? tier.WaitForRoomAsync : null;
         var read = await FileReader.ReadAsync(disk, name, visit, Count, length, pace).ConfigureAwait(false);
         if (read.Length < length)
         {
