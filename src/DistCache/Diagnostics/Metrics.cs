@@ -95,6 +95,24 @@ internal static class Metrics
         "Open connections from peers to this node."
     );
 
+    private static readonly Counter<long> SentMessages = Meter.CreateCounter<long>(
+        "distcache.wire.messages.sent",
+        "{message}",
+        "Requests and replies that were sent to other nodes."
+    );
+
+    private static readonly Counter<long> SentBatches = Meter.CreateCounter<long>(
+        "distcache.wire.batches.sent",
+        "{batch}",
+        "Batches in which these messages were sent. Each batch costs system calls on both nodes."
+    );
+
+    public static void BatchSent(int messages)
+    {
+        Count(SentBatches, 1);
+        Count(SentMessages, messages);
+    }
+
     public static void ConnectionRefused(string reason) => Count(RefusedConnections, 1, Reason(reason));
 
     public static void ChannelRefused(string reason) => Count(RefusedChannels, 1, Reason(reason));

@@ -1,3 +1,4 @@
+using DistCache.Diagnostics;
 using System.Buffers;
 using System.Threading.Channels;
 using DistCache.Entries;
@@ -168,8 +169,8 @@ internal sealed class BatchWriter(
                 }
 
                 Volatile.Write(ref _sentBytes, _sentBytes + _sending.Bytes.Length);
-                _sending.Bytes.Clear();
-                _sending.Ends.Clear();
+                Metrics.BatchSent(_sending.Messages);
+_sending.Clear();
                 onSent?.Invoke();
                 if (isCut)
                 {
@@ -218,13 +219,16 @@ internal sealed class BatchWriter(
 
         public List<int> Ends { get; } = [];
 
+public int Messages { get; private set; }
+
         /// <summary>
         /// Adds a message that was encoded into this buffer or into a separate buffer. The message joins the last gRPC message, unless that
         /// would become longer than <paramref name="batchBytes"/>.
         /// </summary>
         public void Add(MessageBuffer body, int batchBytes)
         {
-            if (body != Bytes)
+            Messages++;
+if (body != Bytes)
             {
                 Bytes.Write(body.Written.Span);
                 body.Clear(forGood: true);
@@ -240,6 +244,8 @@ internal sealed class BatchWriter(
             }
         }
 
-        public void DropUnfinished() => Bytes.Length = Ends is [.., var end] ? end : 0;
+        public void Clear() { Bytes.Clear(); Ends.Clear(); Messages = 0; }
+
+public void DropUnfinished() => Bytes.Length = Ends is [.., var end] ? end : 0;
     }
 }
