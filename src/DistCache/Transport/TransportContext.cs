@@ -36,7 +36,10 @@ internal sealed class TransportContext(
     public Action<IPAddress, bool>? Connected { get; set; }
 
     /// <summary>Runs the continuations of completed calls.</summary>
-    public CompletionQueue Completions { get; } = new();
+    public CompletionQueue Completions => Sends.Completions;
+
+    /// <summary>Decides when batches are sent.</summary>
+    public SendScheduler Sends { get; } = new(time);
 
     /// <summary>The HTTP handler of all outgoing connections.</summary>
     public HttpMessageHandler Http { get; } = PeerConnector.CreateHandler(settings.KeepAlive);

@@ -9,28 +9,23 @@ namespace DistCache.Transport;
 /// waits for its thread. Any other thread leaves the draining to the thread pool.
 /// <para>
 /// A continuation that blocks delays no other call: while more calls wait, a helper work item is queued or running in the thread pool.
-/// While a helper is queued, requests that the continuations send are held back until the drain ends or the helper starts. So 32 callers
-/// that wake up together send their next requests in one batch.
 /// </para>
 /// </summary>
 internal sealed class CompletionQueue : IThreadPoolWorkItem
 {
-    /// <summary>True while this thread is draining the queue.</summary>
-    [ThreadStatic]
-    private static bool _isDraining;
-
-    /// <summary>True while this thread handles a batch of incoming requests, which never blocks.</summary>
-    [ThreadStatic]
-    private static bool _isHandling;
-
     private readonly ConcurrentQueue<PeerCall> _ended = new();
-    private readonly ConcurrentQueue<BatchWriter> _deferred = new();
+    private int _count;
     private int _helper;
 
-    private bool HasQueuedHelper => Volatile.Read(ref _helper) != 0;
+    /// <summary>The number of completed calls whose continuations have not begun.</summary>
+    public int Count => Volatile.Read(ref _count);
 
     /// <summary>Queues a completed call. The caller must then call <c>Drain</c> or <c>Schedule</c>.</summary>
-    public void Add(PeerCall call) => _ended.Enqueue(call);
+    public void Add(PeerCall call)
+    {
+        Interlocked.Increment(ref _count);
+        _ended.Enqueue(call);
+    }
 
     /// <summary>Completes a call with a fault or an exception. Its continuation runs in the thread pool.</summary>
     public void Fail(PeerCall call, object failure)
@@ -51,10 +46,7 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
 
     void IThreadPoolWorkItem.Execute()
     {
-        // The order matters: clear the flag, then wake the writers. Wake defers its writer first and checks the flag afterwards, so one of
-        // the two threads wakes the writer.
         Interlocked.Exchange(ref _helper, 0);
-        WakeDeferred();
         Drain();
     }
 
@@ -63,56 +55,11 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
     /// </summary>
     public void Drain()
     {
-        var isOutermost = !_isDraining;
-        _isDraining = true;
         while (_ended.TryDequeue(out var call))
         {
+            Interlocked.Decrement(ref _count);
             Schedule();
             call.Complete();
-        }
-
-        _isDraining = !isOutermost;
-        WakeDeferred();
-    }
-
-    /// <summary>
-    /// Defers what this thread sends until it calls <see cref="EndHandling"/>, so that the messages caused by one batch of requests are
-    /// sent together.
-    /// </summary>
-    public static void BeginHandling() => _isHandling = true;
-
-    public void EndHandling()
-    {
-        _isHandling = false;
-        WakeDeferred();
-    }
-
-    /// <summary>Wakes the writer now, or defers the wake-up if <c>EndHandling</c> or a queued helper is certain to do it.</summary>
-    public void Wake(BatchWriter writer)
-    {
-        if (!_isHandling && !(_isDraining && HasQueuedHelper))
-        {
-            writer.Wake();
-            return;
-        }
-
-        if (writer.TryDefer())
-        {
-            _deferred.Enqueue(writer);
-        }
-
-        // The helper may have started in the meantime and missed this writer.
-        if (!_isHandling && !HasQueuedHelper)
-        {
-            WakeDeferred();
-        }
-    }
-
-    private void WakeDeferred()
-    {
-        while (_deferred.TryDequeue(out var writer))
-        {
-            writer.WakeDeferred();
         }
     }
 }

@@ -54,7 +54,7 @@ internal sealed class PeerConnection(
     private PendingRequests Pending =>
         field ??= new(
             context.Time,
-            context.Completions,
+            context.Sends,
             () => _stream?.Stall?.RanOutOfTime(),
             channel == PeerChannel.Bulk ? null : channels[(int)PeerChannel.Bulk].Send
         );

@@ -13,10 +13,10 @@ namespace DistCache.Transport;
 /// </para>
 /// </summary>
 /// <param name="time">The clock of the deadlines.</param>
-/// <param name="completions">Runs the continuations of completed calls.</param>
+/// <param name="sends">Wakes the writer, and runs the continuations of completed calls.</param>
 /// <param name="onTimeout">Called when a request that was sent has timed out.</param>
 /// <param name="sendOnBulk">Takes over a call that is too long for this channel; null if this is the bulk channel.</param>
-internal sealed class PendingRequests(TimeProvider time, CompletionQueue completions, Action onTimeout, Action<PeerCall>? sendOnBulk)
+internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Action onTimeout, Action<PeerCall>? sendOnBulk)
 {
     /// <summary>The shortest interval at which the timer repeats, so a call may time out up to this much late.</summary>
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(10);
@@ -50,7 +50,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             WriteLocked(writer, call);
         }
 
-        completions.Wake(writer);
+        sends.Wake(writer);
         return true;
     }
 
@@ -65,7 +65,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             if (call.CancellationToken.IsCancellationRequested)
             {
                 // The token's callback may have run before the call was added.
-                completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
+                sends.Completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
             }
 
             return _lastId;
@@ -96,7 +96,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
 
         if (written is not null)
         {
-            completions.Wake(written);
+            sends.Wake(written);
         }
     }
 
@@ -143,7 +143,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         {
             if (_calls.GetValueOrDefault(call.Id) == call)
             {
-                completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
+                sends.Completions.Fail(RemoveLocked(call), new OperationCanceledException(call.CancellationToken));
             }
         }
 
@@ -155,7 +155,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
     {
         if (sendOnBulk is null)
         {
-            completions.Fail(
+            sends.Completions.Fail(
                 call,
                 new PeerFault(FaultKind.Failed, $"The request is longer than {TransportLimits.MaximumMessageBytes} bytes.")
             );
@@ -209,6 +209,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
 
     private void WriteLocked(BatchWriter writer, PeerCall call)
     {
+        sends.BeginRequest();
         var weight = WeightOf(call.Request);
         (call.Weight, _requestsInFlight, _bytesInFlight) = (weight, _requestsInFlight + 1, _bytesInFlight + weight);
         try
@@ -221,7 +222,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         catch (Exception exception)
         {
             // The request cannot be encoded, which is a bug. Its caller gets the exception.
-            completions.Fail(RemoveLocked(call), exception);
+            sends.Completions.Fail(RemoveLocked(call), exception);
         }
     }
 
@@ -230,6 +231,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         _calls.Remove(call.Id);
         if (call.Weight is { } weight)
         {
+            sends.EndRequest();
             (_requestsInFlight, _bytesInFlight) = (_requestsInFlight - 1, _bytesInFlight - weight);
         }
 
@@ -238,7 +240,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
             _writer?.Abandon(call.Id);
         }
 
-        if (_calls.Count == 0 && call.Request is not (ReadRequest or ReplicateRequest or EnvelopesRequest))
+        if (_calls.Count == 0 && call.Request is not (ReadRequest or ReplicateRequest or DropRequest or EnvelopesRequest))
         {
             _ringsAt = long.MaxValue;
             _timer?.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -272,7 +274,7 @@ internal sealed class PendingRequests(TimeProvider time, CompletionQueue complet
         }
 
         late.ForEach(call =>
-            completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut)
+            sends.Completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut)
         );
         Flush();
     }

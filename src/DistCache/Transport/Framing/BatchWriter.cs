@@ -1,6 +1,6 @@
-using DistCache.Diagnostics;
 using System.Buffers;
 using System.Threading.Channels;
+using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Protocol;
 
@@ -35,6 +35,8 @@ internal sealed class BatchWriter(
     private int _isDeferred;
     private long _sentBytes;
     private bool _closed;
+
+    public bool IsForData => channel == PeerChannel.Data;
 
     /// <summary>True if so many bytes are unsent that the server must stop reading requests.</summary>
     public bool IsFull
@@ -117,7 +119,7 @@ internal sealed class BatchWriter(
 
     public void Wake() => _work.Writer.TryWrite(true);
 
-    /// <summary>Marks the wake-up as deferred. Returns false if it was deferred already; see <see cref="CompletionQueue"/>.</summary>
+    /// <summary>Marks the wake-up as deferred. Returns false if it was deferred already; see <see cref="SendScheduler"/>.</summary>
     public bool TryDefer() => Interlocked.Exchange(ref _isDeferred, 1) == 0;
 
     /// <summary>
@@ -170,7 +172,7 @@ internal sealed class BatchWriter(
 
                 Volatile.Write(ref _sentBytes, _sentBytes + _sending.Bytes.Length);
                 Metrics.BatchSent(_sending.Messages);
-_sending.Clear();
+                _sending.Clear();
                 onSent?.Invoke();
                 if (isCut)
                 {
@@ -219,7 +221,7 @@ _sending.Clear();
 
         public List<int> Ends { get; } = [];
 
-public int Messages { get; private set; }
+        public int Messages { get; private set; }
 
         /// <summary>
         /// Adds a message that was encoded into this buffer or into a separate buffer. The message joins the last gRPC message, unless that
@@ -228,7 +230,7 @@ public int Messages { get; private set; }
         public void Add(MessageBuffer body, int batchBytes)
         {
             Messages++;
-if (body != Bytes)
+            if (body != Bytes)
             {
                 Bytes.Write(body.Written.Span);
                 body.Clear(forGood: true);
@@ -244,8 +246,13 @@ if (body != Bytes)
             }
         }
 
-        public void Clear() { Bytes.Clear(); Ends.Clear(); Messages = 0; }
+        public void Clear()
+        {
+            Bytes.Clear();
+            Ends.Clear();
+            Messages = 0;
+        }
 
-public void DropUnfinished() => Bytes.Length = Ends is [.., var end] ? end : 0;
+        public void DropUnfinished() => Bytes.Length = Ends is [.., var end] ? end : 0;
     }
 }

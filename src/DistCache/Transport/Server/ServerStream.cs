@@ -164,32 +164,20 @@ internal sealed class ServerStream
     /// <summary>Handles the messages of a batch. Returns true if it stopped before the last message because a limit was reached.</summary>
     private bool HandleWhatCame()
     {
-        // Do not defer sends on the control channel: its handlers may raise membership events, which run application code that can block.
-        if (_dialler.Channel != PeerChannel.Control)
-        {
-            CompletionQueue.BeginHandling();
-        }
-        else
+        if (_dialler.Channel == PeerChannel.Control)
         {
             _context.CheckRelease(_dialler);
         }
 
-        try
+        while (_receiver.HandleNext())
         {
-            while (_receiver.HandleNext())
+            if (IsFull)
             {
-                if (IsFull)
-                {
-                    return true;
-                }
+                return true;
             }
+        }
 
-            return false;
-        }
-        finally
-        {
-            _context.Completions.EndHandling();
-        }
+        return false;
     }
 
     private void OnMessage(MessageHead head, ref BodyReader reader, Batch memory)
@@ -245,7 +233,7 @@ internal sealed class ServerStream
                 memory.Dispose();
                 Interlocked.Add(ref _pinnedBytes, -bytes);
                 Interlocked.Decrement(ref _inFlight);
-                _context.Completions.Wake(_writer);
+                _context.Sends.Wake(_writer);
                 _progress.Writer.TryWrite(true);
             }
         }

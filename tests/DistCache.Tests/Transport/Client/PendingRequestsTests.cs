@@ -15,7 +15,7 @@ internal sealed class PendingRequestsTests
 
     public PendingRequestsTests()
     {
-        _table = new PendingRequests(_time, new CompletionQueue(), () => _timeouts++, sendOnBulk: null);
+        _table = new PendingRequests(_time, new SendScheduler(_time), () => _timeouts++, sendOnBulk: null);
         _table.Open(SentBatches.CreateWriter(PeerChannel.Bulk));
     }
 
