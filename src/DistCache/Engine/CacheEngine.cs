@@ -55,7 +55,7 @@ internal sealed class CacheEngine : IDisposable
         // Near copies and replica reads.
         var agreement = new SlotMapAgreement(PeerClient);
         var leases = new HeldLeases(Routing, agreement, PeerClient, time, replication, options.Near.Expiration);
-        NearCopies = new NearCopies(Routing, leases, NearStore, time);
+        NearCopies = new NearCopies(Routing, leases, new NearBuckets(Budget.NearTables), NearStore, time);
         var replicaReads = new ReplicaReads(Routing, leases, NearCopies, Store, time);
         NearRecall = new NearCopyRecall(Routing, agreement, leases, PeerClient, time, replication.Timeouts);
         NearDirectory = new NearCopyDirectory(Routing, agreement, NearCopies, NearRecall, PeerClient, clock, time, replication.Timeouts);

@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Near;
 using DistCache.Storage;
 using Microsoft.Extensions.Logging;
 
@@ -7,18 +8,29 @@ namespace DistCache.Engine;
 
 /// <summary>How <see cref="MemoryOptions.SizeLimit"/> is divided, in bytes.</summary>
 /// <param name="ForEntries">The entries that this node owns.</param>
-/// <param name="ForNearCopies">The near copies, without the tables that invalidate them; 0 if this node keeps none.</param>
+/// <param name="ForNearCache">The near copies and the tables that invalidate them; 0 if this node keeps none.</param>
 /// <param name="ForObjects">The objects of HybridCache; 0 if the application has none, or if too little would be left for entries.</param>
-internal readonly record struct MemoryBudget(long ForEntries, long ForNearCopies, long ForObjects)
+internal readonly record struct MemoryBudget(long ForEntries, long ForNearCache, long ForObjects)
 {
     /// <summary>Near copies and objects each get an eighth of the whole, unless an option says otherwise.</summary>
     private const int Part = 8;
 
-    /// <summary>For each bucket its stamp, and a bit for each member that has near copies of it.</summary>
-    public const long NearTableBytes = KeyBucket.Count * (sizeof(uint) + sizeof(long));
+    /// <summary>For each bucket, a bit for each member that has near copies of it.</summary>
+    private const long DirectoryBytes = KeyBucket.Count * sizeof(long);
+
+    /// <summary>A larger near cache has more keys in each bucket, so it gets a table of buckets for each so many bytes.</summary>
+    private const long BytesPerNearTable = 4 << 20;
+
+    private const int MostNearTables = 8;
 
     /// <summary>A node whose budget for near copies is smaller than this keeps none.</summary>
-    public static readonly long SmallestNear = Math.Max(2 << 20, EntryStore.MinimumSizeLimit + NearTableBytes);
+    public static readonly long SmallestNear = Math.Max(2 << 20, EntryStore.MinimumSizeLimit + DirectoryBytes + NearBuckets.BytesPerTable);
+
+    /// <summary>The number of tables of <see cref="NearBuckets"/>.</summary>
+    public int NearTables => (int)Math.Clamp(ForNearCache / BytesPerNearTable, 1, MostNearTables);
+
+    /// <summary>The near copies alone.</summary>
+    public long ForNearCopies => ForNearCache == 0 ? 0 : ForNearCache - DirectoryBytes - (NearTables * NearBuckets.BytesPerTable);
 
     public static MemoryBudget Of(DistCacheOptions options, bool mayHavePeers)
     {
@@ -26,7 +38,7 @@ internal readonly record struct MemoryBudget(long ForEntries, long ForNearCopies
         var rest = options.Memory.SizeLimit - near;
         var wanted = options.HasHybridCache ? options.Memory.SizeLimit / Part : 0;
         var objects = rest - wanted >= EntryStore.MinimumSizeLimit ? wanted : 0;
-        return new MemoryBudget(rest - objects, near == 0 ? 0 : near - NearTableBytes, objects);
+        return new MemoryBudget(rest - objects, near, objects);
     }
 
     /// <summary>
@@ -36,7 +48,7 @@ internal readonly record struct MemoryBudget(long ForEntries, long ForNearCopies
     {
         var near = NearBytesOf(options);
         var objects = options.HasHybridCache ? Math.Max(0, options.Memory.SizeLimit - EntryStore.MinimumSizeLimit - near) : 0;
-        return new MemoryBudget(EntryStore.MinimumSizeLimit, near == 0 ? 0 : near - NearTableBytes, objects);
+        return new MemoryBudget(EntryStore.MinimumSizeLimit, near, objects);
     }
 
     /// <summary>

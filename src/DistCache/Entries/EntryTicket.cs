@@ -2,11 +2,11 @@ namespace DistCache.Entries;
 
 /// <summary>What must still be true for an entry that was read to be the current one. The default ticket is never current.</summary>
 /// <param name="Primary">The primary's index in the slot map; <see cref="Here"/> for this node.</param>
-/// <param name="Bucket">The key's <see cref="KeyBucket"/>.</param>
+/// <param name="Bucket">Identifies the key's <see cref="KeyBucket"/> at that primary.</param>
 /// <param name="Generation">Grows when the lease from that primary ends, and with each routing epoch.</param>
 /// <param name="BucketStamp">Grows when an entry in the bucket is written.</param>
 /// <param name="Clears">Grows when entries are removed by prefix.</param>
-internal readonly record struct EntryTicket(ushort Primary, ushort Bucket, uint Generation, uint BucketStamp, uint Clears)
+internal readonly record struct EntryTicket(ushort Primary, int Bucket, uint Generation, uint BucketStamp, uint Clears)
 {
     public const ushort Here = ushort.MaxValue;
 

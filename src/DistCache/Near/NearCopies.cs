@@ -23,13 +23,19 @@ namespace DistCache.Near;
 /// </summary>
 /// <param name="routingManager">Knows the primaries.</param>
 /// <param name="leases">This node's leases.</param>
+/// <param name="buckets">The stamps of the buckets.</param>
 /// <param name="store">Holds the near copies; null if this node keeps none.</param>
 /// <param name="time">The clock.</param>
-internal sealed class NearCopies(RoutingManager routingManager, HeldLeases leases, EntryStore? store, TimeProvider time)
+internal sealed class NearCopies(
+    RoutingManager routingManager,
+    HeldLeases leases,
+    NearBuckets buckets,
+    EntryStore? store,
+    TimeProvider time
+)
 {
     private const int NumberBytes = 2 * sizeof(uint);
 
-    private readonly uint[] _bucketStamps = new uint[KeyBucket.Count];
     private volatile bool _isClosed;
     private uint _clears;
 
@@ -76,8 +82,10 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
             return default;
         }
 
-        var bucketStamp = Volatile.Read(ref _bucketStamps[KeyBucket.Of(read.Key.Span)]);
-        return new NearTicket(term.Holder, term.Generation, bucketStamp, time.GetUtcNow().ToUnixTimeMilliseconds());
+        var bucket = buckets.IndexOf(primary, KeyBucket.Of(read.Key.Span));
+        return buckets.TryAdmit(bucket)
+            ? new NearTicket(term.Holder, term.Generation, bucket, buckets.StampOf(bucket), time.GetUtcNow().ToUnixTimeMilliseconds())
+            : default;
     }
 
     /// <summary>Called before a write is sent to the owners. Null if this node has no lease for near copies from the primary.</summary>
@@ -89,11 +97,12 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
         }
 
         // Free the memory of the near copy now. It would otherwise displace useful ones until it is evicted.
-        var stamp = Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)]);
+        var bucket = buckets.IndexOf(primary, KeyBucket.Of(key));
+        var stamp = buckets.StampOf(bucket);
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
         Number(key, term.Generation, stamp, numbered);
         var replaced = store.Forget(numbered)
-            ? new NearTicket(term.Holder, term.Generation, stamp, time.GetUtcNow().ToUnixTimeMilliseconds())
+            ? new NearTicket(term.Holder, term.Generation, bucket, stamp, time.GetUtcNow().ToUnixTimeMilliseconds())
             : default;
         return new NearCopyWrite(this, leases, replaced);
     }
@@ -110,7 +119,7 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
         if (
             store is null
             || ticket.Holder == 0
-            || ticket.BucketStamp != Volatile.Read(ref _bucketStamps[KeyBucket.Of(key)])
+            || ticket.BucketStamp != buckets.StampOf(ticket.Bucket)
             || key.Length > EntryKey.MaximumBytes - NumberBytes
         )
         {
@@ -120,6 +129,11 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
         // Count the expiration from the time of the request, so that the near copy does not outlive the entry.
         var info = new EntryInfo(version, remaining.ToExpiration(ticket.AskedAt), remaining.ToLastAccess(ticket.AskedAt), EntryFlags.None);
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
+
+        // A drop names no key, so the near copy that the last drop has invalidated still takes memory.
+        Number(key, ticket.Generation, ticket.BucketStamp - 1, numbered);
+        store.Forget(numbered);
+
         Number(key, ticket.Generation, ticket.BucketStamp, numbered);
         store.Apply(numbered, info, new ReadOnlySequence<byte>(value), out _);
     }
@@ -131,7 +145,10 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
         var routing = routingManager.Current;
         var generation = leases.OwnGeneration(routing);
         return !_isClosed && (routing.IsAlone || routing.RoleOf(Slot.Of(key)) == SlotRole.Primary)
-            ? TicketOf(key, EntryTicket.Here, generation)
+            ? TicketOf(key, PrimaryOf(key, routing), generation) with
+            {
+                Primary = EntryTicket.Here,
+            }
             : default;
     }
 
@@ -140,11 +157,7 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
     /// </summary>
     public bool IsCurrent(in EntryTicket ticket, long now)
     {
-        if (
-            _isClosed
-            || Volatile.Read(ref _bucketStamps[ticket.Bucket]) != ticket.BucketStamp
-            || Volatile.Read(ref _clears) != ticket.Clears
-        )
+        if (_isClosed || buckets.StampOf(ticket.Bucket) != ticket.BucketStamp || Volatile.Read(ref _clears) != ticket.Clears)
         {
             return false;
         }
@@ -156,7 +169,11 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
 
     /// <summary>Invalidates the key's near copy and tickets: this node has stored another version, or begins to write one.</summary>
     /// <returns>The new stamp of the key's bucket.</returns>
-    public uint Forget(ReadOnlySpan<byte> key) => Interlocked.Increment(ref _bucketStamps[KeyBucket.Of(key)]);
+    public uint Forget(ReadOnlySpan<byte> key) =>
+        buckets.Invalidate(buckets.IndexOf(PrimaryOf(key, routingManager.Current), KeyBucket.Of(key)));
+
+    /// <summary>Records that a near copy, or an object that was made from it, has saved a request.</summary>
+    public void CountHit(in EntryTicket ticket) => buckets.CountHit(ticket.Bucket);
 
     public void Clear(in PrefixClear clear)
     {
@@ -167,7 +184,13 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
     public Ack Handle(NodeIdentity from, DropRequest drop)
     {
         // Invalidate the near copies first: recording the number of the drop means that they are gone.
-        Interlocked.Increment(ref _bucketStamps[drop.Bucket % KeyBucket.Count]);
+        if (routingManager.Current.SlotMap.IndexOf(from.Name) is >= 0 and var primary)
+        {
+            var bucket = buckets.IndexOf(primary, (ushort)drop.Bucket);
+            buckets.Invalidate(bucket);
+            buckets.CountDrop(bucket);
+        }
+
         leases.Hear(from, drop);
         return Ack.Instance;
     }
@@ -178,9 +201,13 @@ internal sealed class NearCopies(RoutingManager routingManager, HeldLeases lease
     /// <summary>A ticket that lasts until the key is written or this generation of the lease ends.</summary>
     public EntryTicket TicketOf(ReadOnlySpan<byte> key, ushort primary, uint generation)
     {
-        var bucket = KeyBucket.Of(key);
-        return new EntryTicket(primary, bucket, generation, Volatile.Read(ref _bucketStamps[bucket]), Volatile.Read(ref _clears));
+        var bucket = buckets.IndexOf(primary, KeyBucket.Of(key));
+        return new EntryTicket(primary, bucket, generation, buckets.StampOf(bucket), Volatile.Read(ref _clears));
     }
+
+    /// <summary>A local cache need not compute the slot.</summary>
+    private static ushort PrimaryOf(ReadOnlySpan<byte> key, RoutingSnapshot routing) =>
+        routing.Owners.Length == 1 ? (ushort)0 : routing.SlotMap.Owners(Slot.Of(key))[0];
 
     private static void Number(ReadOnlySpan<byte> key, uint generation, uint bucketStamp, Span<byte> numbered)
     {

@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -42,7 +40,7 @@ internal sealed class NearCopyDirectory(
     private readonly Holder?[] _holders = new Holder?[MaximumHolders];
 
     /// <summary>The drops that are not confirmed yet, by bucket. Each later write to the bucket waits for them too.</summary>
-    private readonly ConcurrentDictionary<int, Task> _underWay = [];
+    private readonly Dictionary<int, BucketDrop> _underWay = [];
 
     private volatile long[]? _marks;
     private int _dropping;
@@ -73,7 +71,7 @@ internal sealed class NearCopyDirectory(
         lock (_lock)
         {
             var number = Array.FindIndex(_holders, holder => holder?.Identity == to);
-            number = number >= 0 ? number : Array.FindIndex(_holders, holder => holder is null || holder.LeaseEnd < now);
+            number = number >= 0 ? number : Array.FindIndex(_holders, holder => holder is null || IsReplaceable(holder, routing, now));
             if (number < 0)
             {
                 return LeaseReply.None;
@@ -134,7 +132,7 @@ internal sealed class NearCopyDirectory(
             position == 0 ? recall.AnnounceAsync()
             : isLeading ? recall.SkipAsync(routing, routing[routing.SlotMap.Owners(slot)[0]])
             : Task.CompletedTask;
-        return dropped.IsCompleted && recalled.IsCompleted ? Task.CompletedTask : Task.WhenAll(dropped, recalled);
+        return recalled.IsCompleted ? dropped : Task.WhenAll(dropped, recalled);
     }
 
     private Task DropAsync(ReadOnlySpan<byte> key, (NodeIdentity, EntryVersion)? writer)
@@ -154,19 +152,20 @@ internal sealed class NearCopyDirectory(
 
     private Task DropMarkedAsync(int bucket, ref long mark, (NodeIdentity, EntryVersion)? writer)
     {
-        var done = new TaskCompletionSource();
-        List<(Holder Holder, DropRequest Request, long LeaseEnd)> drops = [];
+        BucketDrop drop;
         Task earlier;
         lock (_lock)
         {
-            earlier = _underWay.GetValueOrDefault(bucket, Task.CompletedTask);
+            earlier = _underWay.GetValueOrDefault(bucket)?.Task ?? Task.CompletedTask;
 
             // The writer's mark stays, because it keeps the new value.
             var spared = writer is var (identity, version) ? MarkOfWriterLocked(identity, version) : 0;
             if ((Volatile.Read(ref mark) & ~spared) == 0)
             {
-                return earlier;
+                return time.Rejoin(earlier);
             }
+
+            _underWay[bucket] = drop = new BucketDrop(bucket, time, End);
 
             Interlocked.Increment(ref _dropping);
             var holders = Interlocked.And(ref mark, spared) & ~spared;
@@ -178,29 +177,17 @@ internal sealed class NearCopyDirectory(
                     continue;
                 }
 
-                // A holder whose lease has ended gets no drop. The number in its next lease shows that it missed one.
+                // A holder whose lease ended long ago gets no drop. The number in its next lease shows that it missed one.
                 holder.Drops++;
-                if (holder.LeaseEnd > now)
+                if (GetsDrops(holder, now))
                 {
-                    drops.Add((holder, new DropRequest(holder.Session, holder.Drops, (uint)bucket), holder.LeaseEnd));
+                    drop.Add(holder.Address, new DropRequest(holder.Session, holder.Drops, (uint)bucket), holder.LeaseEnd);
                 }
             }
-
-            _underWay[bucket] = done.Task;
         }
 
-        Metrics.NearDropped(drops.Count);
-        _ = EndAsync();
-        return done.Task;
-
-        async Task EndAsync()
-        {
-            await Task.WhenAll(drops.Select(drop => TellAsync(drop.Holder, drop.Request, drop.LeaseEnd)).Append(earlier))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            _underWay.TryRemove(new(bucket, done.Task));
-            Interlocked.Decrement(ref _dropping);
-            done.SetResult();
-        }
+        drop.Send(peerClient, earlier, timeouts.Lease);
+        return drop.Task;
     }
 
     /// <summary>
@@ -221,20 +208,25 @@ internal sealed class NearCopyDirectory(
         return 0;
     }
 
+    /// <summary>A member that loses its holder number loses its near copies too, so it keeps the number while it gets drops.</summary>
+    private bool IsReplaceable(Holder holder, RoutingSnapshot routing, long now) =>
+        holder.LeaseEnd < now && (!GetsDrops(holder, now) || !DepartedMembers.IsPresent(holder.Identity, routing.View));
+
+    private bool GetsDrops(Holder holder, long now) => time.GetElapsedTime(holder.LeaseEnd, now) < timeouts.DropsAfterLease;
+
     private static long BitOf(int number) => 1L << (number % MarkBits);
 
-    /// <summary>Completes when the holder has dropped its near copies, or may not use them any more.</summary>
-    private async Task TellAsync(Holder holder, DropRequest request, long leaseEnd)
+    private void End(BucketDrop drop)
     {
-        var left = time.GetElapsedTime(time.GetTimestamp(), leaseEnd);
-        if (
-            left > TimeSpan.Zero
-            && await peerClient.SendAsync(holder.Address, request, left, CancellationToken.None).ConfigureAwait(false) is not Ack
-        )
+        lock (_lock)
         {
-            Metrics.NearWaited();
-            await time.DelayUntilAsync(leaseEnd).ConfigureAwait(false);
+            if (_underWay.GetValueOrDefault(drop.Bucket) == drop)
+            {
+                _underWay.Remove(drop.Bucket);
+            }
         }
+
+        Interlocked.Decrement(ref _dropping);
     }
 
     /// <summary>A member with a lease. The lease is valid only in this routing epoch.</summary>

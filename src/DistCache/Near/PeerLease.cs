@@ -56,8 +56,10 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
                 return;
             }
 
-            // A lost drop makes each new lease unusable. When the last usable lease has ended, discard all near copies and start again.
-            if (reply.Session > _session || (reply.Drops > (ulong)_drops.UpTo && At(now) is null))
+            // A lease can overtake drops, since they use another connection. But a drop for which the previous lease still waits is lost,
+            // and makes each new lease unusable. When the last usable lease has ended, discard all near copies and start again.
+            var hasLostDrop = _waiting is not null && reply.Drops > (ulong)_drops.UpTo;
+            if (reply.Session > _session || (hasLostDrop && At(now) is null))
             {
                 _drops = reply.Session > _session ? new() : _drops;
                 _drops.Settle((long)reply.Drops);

@@ -100,9 +100,9 @@ internal sealed class PeerClient(
         return reply;
     }
 
-    /// <summary>Sends a call that handles its reply itself; it must pass the reply to <see cref="RecordOutcomeAsync"/>.</summary>
-    public void Send(Member to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>
-        transport.Send(to.Address, call, timeout, cancellationToken);
+    /// <summary>Sends a call that handles its reply itself. Only <see cref="RecordOutcomeAsync"/> informs the circuit breaker.</summary>
+    public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>
+        transport.Send(to, call, timeout, cancellationToken);
 
     /// <summary>The reply to a call that has ended with an exception.</summary>
     public static PeerFault FaultOf(Exception error) => error is ObjectDisposedException ? Stopped : new(FaultKind.Failed, error.Message);

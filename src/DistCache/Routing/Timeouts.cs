@@ -54,6 +54,12 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// </summary>
     public TimeSpan LeaseAtPrimary => 1.1 * Lease;
 
+    /// <summary>
+    /// A holder still gets drops for this long after its lease has ended, although no write waits for them. One missed drop costs the holder
+    /// all near copies from that primary, which must not happen at each garbage collection or gap in the load.
+    /// </summary>
+    public TimeSpan DropsAfterLease => 10 * Operation;
+
     /// <summary>After a write has skipped a silent primary, the members take no lease from that primary for this long.</summary>
     public TimeSpan LeaseBan => Operation;
 

@@ -184,6 +184,7 @@ internal sealed class EntryReader(
             return false;
         }
 
+        nearCopies.CountHit(ticket);
         if (accesses.Round is var round && round != reportedRound)
         {
             reportedRound = round;
@@ -263,6 +264,11 @@ internal sealed class EntryReader(
         if (isUse && outcome is LookupOutcome.Hit or LookupOutcome.TooSmall)
         {
             accesses.UsedNearCopy(key, info);
+        }
+
+        if (outcome == LookupOutcome.Hit)
+        {
+            nearCopies.CountHit(ticket);
         }
 
         return outcome;

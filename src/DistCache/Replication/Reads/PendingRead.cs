@@ -36,6 +36,8 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
 
     public long StartedAt { get; private set; }
 
+    public TimeSpan HedgeDelay => reads.HedgeDelay.Current;
+
     /// <summary>The ticket under which the answer may be kept as a near copy.</summary>
     public NearTicket Ticket { get; set; }
 
@@ -76,7 +78,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
         // that the read is not watched, or the timer sees that the read is waiting.
         Interlocked.Exchange(ref _waitingSince, StartedAt);
         Watch();
-        peerClient.Send(primary, this, timeout, cancellationToken);
+        peerClient.Send(primary.Address, this, timeout, cancellationToken);
         return new(this, _core.Version);
     }
 
@@ -92,7 +94,7 @@ internal sealed class PendingRead(PendingReads reads) : PeerCall, IValueTaskSour
             return false;
         }
 
-        if (time.GetElapsedTime(since) < QuorumRead.HedgeDelay)
+        if (time.GetElapsedTime(since) < HedgeDelay)
         {
             Watch();
             return false;

@@ -27,12 +27,15 @@ internal sealed class PendingReads
     /// </summary>
     private int _watchedCount;
 
-    public PendingReads(TimeProvider time)
+    public PendingReads(TimeProvider time, HedgeDelay hedgeDelay)
     {
+        HedgeDelay = hedgeDelay;
         using var flow = ExecutionContext.SuppressFlow();
         _time = time;
         _timer = time.CreateTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
+
+    public HedgeDelay HedgeDelay { get; }
 
     public bool IsIdle => Volatile.Read(ref _made) == _unused.Count;
 
@@ -64,7 +67,7 @@ internal sealed class PendingReads
         _watched.Enqueue(read);
         if (Interlocked.Increment(ref _watchedCount) == 1)
         {
-            _timer.Change(QuorumRead.HedgeDelay, Timeout.InfiniteTimeSpan);
+            _timer.Change(HedgeDelay.Shortest, Timeout.InfiniteTimeSpan);
         }
     }
 

@@ -35,9 +35,6 @@ internal sealed class QuorumRead(
     /// <summary>How often a read is tried again because the nodes that it asked use another slot map.</summary>
     private const int MaximumRetries = 2;
 
-    /// <summary>How long an owner may be silent before the next one is asked too.</summary>
-    public static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(20);
-
     /// <summary>The first wait for the slot maps to agree. Each later wait is twice as long, because each round asks all members.</summary>
     private static readonly TimeSpan FirstAgreementDelay = TimeSpan.FromMilliseconds(25);
 
@@ -180,7 +177,7 @@ internal sealed class QuorumRead(
 
             var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
             var mayHedge = owners.Count > 0 && !any.IsCompleted;
-            var next = mayHedge ? Task.WhenAny(any, Task.Delay(HedgeDelay, time, CancellationToken.None)) : (Task)any;
+            var next = mayHedge ? Task.WhenAny(any, Task.Delay(pending.HedgeDelay, time, CancellationToken.None)) : (Task)any;
 
             // The token ends the requests to other nodes, but not a read of this node's disk.
             await next.WaitAsync(cancellationToken).ConfigureAwait(false);

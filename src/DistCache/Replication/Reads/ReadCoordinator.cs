@@ -31,7 +31,7 @@ internal sealed class ReadCoordinator(
     ReplicationOptions options
 )
 {
-    private readonly PendingReads _pool = new(time);
+    private readonly PendingReads _pool = new(time, new HedgeDelay(options.Timeouts.Lease));
     private volatile bool _isClosed;
 
     /// <summary>No read of a caller on this node waits for other nodes: no pooled <c>PendingRead</c> is in use.</summary>
@@ -133,6 +133,11 @@ internal sealed class ReadCoordinator(
                 if (reply is not null && QuorumRead.IsSettledBy(reply, routing.SlotMap.Hash, options))
                 {
                     // Nearly every remote read ends here: one request and one reply.
+                    if (!read.IsFollowing)
+                    {
+                        _pool.HedgeDelay.Record(time.GetElapsedTime(read.StartedAt));
+                    }
+
                     await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
                     isReusable = true;
                     return (ReadReply)reply;
@@ -143,7 +148,14 @@ internal sealed class ReadCoordinator(
             }
 
             var quorum = new QuorumRead(read, routing, routingManager, responder, peerClient, repair, time, options, cancellationToken);
-            return await quorum.RunAsync(primary, asked).ConfigureAwait(false);
+            var hedgedAt = time.GetTimestamp();
+            var best = await quorum.RunAsync(primary, asked).ConfigureAwait(false);
+            if (asked is not null && best is { Outcome: ReadOutcome.Hit })
+            {
+                _pool.HedgeDelay.Record(time.GetElapsedTime(hedgedAt));
+            }
+
+            return best;
         }
         finally
         {
@@ -172,7 +184,7 @@ internal sealed class ReadCoordinator(
         }
         else
         {
-            var delay = read.IsFollowing ? options.Timeouts.PrimaryReply : QuorumRead.HedgeDelay;
+            var delay = read.IsFollowing ? options.Timeouts.PrimaryReply : read.HedgeDelay;
             await ((Task)own).WaitAsync(delay, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
         }

@@ -71,7 +71,7 @@ internal sealed class PendingWrite(
 
     /// <summary>Sends the entry to another owner.</summary>
     public void Send(Member owner, bool isPrimary, PeerClient peerClient, TimeSpan timeout) =>
-        peerClient.Send(owner, new CopyCall(this, owner, isPrimary), timeout, CancellationToken.None);
+        peerClient.Send(owner.Address, new CopyCall(this, owner, isPrimary), timeout, CancellationToken.None);
 
     /// <summary>Counts the reply of an owner. A null reply stands for this node's own copy.</summary>
     private void Count(Member owner, bool isPrimary, PeerReply? reply)

@@ -97,11 +97,12 @@ internal sealed class ReplicaWriteHandler(
 
     private static ValueTask<PeerReply> ReplyAfterAsync(Task dropped, Task revoked, ReplicateReply reply)
     {
-        return dropped.IsCompletedSuccessfully && revoked.IsCompleted ? new(reply) : WaitAsync(Task.WhenAll(dropped, revoked), reply);
+        return dropped.IsCompletedSuccessfully && revoked.IsCompleted ? new(reply) : WaitAsync(dropped, revoked, reply);
 
-        static async ValueTask<PeerReply> WaitAsync(Task both, PeerReply reply)
+        static async ValueTask<PeerReply> WaitAsync(Task dropped, Task revoked, PeerReply reply)
         {
-            await both.ConfigureAwait(false);
+            await dropped.ConfigureAwait(false);
+            await revoked.ConfigureAwait(false);
             return reply;
         }
     }

@@ -250,7 +250,7 @@ public sealed class ReadCoordinatorTests
             Assert.That(await get, Is.EqualTo(new byte[] { 1 }));
         }
 
-        Assert.That(slowest, Is.GreaterThan(TimeSpan.Zero).And.LessThanOrEqualTo(1.5 * QuorumRead.HedgeDelay));
+        Assert.That(slowest, Is.GreaterThan(TimeSpan.Zero).And.LessThanOrEqualTo(1.5 * HedgeDelay.Shortest));
     }
 
     /// <summary>Each acknowledged write is at two of the three owners: one replica's answer is not enough without the primary's, both are.</summary>
@@ -277,7 +277,7 @@ public sealed class ReadCoordinatorTests
 
         cluster.Silent.Add(primary);
         var get = reader.GetAsync(key);
-        cluster.Time.Advance(1.5 * QuorumRead.HedgeDelay);
+        cluster.Time.Advance(1.5 * HedgeDelay.Shortest);
         Assert.That(get.IsCompleted, "it waits no longer for the primary");
         Assert.That(await get, Is.EqualTo(new byte[] { 2 }));
     }
@@ -291,7 +291,7 @@ public sealed class ReadCoordinatorTests
         await reader.SetAsync(key, [1]);
         cluster.Silent.UnionWith(cluster.OwnersOf(key).Take(2));
         var get = reader.GetAsync(key);
-        cluster.Time.Advance(2.5 * QuorumRead.HedgeDelay);
+        cluster.Time.Advance(2.5 * HedgeDelay.Shortest);
         Assert.That(get.IsCompleted, Is.True, "each costs a hedge delay");
         Assert.That(await get, Is.EqualTo(new byte[] { 1 }));
     }
@@ -376,7 +376,7 @@ public sealed class ReadCoordinatorTests
         cluster.Silent.Add(primary);
 
         var get = reader.GetAsync(key);
-        cluster.Time.Advance(1.5 * QuorumRead.HedgeDelay);
+        cluster.Time.Advance(1.5 * HedgeDelay.Shortest);
 
         Assert.That(await get, Is.EqualTo(new byte[] { 2 }));
         Assert.That(behind.Held(key), Is.EqualTo(new byte[] { 2 }));

@@ -1,0 +1,64 @@
+using DistCache.Entries;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// What a lease holder knows of each <see cref="KeyBucket"/>: the stamp that invalidates its near copies, and whether near copies pay.
+/// <para>
+/// A near copy saves a request each time that it is read. When another node writes its key, it costs a request, and the write a second
+/// round trip. So each bucket has a balance of reads against drops, and gets no near copies while it is in debt. Threads update a balance
+/// without synchronization, because a lost update only delays a decision.
+/// </para>
+/// </summary>
+/// <param name="tables">
+/// The number of tables over which the primaries are spread. With one table, a write also invalidates its bucket at all other primaries.
+/// </param>
+internal sealed class NearBuckets(int tables)
+{
+    public const int BytesPerTable = KeyBucket.Count * (sizeof(uint) + sizeof(sbyte));
+
+    private const int GainOfHit = 16;
+
+    /// <summary>Each read without a near copy repays 1, so a key that is written all the time is tried again every 20 reads.</summary>
+    private const int CostOfDrop = 20;
+
+    /// <summary>A new bucket goes into debt with its third unread near copy.</summary>
+    private const int LowestBalance = -40;
+
+    private readonly uint[] _stamps = new uint[tables * KeyBucket.Count];
+    private readonly sbyte[] _balances = new sbyte[tables * KeyBucket.Count];
+
+    /// <summary>The index of a primary's bucket, for the other methods. It is valid for one slot map.</summary>
+    public int IndexOf(int primary, ushort bucket) => (primary % tables * KeyBucket.Count) + bucket;
+
+    public uint StampOf(int index) => Volatile.Read(ref _stamps[index]);
+
+    /// <summary>Makes the bucket's near copies and tickets invalid, and returns its new stamp.</summary>
+    public uint Invalidate(int index) => Interlocked.Increment(ref _stamps[index]);
+
+    public void CountHit(int index)
+    {
+        // A popular bucket stays at the maximum, so its readers do not write to shared memory.
+        if (_balances[index] < sbyte.MaxValue)
+        {
+            Add(index, GainOfHit);
+        }
+    }
+
+    public void CountDrop(int index) => Add(index, -CostOfDrop);
+
+    /// <summary>Whether a read that goes to the primary should leave a near copy.</summary>
+    public bool TryAdmit(int index)
+    {
+        if (_balances[index] >= LowestBalance)
+        {
+            return true;
+        }
+
+        Add(index, 1);
+        return false;
+    }
+
+    private void Add(int index, int amount) =>
+        _balances[index] = (sbyte)Math.Clamp(_balances[index] + amount, LowestBalance - CostOfDrop, sbyte.MaxValue);
+}
