@@ -11,8 +11,16 @@ var groups = new Dictionary<string, IReadOnlyDictionary<string, Action<Arguments
 
 if (args.Length >= 2 && groups.TryGetValue(args[0], out var commands) && commands.TryGetValue(args[1], out var run))
 {
-    run(new Arguments(args[2..]));
-    return 0;
+    try
+    {
+        run(new Arguments(args[2..]));
+        return 0;
+    }
+    catch (UsageException exception)
+    {
+        Console.Error.WriteLine(exception.Message);
+        return 2;
+    }
 }
 
 Console.Error.WriteLine("Usage: GROUP COMMAND [name=value ...], with GROUP COMMAND one of");
