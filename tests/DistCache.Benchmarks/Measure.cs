@@ -30,6 +30,12 @@ internal static class Measure
     /// <summary>Runs this program again, so that a measurement starts from an empty process.</summary>
     public static void InChild(params string[] arguments) => ThisProgram.Run(arguments);
 
+    public static double Median(IEnumerable<double> values)
+    {
+        var sorted = values.Order().ToArray();
+        return sorted[sorted.Length / 2];
+    }
+
     public static string Spread(IReadOnlyCollection<double> values, string format = "F2")
     {
         var sorted = values.Order().ToArray();

@@ -1,9 +1,14 @@
+using DistCache.Benchmarks.Peers.Farm;
+
 namespace DistCache.Benchmarks.Peers;
 
 internal static class PeerCommands
 {
     public static readonly IReadOnlyDictionary<string, Action<Arguments>> All = new Dictionary<string, Action<Arguments>>
     {
+        ["farm"] = arguments => FarmNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["neighbour"] = arguments => NeighbourNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
+        ["farm-instance"] = FarmInstance.Serve,
         ["get"] = arguments => GetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["set"] = arguments => SetNumbers.RunAsync(arguments).GetAwaiter().GetResult(),
         ["change"] = arguments => ChangeNumbers.RunAsync(arguments).GetAwaiter().GetResult(),

@@ -60,13 +60,16 @@ internal sealed partial class RedisSide : IDisposable
     /// Services with Microsoft's Redis cache. Its client keeps a thread of the pool waiting for its backlog, also during the other side's round. The pool gets one more
     /// for that: with 2 cores it would be half of all.
     /// </summary>
-    public ServiceProvider CreateClient()
+    public ServiceProvider CreateClient() => CreateClient(Address);
+
+    /// <inheritdoc cref="CreateClient()"/>
+    public static ServiceProvider CreateClient(string address)
     {
         ThreadPool.SetMinThreads(Environment.ProcessorCount + 1, 1);
-        return new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = Address).BuildServiceProvider();
+        return new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = address).BuildServiceProvider();
     }
 
-    /// <summary>A connection of StackExchange.Redis. The pool gets one more thread, as in <see cref="CreateClient"/>.</summary>
+    /// <summary>A connection of StackExchange.Redis. The pool gets one more thread, as in <see cref="CreateClient()"/>.</summary>
     public ConnectionMultiplexer Connect()
     {
         ThreadPool.SetMinThreads(Environment.ProcessorCount + 1, 1);
@@ -90,9 +93,12 @@ internal sealed partial class RedisSide : IDisposable
     }
 
     /// <summary>The median time of a get of 1 KiB by one caller with its own socket, in microseconds.</summary>
-    public double PlainClientP50(int requests)
+    public double PlainClientP50(int requests) => PlainClientP50(_port, requests);
+
+    /// <inheritdoc cref="PlainClientP50(int)"/>
+    public static double PlainClientP50(int port, int requests)
     {
-        using var client = new TcpClient("127.0.0.1", _port) { NoDelay = true };
+        using var client = new TcpClient("127.0.0.1", port) { NoDelay = true };
         var socket = client.Client;
         var value = new string('v', 1_024);
         Exchange(socket, Encoding.ASCII.GetBytes($"*3\r\n$3\r\nSET\r\n$5\r\nplain\r\n$1024\r\n{value}\r\n"), "+OK\r\n".Length);
@@ -108,6 +114,19 @@ internal sealed partial class RedisSide : IDisposable
 
         Array.Sort(times);
         return times[requests / 2] * 1e6 / Stopwatch.Frequency;
+    }
+
+    /// <summary>The numeric fields of the command <c>INFO</c>.</summary>
+    public async Task<Dictionary<string, double>> ReadInfoAsync()
+    {
+        var result = await ChildProcess.RunAsync("redis-cli", ["-p", $"{_port}", "INFO"]);
+        result.EnsureSuccess();
+        return InfoLine()
+            .Matches(result.Output)
+            .ToDictionary(
+                static match => match.Groups[1].Value,
+                static match => double.Parse(match.Groups[2].Value, CultureInfo.InvariantCulture)
+            );
     }
 
     public void Dispose() => _server.DisposeAsync().AsTask().GetAwaiter().GetResult();
@@ -130,4 +149,7 @@ internal sealed partial class RedisSide : IDisposable
 
     [GeneratedRegex(@"([GS]ET): ([0-9.]+) requests per second")]
     private static partial Regex RateLine();
+
+    [GeneratedRegex(@"^(\w+):([0-9]+\.?[0-9]*)\r?$", RegexOptions.Multiline)]
+    private static partial Regex InfoLine();
 }
