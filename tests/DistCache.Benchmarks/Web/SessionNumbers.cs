@@ -22,38 +22,60 @@ internal static class SessionNumbers
             ours = new();
         await theirs.StartWithRedisAsync();
         await ours.StartWithDistCacheAsync();
-        var (theirRequests, ourRequests) = (await CreateSessionsAsync(theirs, visitors), await CreateSessionsAsync(ours, visitors));
+        var (theirCookies, ourCookies) = (await CreateSessionsAsync(theirs, visitors), await CreateSessionsAsync(ours, visitors));
 
-        List<double> ratios = [];
-        for (var round = 1 - WarmUpRounds; round <= rounds; round++)
+        await CompareAsync(WebInstance.AwaitingPage, "pages that await Session.LoadAsync");
+        await AddThreadsAsync(theirs, callers);
+        await CompareAsync(WebInstance.PlainPage, "pages without Session.LoadAsync (the Redis side blocks)");
+
+        async Task CompareAsync(string page, string name)
         {
-            var redis = await LoadAsync(theirs, theirRequests, callers, time);
-            var result = await LoadAsync(ours, ourRequests, callers, time);
-            if (round > 0)
+            var (theirRequests, ourRequests) = (RequestsFor(page, theirCookies), RequestsFor(page, ourCookies));
+            List<double> ratios = [];
+            for (var round = 1 - WarmUpRounds; round <= rounds; round++)
             {
-                ratios.Add(result.PerSecond / redis.PerSecond);
-                Console.WriteLine(
-                    $"round {round}   {result.PerSecond, 7:N0} requests/s   p99 {result.P99, 8:N0} µs   Redis {redis.PerSecond, 7:N0} requests/s   p99 {redis.P99, 8:N0} µs"
-                );
+                var redis = await LoadAsync(theirs, theirRequests, callers, time);
+                var result = await LoadAsync(ours, ourRequests, callers, time);
+                if (round > 0)
+                {
+                    ratios.Add(result.PerSecond / redis.PerSecond);
+                    Console.WriteLine(
+                        $"round {round}   {result.PerSecond, 7:N0} requests/s   p99 {result.P99, 8:N0} µs   Redis {redis.PerSecond, 7:N0} requests/s   p99 {redis.P99, 8:N0} µs"
+                    );
+                }
             }
-        }
 
-        Console.WriteLine($"pages that read their session, {callers} connections: {Measure.Spread(ratios)} × Redis");
+            Console.WriteLine($"{name}, {callers} connections: {Measure.Spread(ratios)} × Redis");
+        }
     }
 
-    /// <summary>Returns the bytes of each visitor's request.</summary>
-    private static async Task<byte[][]> CreateSessionsAsync(Farm farm, int visitors)
+    /// <summary>Returns each visitor's cookie.</summary>
+    private static async Task<string[]> CreateSessionsAsync(Farm farm, int visitors)
     {
         using var client = new HttpClient(new SocketsHttpHandler { UseCookies = false, UseProxy = false });
-        var requests = new byte[visitors][];
+        var cookies = new string[visitors];
         await Parallel.ForAsync(0, visitors, new ParallelOptions { MaxDegreeOfParallelism = 24 }, async (i, token) =>
         {
             using var response = await client.PostAsync(new Uri($"http://127.0.0.1:{farm.Ports[i % Farm.Size]}/session"), null, token);
-            var cookie = response.EnsureSuccessStatusCode().Headers.GetValues("Set-Cookie").Single().Split(';')[0];
-            requests[i] = Encoding.ASCII.GetBytes($"GET /session HTTP/1.1\r\nHost: localhost\r\nCookie: {cookie}\r\n\r\n");
+            cookies[i] = response.EnsureSuccessStatusCode().Headers.GetValues("Set-Cookie").Single().Split(';')[0];
         });
-        return requests;
+        return cookies;
     }
+
+    /// <summary>Adds a thread for each connection. Otherwise the blocked requests starve the thread pool, and sessions fail to load.</summary>
+    private static async Task AddThreadsAsync(Farm farm, int callers)
+    {
+        using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        var blocked = (callers + Farm.Size - 1) / Farm.Size;
+        foreach (var port in farm.Ports)
+        {
+            using var response = await client.PostAsync(new Uri($"http://127.0.0.1:{port}/threads?blocked={blocked}"), null);
+            response.EnsureSuccessStatusCode();
+        }
+    }
+
+    private static byte[][] RequestsFor(string page, string[] cookies) =>
+        Array.ConvertAll(cookies, cookie => Encoding.ASCII.GetBytes($"GET {page} HTTP/1.1\r\nHost: localhost\r\nCookie: {cookie}\r\n\r\n"));
 
     /// <summary>Uses plain sockets, because the client shares the processors with the instances.</summary>
     private static async Task<CallersResult> LoadAsync(Farm farm, byte[][] requests, int callers, TimeSpan time)

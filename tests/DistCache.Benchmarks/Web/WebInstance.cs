@@ -12,7 +12,16 @@ internal static class WebInstance
 {
     public const int SessionBytes = 1_024;
 
+    /// <summary>Awaits <c>Session.LoadAsync</c> before it reads the session, so no thread blocks on either side.</summary>
+    public const string AwaitingPage = "/session";
+
+    /// <summary>Only reads the session. <c>UseSession</c> then blocks a thread, and <c>UseDistCacheSession</c> does not.</summary>
+    public const string PlainPage = "/plain";
+
     private static readonly string Text = new('x', 100);
+
+    /// <summary>Each of the two Redis clients keeps a thread of the pool waiting for its backlog.</summary>
+    private static readonly int RedisThreads = Environment.ProcessorCount + 2;
 
     /// <summary>Prints its port when it is ready, and ends with its input.</summary>
     public static async Task ServeAsync(Arguments arguments)
@@ -49,8 +58,7 @@ internal static class WebInstance
 
     private static void AddRedis(IServiceCollection services, Arguments arguments)
     {
-        // Each of the two Redis clients keeps a thread of the pool waiting for its backlog.
-        ThreadPool.SetMinThreads(Environment.ProcessorCount + 2, 1);
+        ThreadPool.SetMinThreads(RedisThreads, 1);
         var address = arguments.Text("redis", "");
         services.AddStackExchangeRedisCache(options => options.Configuration = address);
         services.AddDataProtection().SetApplicationName("benchmark").PersistKeysToFileSystem(new DirectoryInfo(arguments.Text("keys", "")));
@@ -78,14 +86,13 @@ internal static class WebInstance
             context.Session.Set("value", new byte[SessionBytes]);
             await context.Session.CommitAsync();
         });
-        app.MapGet("/session", static async context =>
+        app.MapGet(AwaitingPage, static async context =>
         {
-            // Without this call UseSession would block a thread, and be slower.
             await context.Session.LoadAsync();
-            context.Response.StatusCode = context.Session.Get("value")?.Length == SessionBytes ? 200 : 404;
-            context.Response.ContentLength = 2;
-            await context.Response.WriteAsync("ok");
+            await ReadSessionAsync(context);
         });
+        app.MapGet(PlainPage, ReadSessionAsync);
+        app.MapPost("/threads", static (int blocked) => ThreadPool.SetMinThreads(RedisThreads + blocked, 1));
         app.MapHub<IdHub>("/hub");
         app.MapPost("/send", static (IHubContext<IdHub> hub, int senders, int each, string? to) => Task.WhenAll(
                 Enumerable
@@ -100,6 +107,13 @@ internal static class WebInstance
                         })
                     )
             ));
+    }
+
+    private static Task ReadSessionAsync(HttpContext context)
+    {
+        context.Response.StatusCode = context.Session.Get("value")?.Length == SessionBytes ? 200 : 404;
+        context.Response.ContentLength = 2;
+        return context.Response.WriteAsync("ok");
     }
 
     internal sealed class IdHub : Hub
