@@ -1,11 +1,37 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>An earlier release would give a client slots, so the two are never members together.</summary>
+/// <summary>Releases 0.1 and 0.2 would give a client slots, so they are never members beside one. Release 0.3 knows clients.</summary>
 [Platform(Unix)]
 [Category("Processes")]
 internal sealed class MixedClientTests : ClusterTest
 {
     private const string ShortJoin = "--DistCache:Cluster:JoinTimeout=1s";
+
+    /// <summary>Each member reads the keys several times between two writes, so that it keeps near copies and leases.</summary>
+    [Test]
+    public async Task ClientsAndServers_OfRelease03AndThisBuild_ReadEachAcknowledgedWrite()
+    {
+        var (cluster, old) = (NewCluster(5, NodeHost.ConsoleRole, PatientCalls), await ReleasedNode.GetProgramAsync("0.3"));
+        await Task.WhenAll(cluster.StartAsync(0, old), cluster.StartAsync(1), cluster.StartAsync(2));
+        await cluster.WaitUntilAgreedAsync();
+        await Task.WhenAll(cluster.StartAsync(3, old, Client), cluster.StartAsync(4, null, Client));
+        await cluster.WaitUntilAgreedAsync(areAllOwners: false);
+        string[] keys = [.. Enumerable.Range(0, 50).Select(static i => $"key:{i}")];
+
+        for (var round = 0; round < 10 * cluster.Count; round++)
+        {
+            var (writer, value) = (round % cluster.Count, $"{round}");
+            await Task.WhenAll(keys.Select(key => cluster[writer].SetAsync(key, value)));
+            foreach (var reader in cluster.Running.SelectMany(static index => Enumerable.Repeat(index, 4)))
+            {
+                Assert.That(
+                    await cluster[reader].GetAsync(keys),
+                    Is.All.EqualTo(value),
+                    $"{Cluster.NameOf(reader)} reads the writes of {Cluster.NameOf(writer)}"
+                );
+            }
+        }
+    }
 
     [Test]
     public async Task Client_WaitsForTheUpgrade_AndThenKeepsTheEarlierReleaseOut([Values("0.1", "0.2")] string release)

@@ -17,9 +17,11 @@ internal sealed class MixedCoordinationTests : ClusterTest
 
     /// <summary>A waiter's request has more fields than release 0.2 knows, and so many that its MessagePack header is longer.</summary>
     [Test]
-    public async Task Locks_ThatRelease02LeadsOrReplicates_AreExtendedRenewedAndPassedOnBetweenTheReleases()
+    public async Task Locks_ThatAnOldNodeLeadsOrReplicates_AreExtendedRenewedAndPassedOnBetweenTheReleases(
+        [Values("0.2", "0.3")] string release
+    )
     {
-        var cluster = await StartAsync("0.2");
+        var cluster = await StartAsync(release);
         var (ledByOld, copiedToOld) = (await FindNameAsync(cluster, Old, 1), await FindNameAsync(cluster, 1, Old));
         var survivor = (await cluster[2].TryLockAsync($"{copiedToOld} survivor", Short))!;
         await cluster[2].ExtendAsync(survivor, Long);
@@ -124,6 +126,21 @@ internal sealed class MixedCoordinationTests : ClusterTest
         Assert.That(await CountPermitsAsync("newcomer", cluster[1]), Is.EqualTo(permits), "one node can use the whole limit");
         Assert.That(await CountPermitsAsync("newcomer", cluster[2]), Is.Zero, "the nodes count together");
         Assert.That(await cluster[1].TryLockAndRenewAsync("lock", Long), Is.Not.Null);
+    }
+
+    [Test]
+    public async Task RateLimit_BesideRelease03_CountsAcrossTheReleases()
+    {
+        var cluster = await StartAsync("0.3");
+        await cluster.WaitUntilSafeAsync();
+
+        // So many partitions that each node leads some of them.
+        for (var i = 0; i < 20; i++)
+        {
+            var (first, second) = i % 2 == 0 ? (Old, 1) : (1, Old);
+            Assert.That(await CountPermitsAsync($"user {i}", cluster[first]), Is.EqualTo(CoordinationCommands.Limit.Permits));
+            Assert.That(await CountPermitsAsync($"user {i}", cluster[second]), Is.Zero);
+        }
     }
 
     private async Task<Cluster> StartAsync(string release)

@@ -11,9 +11,9 @@ internal sealed class MixedMessageTests : ClusterTest
     private static readonly int[] Sizes = [2_000_000, 16, 64 * 1024, 100, (64 * 1024) + 1, 0, 300_000, 16, 60_000, 60_000, 1_000];
 
     [Test]
-    public async Task PublishedMessages_OfMixedSizes_FlowInOrderToAndFromRelease02()
+    public async Task PublishedMessages_OfMixedSizes_FlowInOrderToAndFromAnOldNode([Values("0.2", "0.3")] string release)
     {
-        var cluster = await StartAsync("0.2");
+        var cluster = await StartAsync(release);
         await Task.WhenAll(cluster.Running.Select(index => cluster[index].SubscribeAsync()));
         int[] sizes = [.. Enumerable.Repeat(Sizes, 10).SelectMany(static round => round)];
         List<string?> published = [];
@@ -21,7 +21,7 @@ internal sealed class MixedMessageTests : ClusterTest
         // Release 0.2 keeps the order of its own messages only if it awaits each call.
         foreach (var sender in (int[])[1, Old, 2])
         {
-            published.AddRange(await cluster[sender].PublishAsync(sizes, awaitsEach: sender == Old));
+            published.AddRange(await cluster[sender].PublishAsync(sizes, awaitsEach: sender == Old && release == "0.2"));
             foreach (var receiver in cluster.Running)
             {
                 var what = $"{Cluster.NameOf(receiver)} has the messages of {Cluster.NameOf(sender)}";

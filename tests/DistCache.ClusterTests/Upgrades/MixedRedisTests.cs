@@ -1,14 +1,14 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>The Redis ports of today's server and of release 0.2 in one cluster. Each node is the primary of some of the keys.</summary>
+/// <summary>The Redis ports of today's server and of an earlier release in one cluster. Each node is the primary of some of the keys.</summary>
 internal sealed class MixedRedisTests : ServerTest
 {
     private const int Keys = 12;
 
     [Test]
-    public async Task Ports_OfBothReleases_ShareLargeCollectionsAndMessages()
+    public async Task Ports_OfBothReleases_ShareLargeCollectionsAndMessages([Values("0.2", "0.3")] string release)
     {
-        var (program, oldPort) = (await ReleasedNode.GetProgramAsync("0.2"), $"{FreePorts.Take()}");
+        var (program, oldPort) = (await ReleasedNode.GetProgramAsync(release), $"{FreePorts.Take()}");
         Variables["DistCache__Replication__MinimumMembers"] = "2";
         var server = await ServeAsync();
         string[] settings =

@@ -24,40 +24,56 @@ internal sealed class MixedReplicaReadTests : ClusterTest
                 : cluster.StartAsync(0, program: null, "--DistCache:Replication:WriteAck=Primary")
         );
         await cluster.StartAsync(1);
-        var builder = Host.CreateEmptyApplicationBuilder(settings: null);
-        builder.Configuration.AddCommandLine(cluster.SettingsOf(2));
-        builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
-        using var host = builder.Build();
-        await host.StartAsync();
-        var (cache, node) = (host.Services.GetRequiredService<IDistributedCache>(), host.Services.GetRequiredService<DistCacheCluster>());
+        using var host = await StartReplicaAsync(cluster);
 
-        Assert.That(await CountReplicaReadsAsync(), Is.Zero);
+        Assert.That(await CountReplicaReadsAsync(cluster, host), Is.Zero);
 
         await cluster[0].StopAsync();
         await cluster.StartAsync(0);
-        await cluster.WaitUntilAsync("the replica answers", async () => await CountReplicaReadsAsync() > Rounds / 2);
+        await cluster.WaitUntilAsync("the replica answers", async () => await CountReplicaReadsAsync(cluster, host) > Rounds / 2);
+    }
 
-        async Task<long> CountReplicaReadsAsync()
+    [Test]
+    public async Task ReplicaReads_UnderAPrimaryOfRelease03_AreOn()
+    {
+        var (cluster, old) = (NewCluster(3, NodeHost.ConsoleRole, PatientCalls), await ReleasedNode.GetProgramAsync("0.3"));
+        await Task.WhenAll(cluster.StartAsync(0, old), cluster.StartAsync(1, old));
+        using var host = await StartReplicaAsync(cluster);
+
+        await cluster.WaitUntilAsync("the replica answers", async () => await CountReplicaReadsAsync(cluster, host) > Rounds / 2);
+    }
+
+    private static async Task<IHost> StartReplicaAsync(Cluster cluster)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(settings: null);
+        builder.Configuration.AddCommandLine(cluster.SettingsOf(2));
+        builder.Services.AddDistCache(builder.Configuration.GetSection("DistCache"));
+        var host = builder.Build();
+        await host.StartAsync();
+        return host;
+    }
+
+    private static async Task<long> CountReplicaReadsAsync(Cluster cluster, IHost host)
+    {
+        var (cache, node) = (host.Services.GetRequiredService<IDistributedCache>(), host.Services.GetRequiredService<DistCacheCluster>());
+        await cluster.WaitUntilAsync("all own slots", async () =>
+            node.View.Members.Count(static member => member.ShareOfSlots > 0) == 3 && await node.IsSafeToStopAsync()
+        );
+        var key = Enumerable
+            .Range(0, 1_000)
+            .Select(static i => $"key:{i}")
+            .First(key => node.View.OwnersOf(key).SequenceEqual([Cluster.NameOf(1), Cluster.NameOf(2)]));
+        var count = 0L;
+        for (var i = 0; i < Rounds; i++)
         {
-            await cluster.WaitUntilAsync("all own slots", async () =>
-                node.View.Members.Count(static member => member.ShareOfSlots > 0) == 3 && await node.IsSafeToStopAsync()
-            );
-            var key = Enumerable
-                .Range(0, 1_000)
-                .Select(static i => $"key:{i}")
-                .First(key => node.View.OwnersOf(key).SequenceEqual([Cluster.NameOf(1), Cluster.NameOf(2)]));
-            var count = 0L;
-            for (var i = 0; i < Rounds; i++)
-            {
-                // The first node writes only at the end, because its writes would by themselves revoke a lease.
-                await cluster[i < Rounds - 20 ? 1 : 0].SetAsync(key, $"{i}");
-                var before = ReplicaHits.OfThisThread;
-                var read = cache.GetStringAsync(key);
-                count += ReplicaHits.OfThisThread - before;
-                Assert.That(await read, Is.EqualTo($"{i}"));
-            }
-
-            return count;
+            // The first node writes only at the end, because its writes would by themselves revoke a lease.
+            await cluster[i < Rounds - 20 ? 1 : 0].SetAsync(key, $"{i}");
+            var before = ReplicaHits.OfThisThread;
+            var read = cache.GetStringAsync(key);
+            count += ReplicaHits.OfThisThread - before;
+            Assert.That(await read, Is.EqualTo($"{i}"));
         }
+
+        return count;
     }
 }

@@ -14,25 +14,6 @@ internal static class ReleasedNode
 
     private const string PlainProgram = "await DistCache.ClusterTests.NodeHost.RunAsync(DistCache.ClusterTests.NodeHost.Build(args[1..]));";
 
-    private const string ProgramWithAdditions = """
-        using DistCache;
-        using DistCache.ClusterTests;
-        using Microsoft.Extensions.DependencyInjection;
-
-        var host = NodeHost.Build(args[1..], builder =>
-        {
-            builder.Services.AddDistCacheHybridCache();
-            if (builder.Configuration["RedisPort"] is { } port)
-            {
-                builder.Services.AddDistCacheRedisPort($"127.0.0.1:{port}");
-            }
-        });
-        var cache = host.Services.GetRequiredService<Microsoft.Extensions.Caching.Hybrid.HybridCache>();
-        var cluster = host.Services.GetRequiredService<DistCacheCluster>();
-        var changes = new ChangeCommands(host.Services.GetRequiredService<IDistCache>(), cluster, null);
-        await NodeHost.RunAsync(host, new HybridCommands(cache, new MessageCommands(cluster, changes.DoAsync).DoAsync).DoAsync);
-        """;
-
     private const string ProjectText = """
         <Project Sdk="Microsoft.NET.Sdk">
           <PropertyGroup>
@@ -41,7 +22,7 @@ internal static class ReleasedNode
           </PropertyGroup>
           <ItemGroup>
             <FrameworkReference Include="Microsoft.AspNetCore.App" />
-            <ProjectReference Include="../src/*/*.csproj" />
+            <ProjectReference Include="../src/*/DistCache.csproj;../src/*/DistCache.Redis.csproj" />
             <Using Include="DistCache.TestHarness" />
           </ItemGroup>
         </Project>
@@ -51,6 +32,7 @@ internal static class ReleasedNode
     {
         ["0.1"] = "05dc9016b98a81305819d34c17690cdd1530c147",
         ["0.2"] = "2fe90b5fb84364a6a53da0606544dc0c39531487",
+        ["0.3"] = "f6fb8c2029133b1d822c9ecef859e88fa5113931",
     };
 
     private static string Tests => RepositoryRoot.Combine("tests", "DistCache.ClusterTests");
@@ -62,7 +44,7 @@ internal static class ReleasedNode
     /// <param name="release">The version of a release, such as "0.1".</param>
     public static async Task<string> GetProgramAsync(string release)
     {
-        var (commit, files) = (Commits[release], ReadFiles(hasAdditions: release != "0.1"));
+        var (commit, files) = (Commits[release], ReadFiles(release));
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\0', [commit, .. files.Values])));
         var folder = Path.Combine(Tests, "obj", "released", $"{release}-{Convert.ToHexStringLower(hash)[..16]}");
         if (!Directory.Exists(folder))
@@ -77,26 +59,52 @@ internal static class ReleasedNode
     }
 
     /// <summary>The texts of the program's project, by file name.</summary>
-    private static SortedDictionary<string, string> ReadFiles(bool hasAdditions)
+    private static SortedDictionary<string, string> ReadFiles(string release)
     {
+        string[] of02 = [nameof(HybridCommands), nameof(ChangeCommands), nameof(MessageCommands)];
+        (string Program, string[] Additions) node = release switch
+        {
+            "0.1" => (PlainProgram, []),
+            "0.2" => (ProgramWithAdditions(registration: "", commands: "changes"), of02),
+            _ => (
+                ProgramWithAdditions("CoordinationCommands.AddTo(builder);", "new CoordinationCommands(host.Services, changes)"),
+                [.. of02, nameof(CoordinationCommands), nameof(TermReporter)]
+            ),
+        };
         List<string> paths =
         [
             .. Directory.GetFiles(Path.Combine(Tests, "Node"), "*.cs"),
             RepositoryRoot.Combine("tests", "DistCache.TestHarness", $"{nameof(StarvationMeter)}.cs"),
+            .. node.Additions.Select(static name => Path.Combine(Tests, "Node", "Additions", $"{name}.cs")),
         ];
-        if (hasAdditions)
-        {
-            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(HybridCommands)}.cs"));
-            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(ChangeCommands)}.cs"));
-            paths.Add(Path.Combine(Tests, "Node", "Additions", $"{nameof(MessageCommands)}.cs"));
-        }
 
         return new(paths.ToDictionary(static path => Path.GetFileName(path), File.ReadAllText), StringComparer.Ordinal)
         {
             [$"{Name}.csproj"] = ProjectText,
-            ["Program.cs"] = hasAdditions ? ProgramWithAdditions : PlainProgram,
+            ["Program.cs"] = node.Program,
         };
     }
+
+    private static string ProgramWithAdditions(string registration, string commands) =>
+        $$"""
+            using DistCache;
+            using DistCache.ClusterTests;
+            using Microsoft.Extensions.DependencyInjection;
+
+            var host = NodeHost.Build(args[1..], builder =>
+            {
+                builder.Services.AddDistCacheHybridCache();
+                {{registration}}
+                if (builder.Configuration["RedisPort"] is { } port)
+                {
+                    builder.Services.AddDistCacheRedisPort($"127.0.0.1:{port}");
+                }
+            });
+            var cache = host.Services.GetRequiredService<Microsoft.Extensions.Caching.Hybrid.HybridCache>();
+            var cluster = host.Services.GetRequiredService<DistCacheCluster>();
+            var changes = new ChangeCommands(host.Services.GetRequiredService<IDistCache>(), cluster, null);
+            await NodeHost.RunAsync(host, new HybridCommands(cache, new MessageCommands(cluster, {{commands}}.DoAsync).DoAsync).DoAsync);
+            """;
 
     private static async Task BuildAsync(string commit, SortedDictionary<string, string> files, string output)
     {

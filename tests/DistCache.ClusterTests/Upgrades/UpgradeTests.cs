@@ -11,6 +11,7 @@ namespace DistCache.ClusterTests;
 [Platform(Unix)]
 [TestFixture("0.1")]
 [TestFixture("0.2")]
+[TestFixture("0.3")]
 [Category("Processes")]
 internal sealed class UpgradeTests(string release) : ClusterTest
 {

@@ -1,22 +1,17 @@
 namespace DistCache.ClusterTests;
 
-/// <summary>Nodes of release 0.2 and of this build start on each other's files. Nodes of release 0.2 must start together.</summary>
+/// <summary>Earlier releases and this build start on each other's files. Nodes of release 0.2 must start together.</summary>
 [Platform(Unix)]
 [Category("Processes")]
 internal sealed class UpgradeWithFilesTests : SavedClusterTest
 {
     private const int FilesSetAside = 802;
 
-    private string _released = null!;
-
-    [OneTimeSetUp]
-    public async Task BuildReleasedNodeAsync() => _released = await ReleasedNode.GetProgramAsync("0.2");
-
     [Test]
-    public async Task FilesOfRelease02_UnderNodesThatStartOneAfterAnother_AreLoadedWhole()
+    public async Task FilesOfARelease_UnderNodesThatStartOneAfterAnother_AreLoadedWhole([Values("0.2", "0.3")] string release)
     {
         var cluster = NewSavedCluster(3);
-        await cluster.StartAllAsync(_released, LongJoin);
+        await cluster.StartAllAsync(await ReleasedNode.GetProgramAsync(release), LongJoin);
         var contents = await WriteRoundAsync(cluster);
         await EndAsync(cluster, isGraceful: false);
         var files = ListSavedFiles();
@@ -29,14 +24,14 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     }
 
     [Test]
-    public async Task RollBack_ToRelease02AndForwardAgain_KeepsEverything([Values] bool isGraceful)
+    public async Task RollBack_ToAReleaseAndForwardAgain_KeepsEverything([Values("0.2", "0.3")] string release, [Values] bool isGraceful)
     {
         var cluster = NewSavedCluster(3);
         await cluster.StartAllAsync();
         var contents = await WriteRoundAsync(cluster);
         await EndAsync(cluster, isGraceful);
 
-        await cluster.StartAllAsync(_released, LongJoin);
+        await cluster.StartAllAsync(await ReleasedNode.GetProgramAsync(release), LongJoin);
         await AssertHoldsAsync(cluster, contents);
         await WriteRoundAsync(cluster, contents);
         await EndAsync(cluster, isGraceful);
@@ -49,27 +44,27 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
     }
 
     [Test]
-    public async Task MixedCluster_KilledAndStartedTogether_HasEverything()
+    public async Task MixedCluster_KilledAndStartedTogether_HasEverything([Values("0.2", "0.3")] string release)
     {
         var cluster = NewSavedCluster(3, LongJoin);
-        await StartMixedAsync(cluster);
+        await StartMixedAsync(cluster, release);
         var contents = await WriteRoundAsync(cluster);
         await EndAsync(cluster, isGraceful: false);
 
-        // The node of release 0.2 continues its files.
+        // A node of release 0.2 continues its files.
         string[] files = [.. SavedFilesIn(FolderOf(1)), .. SavedFilesIn(FolderOf(2))];
 
-        await StartMixedAsync(cluster);
+        await StartMixedAsync(cluster, release);
 
         await AssertHoldsAsync(cluster, contents);
         await AssertReplacedAsync(cluster, files);
     }
 
     [Test]
-    public async Task Node_ThatReturnsToARunningMixedCluster_SetsItsFilesAside()
+    public async Task Node_ThatReturnsToARunningClusterWithRelease02_SetsItsFilesAside()
     {
         var cluster = NewSavedCluster(3, LongJoin);
-        await StartMixedAsync(cluster);
+        await StartMixedAsync(cluster, "0.2");
         var contents = await WriteRoundAsync(cluster);
         await WaitForDiskAsync(cluster);
         await cluster[2].KillAsync();
@@ -85,9 +80,13 @@ internal sealed class UpgradeWithFilesTests : SavedClusterTest
         await AssertHoldsAsync(cluster, contents);
     }
 
-    private async Task StartMixedAsync(Cluster cluster)
+    private static async Task StartMixedAsync(Cluster cluster, string release)
     {
-        await Task.WhenAll(cluster.StartAsync(0, _released), cluster.StartAsync(1), cluster.StartAsync(2));
+        await Task.WhenAll(
+            cluster.StartAsync(0, await ReleasedNode.GetProgramAsync(release)),
+            cluster.StartAsync(1),
+            cluster.StartAsync(2)
+        );
         await cluster.WaitUntilAgreedAsync();
     }
 
