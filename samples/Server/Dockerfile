@@ -4,7 +4,9 @@ FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /source
 COPY .editorconfig global.json nuget.config Directory.Build.props Directory.Packages.props ./
 COPY src src
-RUN dotnet publish src/DistCache.Server -c Release -o /app
+
+# Precompiled code (ReadyToRun) shortens the start.
+RUN dotnet publish src/DistCache.Server -c Release -o /app --use-current-runtime -p:PublishReadyToRun=true
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0
 COPY --from=build /app /app
