@@ -57,7 +57,8 @@ internal sealed class SimulatedNode(
         | PeerFeatures.Witness
         | PeerFeatures.Envelopes
         | PeerFeatures.Clients
-        | PeerFeatures.Patches;
+        | PeerFeatures.Patches
+        | PeerFeatures.OwnerLeases;
 
     /// <summary>Its next process holds no entries.</summary>
     public bool IsClient { get; set; }

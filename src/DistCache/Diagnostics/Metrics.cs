@@ -62,6 +62,14 @@ internal static class Metrics
         "Unexpected exceptions in background tasks, by part. Each part retries in its next round."
     );
 
+    private static readonly Counter<long> Stalls = Meter.CreateCounter<long>(
+        "distcache.replication.stalls",
+        "{stall}",
+        "Stalls of another member during which this node's calls went on without that member, by member."
+    );
+
+    public static void OwnerPassedOver(string member) => Count(Stalls, 1, Tag("peer", member));
+
     public static void ReplicaRefused(string reason) => Count(RefusedReplicas, 1, Reason(reason));
 
     public static void EntriesTransferred(int count) => Count(TransferredEntries, count);

@@ -66,10 +66,15 @@ internal sealed class CacheEngine : IDisposable
         var stable = new StableTimestamp(clock, time, replication);
         var comparison = new ReplicaComparison(SlotSync, hints, stable, time, replication.Timeouts);
         ReplicaLeases = new ReplicaLeases(Routing, comparison, Tasks, time, replication.Timeouts);
+        OwnerLease = new OwnerLease(PeerClient, time, replication.Timeouts);
+        Arbiter = new LeaseArbiter(Routing, PeerClient, time, replication.Timeouts);
+        var hedgeDelay = new HedgeDelay(replication.Timeouts.Lease);
+        var stalled = new StalledOwners(Routing, agreement, Arbiter, hints, hedgeDelay, PeerClient, Tasks, time, replication);
         ReplicaWrites = new ReplicaWriteHandler(
             Routing,
             Store,
             PeerClient,
+            stalled,
             hints,
             NearDirectory,
             ReplicaLeases,
@@ -84,6 +89,7 @@ internal sealed class CacheEngine : IDisposable
             PeerClient,
             NearCopies,
             NearDirectory,
+            stalled,
             RunningWrites,
             clock,
             time,
@@ -95,8 +101,21 @@ internal sealed class CacheEngine : IDisposable
         // Reads.
         var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, replication);
         Accesses = new AccessSync(Routing, Store, PeerClient, Tasks, time, replication);
-        Responder = new ReadResponder(Routing, Store, Accesses, PauseDetector, NearDirectory, time, replication);
-        Reads = new ReadCoordinator(Routing, Store, PeerClient, repair, Responder, NearCopies, replicaReads, time, replication);
+        Responder = new ReadResponder(Routing, Store, Accesses, PauseDetector, OwnerLease, NearDirectory, time, replication);
+        Reads = new ReadCoordinator(
+            Routing,
+            Store,
+            PeerClient,
+            repair,
+            Responder,
+            OwnerLease,
+            stalled,
+            hedgeDelay,
+            NearCopies,
+            replicaReads,
+            time,
+            replication
+        );
         Reader = new EntryReader(
             Routing,
             Reads,
@@ -105,6 +124,7 @@ internal sealed class CacheEngine : IDisposable
             replicaReads,
             Accesses,
             PauseDetector,
+            OwnerLease,
             time,
             mayClockJump: time != seams.Time
         );
@@ -194,7 +214,20 @@ internal sealed class CacheEngine : IDisposable
         Topology = new EngineTopology(this);
 
         ChangeRound NewRound(IReadOnlyList<PendingChange> batch) =>
-            new(batch, Routing, Store, ReplicaWrites, PeerClient, PauseDetector, NearDirectory, RunningWrites, clock, time, replication);
+            new(
+                batch,
+                Routing,
+                Store,
+                ReplicaWrites,
+                PeerClient,
+                PauseDetector,
+                OwnerLease,
+                NearDirectory,
+                RunningWrites,
+                clock,
+                time,
+                replication
+            );
     }
 
     /// <summary>The entries of the cluster, for all features.</summary>
@@ -241,6 +274,10 @@ internal sealed class CacheEngine : IDisposable
     public NearCopyDirectory NearDirectory { get; }
 
     public ReplicaLeases ReplicaLeases { get; }
+
+    public OwnerLease OwnerLease { get; }
+
+    public LeaseArbiter Arbiter { get; }
 
     public RunningWrites RunningWrites { get; } = new();
 

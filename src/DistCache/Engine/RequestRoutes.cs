@@ -30,7 +30,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
         routes.AddEntries(router);
         routes.AddLocks(router);
         routes.AddRepair(router);
-        routes.AddNearCopies(router);
+        routes.AddLeases(router);
         routes.AddRestart(router);
         routes.AddMessages(router);
         return router;
@@ -77,9 +77,11 @@ internal sealed class RequestRoutes(CacheEngine engine)
         router.Add<DigestRequest>((_, digest) => engine.SlotSync.Handle(digest), SenderIsNotStale, WarmStartIsFinished);
     }
 
-    private void AddNearCopies(RequestRouter router)
+    private void AddLeases(RequestRouter router)
     {
-        router.Add<LeaseRequest>((from, lease) => Grant(Sender(from), lease));
+        router.Add<OwnerLeaseRequest>((from, _) => engine.Arbiter.Grant(from.Name));
+        router.AddAwaited<SuspendRequest>((_, suspend) => engine.Arbiter.HandleAsync(suspend));
+        router.AddAwaited<LeaseRequest>((from, lease) => GrantAsync(Sender(from), lease));
         router.Add<DropRequest>((from, drop) => engine.NearCopies.Handle(Sender(from), drop));
         router.Add<RecallRequest>(engine.NearRecall.Handle);
     }
@@ -112,8 +114,11 @@ internal sealed class RequestRoutes(CacheEngine engine)
 
     private NodeIdentity Sender(NodeIdentity connected) => engine.NearRecall.Senders.Of(connected);
 
-    private LeaseReply Grant(NodeIdentity to, LeaseRequest lease) =>
-        engine.ReplicaLeases.Extend(to, lease, engine.NearDirectory.Grant(to, lease));
+    /// <summary>A primary that may lack writes cannot vouch for near copies and replicas.</summary>
+    private async ValueTask<PeerReply> GrantAsync(NodeIdentity to, LeaseRequest lease) =>
+        await engine.OwnerLease.ConfirmAsync(engine.Routing.Current).ConfigureAwait(false)
+            ? engine.ReplicaLeases.Extend(to, lease, engine.NearDirectory.Grant(to, lease))
+            : LeaseReply.None;
 
     private async ValueTask<PeerReply> ReadAsync(ReadRequest read) =>
         read.AsHolder switch

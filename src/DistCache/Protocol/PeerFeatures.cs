@@ -47,4 +47,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node takes the value of a change as a patch; see <see cref="PatchRequest"/>.</summary>
     Patches = 4_096,
+
+    /// <summary>The node answers alone only under a lease, and is an arbiter of others; see <see cref="OwnerLeaseRequest"/>.</summary>
+    OwnerLeases = 8_192,
 }

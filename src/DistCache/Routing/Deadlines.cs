@@ -4,8 +4,11 @@ namespace DistCache.Routing;
 internal static class Deadlines
 {
     /// <summary>The timestamp that lies this far in the future.</summary>
-    public static long After(this TimeProvider time, TimeSpan duration) =>
-        time.GetTimestamp() + (long)(duration.TotalSeconds * time.TimestampFrequency);
+    public static long After(this TimeProvider time, TimeSpan duration) => time.After(time.GetTimestamp(), duration);
+
+    /// <summary>The timestamp that lies this far after another one.</summary>
+    public static long After(this TimeProvider time, long timestamp, TimeSpan duration) =>
+        timestamp + (long)(duration.TotalSeconds * time.TimestampFrequency);
 
     /// <summary>Completes when the timestamp has passed, although a timer may fire a little early.</summary>
     public static async Task DelayUntilAsync(this TimeProvider time, long timestamp)

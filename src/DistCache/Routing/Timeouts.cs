@@ -4,7 +4,7 @@ namespace DistCache.Routing;
 
 /// <summary>
 /// All time limits that derive from <see cref="ReplicationOptions.Timeout"/>. They depend on each other, so they stand together. With the
-/// default of 1 s a write whose primary is silent spends its time like this:
+/// default of 1 s a write whose primary is silent, and cannot be suspended, spends its time like this:
 /// <code>
 /// 0                        500 ms                      750 ms                  1 s
 /// ├─ the primary is silent ─┼─ the next owner coordinates ─┼─ a temporary replica ─┤
@@ -65,6 +65,21 @@ internal readonly record struct Timeouts(TimeSpan Operation)
 
     /// <summary>A coordinator relies on its ban for half of the ban's time, counted from sending it, and then sends it again.</summary>
     public TimeSpan LeaseBanRenewal => LeaseBan / 2;
+
+    /// <summary>
+    /// How long an owner may answer alone after it has asked an arbiter. Shorter than <see cref="Lease"/>, so that a stalled owner is
+    /// suspended by the time that its leases for near copies have ended.
+    /// </summary>
+    public TimeSpan OwnerLease => Operation / 8;
+
+    /// <summary>How long an arbiter treats an owner lease as valid: 10 % longer than the owner does, because clocks drift.</summary>
+    public TimeSpan OwnerLeaseAtArbiter => 1.1 * OwnerLease;
+
+    /// <summary>An owner that answers no ping within this time is stalled.</summary>
+    public TimeSpan Stall => Operation / 10;
+
+    /// <summary>A suspended owner gets no lease for this long. Writes rely on the first half, and the rest is for their copies.</summary>
+    public TimeSpan Suspension => Operation;
 
     /// <summary>The pause before a failed recall of near copies is repeated. A few attempts fit into one lease.</summary>
     public TimeSpan RecallRetry => LeaseAtPrimary / 4;

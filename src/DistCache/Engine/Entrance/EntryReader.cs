@@ -26,6 +26,7 @@ internal sealed class EntryReader(
     ReplicaReads replicaReads,
     AccessSync accesses,
     PauseDetector pauseDetector,
+    OwnerLease lease,
     TimeProvider time,
     bool mayClockJump
 )
@@ -177,6 +178,10 @@ internal sealed class EntryReader(
         {
             // After a pause the entry may have changed elsewhere.
             pauseDetector.CheckForPause(now);
+            if (!lease.IsHeld(routingManager.Current, now))
+            {
+                return false;
+            }
         }
 
         if (!nearCopies.IsCurrent(ticket, now))

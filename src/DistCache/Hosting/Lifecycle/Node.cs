@@ -281,6 +281,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
                 | PeerFeatures.Envelopes
                 | PeerFeatures.Clients
                 | PeerFeatures.Patches
+                | PeerFeatures.OwnerLeases
                 | (cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
                 | Quorum.FeaturesOf(Options.Replication.WriteAck)
                 | persistence,

@@ -54,7 +54,10 @@ internal enum SlotRole : byte
     /// <summary>The node does not own the slot, but may have entries of it.</summary>
     NonOwner,
 
-    /// <summary>The node owns the slot but is still importing it. The holders in its reply may have higher versions.</summary>
+    /// <summary>
+    /// The node owns the slot, but is still importing it or has no owner lease. The other owners, and the holders in its reply, may have
+    /// higher versions.
+    /// </summary>
     Importing,
 
     /// <summary>The node is a replica and has the complete slot.</summary>
@@ -88,6 +91,9 @@ internal sealed record ReadReply(
 
     /// <summary>There is no entry here, but silent members or saved files may have one. A client cannot know that by itself.</summary>
     public bool IsInDoubt { get; init; }
+
+    /// <summary>This node has answered without its owner lease. Not sent to other nodes, which see only the role.</summary>
+    public bool LacksLease { get; init; }
 
     /// <inheritdoc cref="Expiration.EndsAt"/>
     public long EndsAt { get; init; }

@@ -116,7 +116,7 @@ internal sealed class ChangeCoordinator(
     private async ValueTask<ChangeReply> AskLeaderAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
         var startedAt = time.GetTimestamp();
-        var search = new CoordinatorSelector(Slot.Of(request.Key.Span), peerClient, time, mayGuess: false);
+        var search = new CoordinatorSelector(Slot.Of(request.Key.Span), peerClient, stalled: null, time, mayGuess: false);
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();

@@ -30,6 +30,7 @@ internal sealed class ChangeRound(
     ReplicaWriteHandler replicaWrites,
     PeerClient peerClient,
     PauseDetector pauseDetector,
+    OwnerLease lease,
     NearCopyDirectory nearDirectory,
     RunningWrites runningWrites,
     HybridClock clock,
@@ -64,6 +65,9 @@ internal sealed class ChangeRound(
     /// <summary>This node is the slot's primary, but lacks a write: a caller knows of a higher version.</summary>
     private bool _isBehind;
 
+    /// <summary>This node has no <see cref="OwnerLease"/>, so the other owners may have writes that it lacks.</summary>
+    private bool _lacksLease;
+
     /// <summary>
     /// <c>Timeouts.ChangeAttempts</c> has passed, or the outcome of an attempt is unknown. The next attempt only replaces what earlier
     /// attempts have stored, and does not apply the changes again.
@@ -83,6 +87,8 @@ internal sealed class ChangeRound(
 
     public async Task RunAsync()
     {
+        // Only plain writes pass a primary over, and the bucket of a rate limit has none.
+        _lacksLease = batch[0].Request is not PermitRequest && !await lease.ConfirmAsync(routingManager.Current).ConfigureAwait(false);
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             pauseDetector.CheckForPause();
@@ -207,7 +213,8 @@ internal sealed class ChangeRound(
                 : null;
         if (role == SlotRole.Primary && !_isBehind && (_doubt is null || !routing.OtherServers.Any(IsFormerOwner)))
         {
-            return _ahead.Count == 0 || (await AskAsync(routing, _ahead).ConfigureAwait(false)).Count == _ahead.Count;
+            var needed = _lacksLease ? [.. _ahead.Union(LiveReplicas(routing))] : _ahead;
+            return needed.Count == 0 || (await AskAsync(routing, needed).ConfigureAwait(false)).Count == needed.Count;
         }
 
         var holders = role == SlotRole.Importing ? routing.Import.HoldersOf(_slot) : [];
@@ -238,6 +245,13 @@ internal sealed class ChangeRound(
         var copies = Math.Min(Quorum.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
         return position == 0 || complete + copies > owners.Length;
     }
+
+    private IEnumerable<Member> LiveReplicas(RoutingSnapshot routing) =>
+        routing
+            .SlotMap.Owners(_slot)[1..]
+            .ToArray()
+            .Select(owner => routing[owner])
+            .Where(static owner => owner.State == MemberState.Alive);
 
     /// <summary>The member was silent, and is back with all entries of the slot.</summary>
     private bool IsFormerOwner(Member member) => _doubt?.Owners.Contains(member.Record.Identity) == true;

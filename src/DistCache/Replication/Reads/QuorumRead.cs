@@ -26,6 +26,7 @@ internal sealed class QuorumRead(
     RoutingManager routingManager,
     ReadResponder responder,
     PeerClient peerClient,
+    StalledOwners stalled,
     ReadRepair repair,
     TimeProvider time,
     ReplicationOptions options,
@@ -47,6 +48,10 @@ internal sealed class QuorumRead(
     private long _startedAt = pending.StartedAt;
     private ReadReply? _best;
     private bool _hasRestarted;
+    private bool _hasOwnAnswerWithoutLease;
+
+    /// <summary>Another owner has answered.</summary>
+    private bool _hasOtherAnswer;
 
     /// <summary>A node that owns the slot in this node's slot map answered that it does not own it.</summary>
     private bool _wasDisowned;
@@ -112,12 +117,13 @@ internal sealed class QuorumRead(
         for (var retry = 0; RequestTimeout > TimeSpan.Zero; retry++)
         {
             await AskOwnersAsync().ConfigureAwait(false);
+            DiscardUnconfirmedAnswer();
             if (_best is not null)
             {
                 return Repaired(_best);
             }
 
-            if (!(RestartAfterPause() || wasPaused || _wasDisowned) || retry == MaximumRetries)
+            if (!(RestartAfterPause() || wasPaused || _wasDisowned || TryForgetSilence()) || retry == MaximumRetries)
             {
                 // Nodes may enter a new member into their slot maps up to a debounce window apart, and an owner may have died
                 // meanwhile. And if the slot map has too few owners, a temporary replica may have an entry that no owner has.
@@ -128,6 +134,32 @@ internal sealed class QuorumRead(
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// A starved node has no lease, and does not get to read the other owners' replies. Its own answer may then be an older value.
+    /// </summary>
+    private void DiscardUnconfirmedAnswer()
+    {
+        if (_hasOwnAnswerWithoutLease && !_hasOtherAnswer && _silent.Count > 0)
+        {
+            _best?.Release();
+            _best = null;
+        }
+
+        _hasOwnAnswerWithoutLease = false;
+    }
+
+    /// <summary>Owners that have timed out may only be overloaded. They get the rest of the read's time, if no other node can help.</summary>
+    private bool TryForgetSilence()
+    {
+        if (_silent.Count == 0 || routing.HasTemporaryReplicas)
+        {
+            return false;
+        }
+
+        _silent.Clear();
+        return true;
     }
 
     /// <summary>
@@ -175,6 +207,11 @@ internal sealed class QuorumRead(
                 );
             }
 
+            if (owners.Count == 0 && await IsMissFinalAsync().ConfigureAwait(false))
+            {
+                return;
+            }
+
             var any = Task.WhenAny(_asked.Select(static asked => asked.Reply));
             var mayHedge = owners.Count > 0 && !any.IsCompleted;
             var next = mayHedge ? Task.WhenAny(any, Task.Delay(pending.HedgeDelay, time, CancellationToken.None)) : (Task)any;
@@ -203,6 +240,26 @@ internal sealed class QuorumRead(
             // A silent member costs the whole timeout, so ask silent members only if nothing was found.
             await AskHoldersAsync(holders[false]).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>
+    /// After a replica's miss, the read waits for the last owner, which may not have evicted the entry. True if that owner is stalled.
+    /// </summary>
+    private async ValueTask<bool> IsMissFinalAsync()
+    {
+        var isReliableMiss =
+            _best is { Outcome: ReadOutcome.Miss, Role: SlotRole.Replica, Holders: [] }
+            && Counts(_best, routing.SlotMap.Hash)
+            && _heard.Count >= AnswersWanted
+            && HasMetEveryAcknowledgedWrite;
+        if (!isReliableMiss || _asked is not [var (last, reply)] || routing.IsSelf(last) || stalled.WatchOf(last, routing) is not { } watch)
+        {
+            return false;
+        }
+
+        await ((Task)reply).WaitAsync(watch.BeginWait()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        watch.EndWait(hasAnswered: reply.IsCompleted);
+        return !reply.IsCompleted;
     }
 
     /// <summary>Releases a reply for which the read no longer waits.</summary>
@@ -237,6 +294,9 @@ internal sealed class QuorumRead(
                 _wasDisowned = true;
                 break;
             case ReadReply read:
+                _hasOwnAnswerWithoutLease |= owner is not null && routing.IsSelf(owner) && read.LacksLease;
+                _hasOtherAnswer |= owner is not null && !routing.IsSelf(owner);
+
                 // An importing owner gets all entries anyway. It does not count for a majority, since it may lack writes that others had to
                 // accept.
                 if (owner is not null && read.Role is SlotRole.Primary or SlotRole.Replica)

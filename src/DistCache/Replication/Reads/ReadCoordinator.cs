@@ -11,8 +11,8 @@ namespace DistCache.Replication;
 /// <summary>
 /// Coordinates a read.
 /// <list type="number">
-/// <item>A primary answers from its own memory. So does any owner with <see cref="ReadFrom.Nearest"/>, and a node without other
-/// members.</item>
+/// <item>A primary with its <see cref="OwnerLease"/> answers from its own memory. So does any owner with
+/// <see cref="ReadFrom.Nearest"/>, and a node without other members.</item>
 /// <item>If the value is in the disk tier, such a node waits for its disk, and asks the other owners too if the disk is slow.</item>
 /// <item>Otherwise it asks the owners: see <see cref="QuorumRead"/>.</item>
 /// <item>If their slot maps differ, the nodes exchange their members and the read is tried again.</item>
@@ -25,13 +25,16 @@ internal sealed class ReadCoordinator(
     PeerClient peerClient,
     ReadRepair repair,
     ReadResponder responder,
+    OwnerLease lease,
+    StalledOwners stalled,
+    HedgeDelay hedgeDelay,
     NearCopies nearCopies,
     ReplicaReads replicaReads,
     TimeProvider time,
     ReplicationOptions options
 )
 {
-    private readonly PendingReads _pool = new(time, new HedgeDelay(options.Timeouts.Lease));
+    private readonly PendingReads _pool = new(time, hedgeDelay);
     private volatile bool _isClosed;
 
     /// <summary>No read of a caller on this node waits for other nodes: no pooled <c>PendingRead</c> is in use.</summary>
@@ -69,7 +72,7 @@ internal sealed class ReadCoordinator(
             return false;
         }
 
-        var role = responder.RoleOf(slot, out var routing);
+        var routing = responder.CheckedRouting(out var now);
         if (routing.IsAlone)
         {
             return true;
@@ -77,10 +80,10 @@ internal sealed class ReadCoordinator(
 
         // After this node has stopped, the other nodes no longer tell it what they write.
         return !_isClosed
-            && role switch
+            && routing.RoleOf(slot) switch
             {
-                SlotRole.Primary => options.ReadFrom != ReadFrom.Majority,
-                SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
+                SlotRole.Primary when options.ReadFrom == ReadFrom.Primary => lease.IsHeld(routing, now),
+                SlotRole.Primary or SlotRole.Replica => options.ReadFrom == ReadFrom.Nearest,
                 _ => false,
             };
     }
@@ -112,6 +115,12 @@ internal sealed class ReadCoordinator(
         var isReusable = false;
         try
         {
+            // A primary has more patience with its own disk than with other owners, so it must know now whether it may answer alone.
+            if (store.Tier is not null && routingManager.Current.RoleOf(read.Slot) == SlotRole.Primary)
+            {
+                await lease.ConfirmAsync(routingManager.Current).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);
+            }
+
             if (store.Tier is not null && CanReadLocally(read.Slot))
             {
                 return await ReadOwnAsync(read, cancellationToken).ConfigureAwait(false);
@@ -135,7 +144,7 @@ internal sealed class ReadCoordinator(
                     // Nearly every remote read ends here: one request and one reply.
                     if (!read.IsFollowing)
                     {
-                        _pool.HedgeDelay.Record(time.GetElapsedTime(read.StartedAt));
+                        hedgeDelay.Record(time.GetElapsedTime(read.StartedAt));
                     }
 
                     await RecordAsync(reply, read, primary, routing, cancellationToken).ConfigureAwait(false);
@@ -147,12 +156,23 @@ internal sealed class ReadCoordinator(
                 asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
             }
 
-            var quorum = new QuorumRead(read, routing, routingManager, responder, peerClient, repair, time, options, cancellationToken);
+            var quorum = new QuorumRead(
+                read,
+                routing,
+                routingManager,
+                responder,
+                peerClient,
+                stalled,
+                repair,
+                time,
+                options,
+                cancellationToken
+            );
             var hedgedAt = time.GetTimestamp();
             var best = await quorum.RunAsync(primary, asked).ConfigureAwait(false);
             if (asked is not null && best is { Outcome: ReadOutcome.Hit })
             {
-                _pool.HedgeDelay.Record(time.GetElapsedTime(hedgedAt));
+                hedgeDelay.Record(time.GetElapsedTime(hedgedAt));
             }
 
             return best;
@@ -196,7 +216,18 @@ internal sealed class ReadCoordinator(
         }
 
         routing = routingManager.Current;
-        var quorum = new QuorumRead(read, routing, routingManager, responder, peerClient, repair, time, options, cancellationToken);
+        var quorum = new QuorumRead(
+            read,
+            routing,
+            routingManager,
+            responder,
+            peerClient,
+            stalled,
+            repair,
+            time,
+            options,
+            cancellationToken
+        );
         return await quorum
             .RunAsync(routing.SelfIndex < 0 ? routing.View.Self : routing.Owners[routing.SelfIndex], own)
             .ConfigureAwait(false);

@@ -12,6 +12,7 @@ internal sealed class ReadResponder(
     EntryStore store,
     AccessSync accesses,
     PauseDetector pauseDetector,
+    OwnerLease lease,
     NearCopyDirectory nearDirectory,
     TimeProvider time,
     ReplicationOptions options
@@ -45,19 +46,38 @@ internal sealed class ReadResponder(
         return outcome;
     }
 
-    /// <summary>Answers a read from this node's entries, with the value in a pooled buffer. Waits only for a value on disk.</summary>
+    /// <summary>Answers a read from this node's entries, with the value in a pooled buffer.</summary>
     /// <param name="request">The read.</param>
     /// <param name="caller">The read of a caller on this node, who may wait longer than another node would.</param>
     public ValueTask<PeerReply> HandleAsync(ReadRequest request, PendingRead? caller = null)
     {
+        var slot = Slot.Of(request.Key.Span);
+        var routing = CheckedRouting(out var now);
+
+        // A reader that asks for holders asks all of them, so it does not rely on this node alone.
+        var needsLease = !request.AsHolder && routing.RoleOf(slot) != SlotRole.NonOwner;
+        return needsLease && !lease.IsHeld(routing, now)
+            ? AnswerAfterRenewalAsync(request, caller, slot, routing)
+            : AnswerAsync(request, caller, slot, routing, isLeased: true);
+    }
+
+    private async ValueTask<PeerReply> AnswerAfterRenewalAsync(ReadRequest request, PendingRead? caller, Slot slot, RoutingSnapshot before)
+    {
+        var isLeased = await lease.ConfirmAsync(before).ConfigureAwait(false);
+        return await AnswerAsync(request, caller, slot, CheckedRouting(out _), isLeased).ConfigureAwait(false);
+    }
+
+    private ValueTask<PeerReply> AnswerAsync(ReadRequest request, PendingRead? caller, Slot slot, RoutingSnapshot routing, bool isLeased)
+    {
         var key = request.Key.Span;
-        var slot = Slot.Of(key);
-        var role = RoleOf(slot, out var routing);
+        var role = routing.RoleOf(slot);
         if (role == SlotRole.NonOwner && (!request.AsHolder || routing.IsDataPossiblyStale) && (caller is null || !routing.IsAlone))
         {
             return new(NotMine(routing));
         }
 
+        // Without its lease this node may lack writes, as during an import. That role makes readers of every release ask the other owners.
+        role = isLeased ? role : SlotRole.Importing;
         if (role == SlotRole.Primary)
         {
             nearDirectory.Mark(key, request.Holder);
@@ -98,6 +118,7 @@ internal sealed class ReadResponder(
         {
             Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
             Rented = buffer,
+            LacksLease = !isLeased,
             EndsAt = isHit ? info.Expiration.EndsAt : 0,
         };
         if (found != LookupOutcome.OnDisk)
@@ -156,18 +177,17 @@ internal sealed class ReadResponder(
         new(ReadOutcome.NotMine, SlotRole.NonOwner, routing.SlotMap.Hash, default, default, default);
 
     /// <summary>
-    /// This node's role for the slot, after a check for a pause. The routing is read after that check: the thread that notices a pause,
-    /// this one or another, has changed it by then.
+    /// The routing after a check for a pause: the thread that notices a pause, this one or another, has changed the routing by then.
     /// </summary>
-    public SlotRole RoleOf(Slot slot, out RoutingSnapshot routing)
+    public RoutingSnapshot CheckedRouting(out long now)
     {
+        now = time.GetTimestamp();
         if (!routingManager.Current.IsAlone)
         {
-            pauseDetector.CheckForPause();
+            pauseDetector.CheckForPause(now);
         }
 
-        routing = routingManager.Current;
-        return routing.RoleOf(slot);
+        return routingManager.Current;
     }
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();

@@ -8,9 +8,10 @@ namespace DistCache.Replication;
 /// <summary>Selects the node that coordinates a write or leads a change, and remembers which nodes were asked.</summary>
 /// <param name="slot">The slot of the key.</param>
 /// <param name="peerClient">Knows which members are likely to answer.</param>
+/// <param name="stalled">Knows which owners are passed over; null for a change, which only the primary may lead while it is alive.</param>
 /// <param name="time">The clock.</param>
 /// <param name="mayGuess">Whether the value may be sent to members that may own its slot only in another slot map.</param>
-internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, TimeProvider time, bool mayGuess)
+internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, StalledOwners? stalled, TimeProvider time, bool mayGuess)
 {
     /// <summary>
     /// One round asks at most this many members outside of the writer's slot map, and at most this many successors on the ring. The cost of
@@ -50,7 +51,11 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
         var owners = UnaskedOwners(routing).Where(owner => !(routing.IsDataPossiblyStale && routing.IsSelf(owner))).ToList();
 
         // An owner whose earlier incarnation was silent may be silent again: nothing is known about the new incarnation yet.
-        return owners.Find(owner => peerClient.IsReachable(owner, routing) && !_lost.Any(one => one.Name == owner.Name))
+        return owners.Find(owner =>
+            peerClient.IsReachable(owner, routing)
+            && stalled?.WatchOf(owner, routing) is not { IsPassedOver: true }
+            && !_lost.Any(one => one.Name == owner.Name)
+        )
             ?? owners.FirstOrDefault()
             ?? (_slotMapsDiffer && mayGuess ? FindByOtherSlotMaps(routing) : null);
     }
@@ -61,6 +66,12 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Time
 
     public void GiveUp(Member member, PeerReply reply)
     {
+        // A stalled owner comes last anyway, and has not had its time yet.
+        if (ReferenceEquals(reply, StalledOwners.PassedOver))
+        {
+            return;
+        }
+
         _lost.Add(member.Record.Identity);
 
         // Any other fault comes at once and may concern only the writer: other nodes may reach this member.

@@ -24,6 +24,7 @@ internal sealed class DelegatedWrite(
     RoutingManager routingManager,
     ReplicaWriteHandler replicaWrites,
     PeerClient peerClient,
+    StalledOwners stalled,
     HybridClock clock,
     TimeProvider time,
     ReplicationOptions options
@@ -37,6 +38,7 @@ internal sealed class DelegatedWrite(
     private readonly CoordinatorSelector _selector = new(
         Slot.Of(write.Entry.Key.Span),
         peerClient,
+        stalled,
         time,
         mayGuess: write.Entry.Value.Length <= PeerLimits.InlineBytes
     );
@@ -128,8 +130,7 @@ internal sealed class DelegatedWrite(
                     .LeadAsync(routing, Slot.Of(entry.Key.Span), request, left + request.ExtraTime)
                     .WaitAsync(cancellationToken)
                     .ConfigureAwait(false)
-                : await peerClient
-                    .SendAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, timeouts), cancellationToken)
+                : await AskAsync(target, request, routing, TimeoutOfAttempt(target, routing, left, timeouts), cancellationToken)
                     .ConfigureAwait(false);
             if (Consider(reply, target, routing) is { } result)
             {
@@ -137,6 +138,18 @@ internal sealed class DelegatedWrite(
             }
         }
     }
+
+    /// <summary>The wait for a coordinator that stalls ends early. One that was stalled before is the last resort, and gets its time.</summary>
+    private Task<PeerReply> AskAsync(
+        Member target,
+        WriteRequest request,
+        RoutingSnapshot routing,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    ) =>
+        stalled.WatchOf(target, routing) is { IsPassedOver: true }
+            ? peerClient.SendAsync(target, request, routing, timeout, cancellationToken).AsTask()
+            : stalled.SendAsync(target, request, routing, timeout, cancellationToken);
 
     /// <summary>
     /// A write that was acknowledged or cancelled gets no new version, since later writes may exist. The new version is created before the

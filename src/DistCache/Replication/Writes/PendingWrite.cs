@@ -70,8 +70,8 @@ internal sealed class PendingWrite(
     }
 
     /// <summary>Sends the entry to another owner.</summary>
-    public void Send(Member owner, bool isPrimary, PeerClient peerClient, TimeSpan timeout) =>
-        peerClient.Send(owner.Address, new CopyCall(this, owner, isPrimary), timeout, CancellationToken.None);
+    public void Send(Member owner, bool isPrimary, OwnerWatch? watch, PeerClient peerClient, TimeSpan timeout) =>
+        peerClient.Send(owner.Address, new CopyCall(this, owner, isPrimary, watch), timeout, watch?.BeginWait() ?? default);
 
     /// <summary>Counts the reply of an owner. A null reply stands for this node's own copy.</summary>
     private void Count(Member owner, bool isPrimary, PeerReply? reply)
@@ -134,12 +134,16 @@ internal sealed class PendingWrite(
         _ = token.IsCancellationRequested ? TrySetCanceled(token) : TrySetFromTask(led);
     }
 
-    private sealed class CopyCall(PendingWrite write, Member owner, bool isPrimary) : PeerCall
+    private sealed class CopyCall(PendingWrite write, Member owner, bool isPrimary, OwnerWatch? watch) : PeerCall
     {
         public override ReplicateRequest Request => write.Request;
 
         // An exception of the transport still reaches the caller: it occurs again when the coordinator is asked.
-        protected override void OnEnded(PeerReply? reply, Exception? error) =>
-            write.Count(owner, isPrimary, reply ?? PeerClient.FaultOf(error!));
+        protected override void OnEnded(PeerReply? reply, Exception? error)
+        {
+            watch?.EndWait(hasAnswered: reply is ReplicateReply);
+            reply ??= error is OperationCanceledException ? StalledOwners.PassedOver : PeerClient.FaultOf(error!);
+            write.Count(owner, isPrimary, reply);
+        }
     }
 }

@@ -16,6 +16,7 @@ internal sealed class ReplicaWriteHandler(
     RoutingManager routingManager,
     EntryStore store,
     PeerClient peerClient,
+    StalledOwners stalled,
     HintedHandoff hints,
     NearCopyDirectory nearDirectory,
     ReplicaLeases replicaLeases,
@@ -384,7 +385,7 @@ internal sealed class ReplicaWriteHandler(
         entry.Key.CopyTo(buffer);
         entry.Value.CopyTo(buffer.AsMemory(entry.Key.Length));
         var copy = entry with { Key = buffer.AsMemory(0, entry.Key.Length), Value = buffer.AsMemory(entry.Key.Length, entry.Value.Length) };
-        return new ReplicaWriter(copy, buffer, madeFrom, routing, limit, peerClient, hints, Overtaken, time, options)
+        return new ReplicaWriter(copy, buffer, madeFrom, routing, limit, peerClient, stalled, hints, Overtaken, time, options)
         {
             Patch = patch?.Copy(),
         };

@@ -20,6 +20,7 @@ namespace DistCache.Replication;
 /// <param name="routing">The routing in which this node owns the entry.</param>
 /// <param name="limit">How long a caller waits for the copies.</param>
 /// <param name="peerClient">Sends the copies.</param>
+/// <param name="stalled">Ends the wait for an owner that is stalled.</param>
 /// <param name="hints">Keeps the hints.</param>
 /// <param name="overtaken">Knows which plain writes a change may replace.</param>
 /// <param name="time">The clock.</param>
@@ -31,6 +32,7 @@ internal sealed class ReplicaWriter(
     RoutingSnapshot routing,
     TimeSpan limit,
     PeerClient peerClient,
+    StalledOwners stalled,
     HintedHandoff hints,
     OvertakenWrites overtaken,
     TimeProvider time,
@@ -90,6 +92,10 @@ internal sealed class ReplicaWriter(
             if (routing.IsSelf(owner))
             {
                 isBeforeSelf = false;
+            }
+            else if (owner != except && stalled.WatchOf(index, routing) is { IsPassedOver: true })
+            {
+                PassOver(owner);
             }
             else if (owner != except && peerClient.IsUsable(owner) && !(skipsEarlier && isBeforeSelf))
             {
@@ -196,11 +202,14 @@ internal sealed class ReplicaWriter(
                 // from there.
                 Send(copy with { IsTemporary = true });
                 break;
+            case PeerFault when ReferenceEquals(reply, StalledOwners.PassedOver):
+                PassOver(copy.To);
+                break;
             default:
                 HasFailed |= reply is PeerFault;
                 _wasRefused |= reply is not PeerFault;
                 Cause ??= CauseOf(copy.To, reply);
-                if (!copy.IsTemporary || routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Contains(copy.To))
+                if (!copy.HasHint && (!copy.IsTemporary || routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Contains(copy.To)))
                 {
                     AddHint(copy.To);
                 }
@@ -221,6 +230,17 @@ internal sealed class ReplicaWriter(
         && held != (copy.Replaces ?? madeFrom)
         && !EntryKey.IsRateLimit(entry.Key.Span)
         && !overtaken.TryInclude(held);
+
+    /// <summary>
+    /// The hint keeps the owner suspended until it has the entry. The owner still gets a copy, for which the write waits only if no
+    /// temporary replica can store one.
+    /// </summary>
+    private void PassOver(Member owner)
+    {
+        AddHint(owner);
+        SendToTemporaryReplica();
+        Send(new Copy(owner, HasHint: true));
+    }
 
     private void SendToTemporaryReplica()
     {
@@ -249,9 +269,10 @@ internal sealed class ReplicaWriter(
         }
 
         var timeout = options.Timeouts.ForValue(entry.Value.Length).ReplicaReply;
-        var sending = peerClient
-            .SendAsync(copy.To, request, routing, TimeLeft < timeout ? TimeLeft : timeout, CancellationToken.None)
-            .AsTask();
+        timeout = TimeLeft < timeout ? TimeLeft : timeout;
+        var sending = copy is { IsReplaceable: true, IsTemporary: false }
+            ? stalled.SendAsync(copy.To, request, routing, timeout, CancellationToken.None)
+            : peerClient.SendAsync(copy.To, request, routing, timeout, CancellationToken.None).AsTask();
         _sending.Add((copy, sending));
         if (request.Channel == PeerChannel.Bulk)
         {
@@ -322,12 +343,14 @@ internal sealed class ReplicaWriter(
     /// <param name="IsReplaceable">If the receiver does not store its copy, a temporary replica gets one.</param>
     /// <param name="Replaces">For a change, the version of the write that the change may replace at the receiver.</param>
     /// <param name="IsPatch">The receiver gets the patch instead of the value.</param>
+    /// <param name="HasHint">A hint for the receiver exists already.</param>
     private sealed record Copy(
         Member To,
         bool IsTemporary = false,
         bool IsAwaited = false,
         bool IsReplaceable = false,
         EntryVersion? Replaces = null,
-        bool IsPatch = false
+        bool IsPatch = false,
+        bool HasHint = false
     );
 }

@@ -26,6 +26,7 @@ internal sealed class WriteCoordinator(
     PeerClient peerClient,
     NearCopies nearCopies,
     NearCopyDirectory nearDirectory,
+    StalledOwners stalled,
     RunningWrites runningWrites,
     HybridClock clock,
     TimeProvider time,
@@ -139,7 +140,7 @@ internal sealed class WriteCoordinator(
             }
             else
             {
-                write.Send(routing[owner], isPrimary, peerClient, TimeoutOfCopy(isPrimary));
+                write.Send(routing[owner], isPrimary, stalled.WatchOf(owner, routing), peerClient, TimeoutOfCopy(isPrimary));
             }
         }
 
@@ -204,7 +205,7 @@ internal sealed class WriteCoordinator(
         var isAcknowledged = false;
         try
         {
-            var reply = await new DelegatedWrite(write, routingManager, replicaWrites, peerClient, clock, time, options)
+            var reply = await new DelegatedWrite(write, routingManager, replicaWrites, peerClient, stalled, clock, time, options)
                 .RunAsync(cancellationToken)
                 .ConfigureAwait(false);
             isAcknowledged = reply.Outcome == WriteOutcome.Acknowledged;
@@ -227,7 +228,7 @@ internal sealed class WriteCoordinator(
     {
         foreach (var index in owners)
         {
-            if (!peerClient.IsReachable(routing[index], routing))
+            if (!peerClient.IsReachable(routing[index], routing) || stalled.WatchOf(index, routing) is { IsPassedOver: true })
             {
                 return false;
             }

@@ -37,6 +37,7 @@ internal sealed record MessageFormat(
             .. LockFormats.All,
             .. SourceFormats.All,
             .. PatchFormats.All,
+            .. ArbiterFormats.All,
         ];
 
     public static MessageFormat Request<T>(MessageKind kind, MessageKind answeredBy, WriteElement<T> write, ReadElement<T> read)

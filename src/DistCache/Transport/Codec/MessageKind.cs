@@ -83,6 +83,11 @@ internal enum MessageKind : uint
     Recall = 92,
     RecallReply = 93,
 
+    // ArbiterFormats
+    OwnerLease = 108,
+    ArbiterReply = 109,
+    Suspend = 110,
+
     // StartFormats
     StartState = 96,
     StartStateReply = 97,

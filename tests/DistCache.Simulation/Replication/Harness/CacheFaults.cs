@@ -48,9 +48,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
                 Start(node);
                 break;
             case 4 or 5 when node.IsRunning && !node.IsPaused:
-                node.Pause();
-                Touched.Add(node);
-                _pausedAt[node] = cluster.Simulation.Elapsed;
+                Pause(node);
                 break;
             case 4 or 5 or 6 when node.IsPaused:
                 Resume(node);
@@ -91,6 +89,35 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
                 );
                 break;
         }
+    }
+
+    /// <summary>Pauses a node for 50 to 500 ms, as a garbage collection does, and runs the simulation meanwhile.</summary>
+    public void PauseBriefly()
+    {
+        var node = cluster.Nodes[_random.Next(cluster.Nodes.Count)];
+        if (!node.IsRunning || node.IsPaused)
+        {
+            return;
+        }
+
+        Pause(node);
+        cluster.Simulation.Run(TimeSpan.FromMilliseconds(_random.Next(50, 501)));
+        Resume(node);
+    }
+
+    /// <summary>Brief pauses in a cluster without other faults, while all reads are judged, also those of the paused node.</summary>
+    public void PauseInPeace()
+    {
+        // The manual allows these settings an older value while the primary is slow.
+        cluster.JudgesReads = cluster.Options is not { ReadFrom: ReadFrom.Majority, WriteAck: WriteAck.Primary, ReplicaCount: > 1 };
+        for (var pause = 0; pause < 2; pause++)
+        {
+            PauseBriefly();
+            cluster.Simulation.Run(Recovery);
+        }
+
+        cluster.JudgesReads = true;
+        cluster.CheckErrors();
     }
 
     /// <summary>Everything runs, and every message arrives.</summary>
@@ -186,6 +213,13 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         }
 
         return reached;
+    }
+
+    private void Pause(SimulatedNode node)
+    {
+        node.Pause();
+        Touched.Add(node);
+        _pausedAt[node] = cluster.Simulation.Elapsed;
     }
 
     private void Resume(SimulatedNode node)

@@ -88,6 +88,7 @@ public sealed class CacheSwarm
             Disturb(cluster, faults, war.Length, war.LongestGap);
         }
 
+        faults.PauseInPeace();
         cluster.StopLoad();
         cluster.CheckEverything();
         cluster.CheckDiskHits();
@@ -102,6 +103,11 @@ public sealed class CacheSwarm
         while (cluster.Simulation.Elapsed < end)
         {
             faults.InjectOne();
+            if (cluster.Simulation.Random.Next(3) == 0)
+            {
+                faults.PauseBriefly();
+            }
+
             cluster.Simulation.Run(longestGap * cluster.Simulation.Random.NextDouble());
             cluster.CheckBudgets();
         }

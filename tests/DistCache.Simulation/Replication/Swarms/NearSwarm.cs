@@ -58,6 +58,11 @@ public sealed class NearSwarm
             for (var end = cluster.Simulation.Elapsed + War; cluster.Simulation.Elapsed < end; )
             {
                 faults.InjectOne();
+                if (cluster.Simulation.Random.Next(3) == 0)
+                {
+                    faults.PauseBriefly();
+                }
+
                 cluster.Simulation.Run(TimeSpan.FromSeconds(3) * cluster.Simulation.Random.NextDouble());
             }
 
@@ -80,6 +85,7 @@ public sealed class NearSwarm
             }
         }
 
+        faults.PauseInPeace();
         cluster.StopLoad();
         cluster.CheckErrors();
         cluster.CheckEverything();

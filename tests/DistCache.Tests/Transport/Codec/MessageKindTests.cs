@@ -41,6 +41,18 @@ internal sealed class MessageKindTests
             MessageFormat
                 .All.Where(static format => format.AnsweredBy != default && format.AnsweredBy != format.Kind + 1)
                 .Select(static format => ((int)format.Kind, (int)format.AnsweredBy)),
-            Is.EquivalentTo([(36, 33), (66, 65), (68, 21), (70, 65), (80, 23), (82, 23), (90, 23), (120, 23), (122, 65), (124, 21)])
+            Is.EquivalentTo([
+                (36, 33),
+                (66, 65),
+                (68, 21),
+                (70, 65),
+                (80, 23),
+                (82, 23),
+                (90, 23),
+                (110, 109),
+                (120, 23),
+                (122, 65),
+                (124, 21),
+            ])
         );
 }

@@ -1,0 +1,141 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Grants and suspends the <see cref="OwnerLease"/> of other nodes. Each owner has two arbiters. A lease needs one of them and a suspension
+/// needs both, so the two never overlap, and a single stalled node takes no other node's lease away.
+/// </summary>
+internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, Timeouts timeouts)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<NodeName, Owner> _owners = [];
+
+    /// <summary>Whether owners have arbiters. Without a third node or without replicas, no node could take an owner's place.</summary>
+    public static bool ExistsIn(RoutingSnapshot routing) => routing.Owners.Length > 2 && routing.SlotMap.OwnerCount > 1;
+
+    /// <summary>The arbiters of the node with this index in the slot map: the next two nodes there.</summary>
+    public static Member[] Of(int owner, RoutingSnapshot routing) =>
+        [routing.Owners[(owner + 1) % routing.Owners.Length], routing.Owners[(owner + 2) % routing.Owners.Length]];
+
+    public ArbiterReply Grant(NodeName to)
+    {
+        lock (_lock)
+        {
+            var owner = FindOrAddLocked(to);
+            owner.StalledUntil = long.MinValue;
+            if (time.GetTimestamp() < owner.SuspendedUntil)
+            {
+                return ArbiterReply.Refused;
+            }
+
+            owner.LeaseEnd = time.After(timeouts.OwnerLeaseAtArbiter);
+            return new ArbiterReply((int)timeouts.OwnerLease.TotalMilliseconds);
+        }
+    }
+
+    /// <summary>Suspends an owner that answers this node no more than the sender, as soon as the owner's lease has ended.</summary>
+    public async ValueTask<PeerReply> HandleAsync(SuspendRequest request)
+    {
+        var routing = routingManager.Current;
+        if (!routing.Knows(request.Owner))
+        {
+            return ArbiterReply.Refused;
+        }
+
+        if (!request.IsRenewal)
+        {
+            await ProbeAsync(routing.View.Find(request.Owner.Name)!).ConfigureAwait(false);
+        }
+
+        lock (_lock)
+        {
+            var (owner, now) = (FindOrAddLocked(request.Owner.Name), time.GetTimestamp());
+            var isJustified = now < (request.IsRenewal ? owner.SuspendedUntil : owner.StalledUntil);
+            if (!isJustified || now < owner.LeaseEnd)
+            {
+                return ArbiterReply.Refused;
+            }
+
+            owner.SuspendedUntil = time.After(timeouts.Suspension);
+            return new ArbiterReply((int)timeouts.Suspension.TotalMilliseconds);
+        }
+    }
+
+    /// <summary>All writers notice a stall at about the same time, so they share one ping and its result.</summary>
+    private Task ProbeAsync(Member member)
+    {
+        var done = new TaskCompletionSource();
+        Owner owner;
+        lock (_lock)
+        {
+            owner = FindOrAddLocked(member.Name);
+            if (!owner.Probe.IsCompleted || time.GetTimestamp() < owner.StalledUntil)
+            {
+                return time.Rejoin(owner.Probe);
+            }
+
+            owner.Probe = done.Task;
+        }
+
+        return PingAsync(member, owner, done);
+    }
+
+    private async Task PingAsync(Member member, Owner owner, TaskCompletionSource done)
+    {
+        try
+        {
+            var now = time.GetTimestamp();
+            var end = Math.Max(time.After(now, timeouts.Stall), owner.LeaseEnd);
+            var reply = await peerClient
+                .PingAsync(member.Address, time.GetElapsedTime(now, end), CancellationToken.None)
+                .ConfigureAwait(false);
+
+            // A time-out that comes very late shows that this node was stalled itself.
+            if (reply is PeerFault { Kind: FaultKind.TimedOut } && time.GetElapsedTime(end) < timeouts.Stall / 2)
+            {
+                lock (_lock)
+                {
+                    owner.StalledUntil = time.After(timeouts.Stall);
+                }
+            }
+        }
+        finally
+        {
+            done.SetResult();
+        }
+    }
+
+    private Owner FindOrAddLocked(NodeName name)
+    {
+        if (_owners.TryGetValue(name, out var known))
+        {
+            return known;
+        }
+
+        var now = time.GetTimestamp();
+        foreach (var (unused, _) in _owners.Where(entry => entry.Value.IsOver(now)).ToArray())
+        {
+            _owners.Remove(unused);
+        }
+
+        return _owners[name] = new Owner();
+    }
+
+    /// <summary>What this node has promised about one owner. The times are timestamps of this node's clock.</summary>
+    private sealed class Owner
+    {
+        public long LeaseEnd { get; set; } = long.MinValue;
+
+        public long SuspendedUntil { get; set; } = long.MinValue;
+
+        /// <summary>Until then, the last unanswered ping justifies a suspension.</summary>
+        public long StalledUntil { get; set; } = long.MinValue;
+
+        public Task Probe { get; set; } = Task.CompletedTask;
+
+        public bool IsOver(long now) => Probe.IsCompleted && now > LeaseEnd && now > SuspendedUntil && now > StalledUntil;
+    }
+}

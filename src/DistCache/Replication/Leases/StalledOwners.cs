@@ -1,0 +1,194 @@
+using DistCache.Diagnostics;
+using DistCache.Membership;
+using DistCache.Near;
+using DistCache.Partitioning;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Lets writes pass over an owner whose process is paused or starved, long before their requests would time out.
+/// <list type="number">
+/// <item>If an owner answers none of this node's waits for the <see cref="HedgeDelay"/>, this node asks the owner's arbiters to suspend
+/// it.</item>
+/// <item>When both have agreed, the owner has no <see cref="OwnerLease"/>. All waits end, and a coordinator leaves hints and uses a
+/// temporary replica. A write needs as many copies as before.</item>
+/// <item>When the owner answers a ping again, writes wait for it as usual.</item>
+/// <item>The suspension is renewed until the owner has got this node's hints. Then it runs out.</item>
+/// </list>
+/// </summary>
+internal sealed class StalledOwners(
+    RoutingManager routingManager,
+    SlotMapAgreement agreement,
+    LeaseArbiter ownArbiter,
+    HintedHandoff hints,
+    HedgeDelay hedgeDelay,
+    PeerClient peerClient,
+    BackgroundTasks tasks,
+    TimeProvider time,
+    ReplicationOptions options
+)
+{
+    /// <summary>Stands for the reply to a request whose wait was ended. It does not open the circuit breaker.</summary>
+    public static readonly PeerFault PassedOver = new(FaultKind.Failed, "It is stalled, and was passed over.");
+
+    private static readonly TimeSpan CheckInterval = HedgeDelay.Shortest / 2;
+
+    private readonly Timeouts _timeouts = options.Timeouts;
+    private Watches? _watches;
+    private bool _isChecking;
+
+    /// <summary>The watch of the owner with this index in the slot map; null if that owner cannot be passed over.</summary>
+    public OwnerWatch? WatchOf(int owner, RoutingSnapshot routing)
+    {
+        if (!LeaseArbiter.ExistsIn(routing) || !routingManager.IsCurrent(routing))
+        {
+            return null;
+        }
+
+        var watches = Volatile.Read(ref _watches);
+        if (watches?.SlotMap != routing.SlotMap)
+        {
+            _watches = watches = new Watches(routing.SlotMap, [.. routing.Owners.Select(_ => new OwnerWatch(time, BeginChecks))]);
+        }
+
+        return watches.ByOwner[owner];
+    }
+
+    /// <inheritdoc cref="WatchOf(int, RoutingSnapshot)"/>
+    public OwnerWatch? WatchOf(Member owner, RoutingSnapshot routing) =>
+        routing.SlotMap.IndexOf(owner.Name) is >= 0 and var index ? WatchOf(index, routing) : null;
+
+    /// <summary>Sends a request as <see cref="PeerClient"/> does, but returns <see cref="PassedOver"/> if the receiver stalls.</summary>
+    public async Task<PeerReply> SendAsync(
+        Member to,
+        PeerRequest request,
+        RoutingSnapshot routing,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
+    {
+        var watch = WatchOf(to, routing);
+        var token = watch?.BeginWait() ?? default;
+        using var either = cancellationToken.CanBeCanceled
+            ? CancellationTokenSource.CreateLinkedTokenSource(token, cancellationToken)
+            : null;
+        PeerReply reply = PassedOver;
+        try
+        {
+            reply = await peerClient.SendAsync(to, request, routing, timeout, either?.Token ?? token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+        finally
+        {
+            watch?.EndWait(hasAnswered: reply is not PeerFault);
+        }
+
+        return reply;
+    }
+
+    /// <summary>Runs a timer for as long as there are waits.</summary>
+    private void BeginChecks()
+    {
+        if (!Volatile.Read(ref _isChecking) && !Interlocked.Exchange(ref _isChecking, true))
+        {
+            _ = tasks.RepeatAsync(nameof(StalledOwners), CheckInterval, async () => Check(), TryEndChecks);
+        }
+    }
+
+    private bool TryEndChecks()
+    {
+        // Clear the flag first. A wait that begins now is either seen here, or starts a timer of its own.
+        Interlocked.Exchange(ref _isChecking, false);
+        return !Array.Exists(_watches!.ByOwner, static watch => watch.HasWaits) || Interlocked.Exchange(ref _isChecking, true);
+    }
+
+    private void Check()
+    {
+        var (routing, watches) = (routingManager.Current, _watches!);
+        if (watches.SlotMap != routing.SlotMap)
+        {
+            return;
+        }
+
+        foreach (var (owner, watch) in watches.ByOwner.Index())
+        {
+            if (watch.IsQuietFor(hedgeDelay.Current) && MayPassOver(owner, routing) && watch.TryBeginExamination())
+            {
+                tasks.Run(nameof(StalledOwners), () => ExamineAsync(owner, watch, routing));
+            }
+        }
+    }
+
+    /// <summary>All nodes must obey owner leases and know the same arbiters, and enough other nodes must be there for the copies.</summary>
+    private bool MayPassOver(int owner, RoutingSnapshot routing) =>
+        agreement.AllowsLeases(routing)
+        && peerClient.AllUnderstand(PeerFeatures.OwnerLeases, routing)
+        && routing.Owners.RemoveAt(owner).Count(other => peerClient.IsReachable(other, routing))
+            >= Quorum.CopiesNeeded(options.WriteAck, routing.SlotMap.ReplicaCount);
+
+    private async Task ExamineAsync(int owner, OwnerWatch watch, RoutingSnapshot routing)
+    {
+        var member = routing.Owners[owner];
+        try
+        {
+            if (await SuspendAsync(owner, routing, isRenewal: false).ConfigureAwait(false) is not { } until)
+            {
+                return;
+            }
+
+            Metrics.OwnerPassedOver(member.Name.ToString());
+            watch.PassOver(until);
+            while (
+                await IsStalledAsync(member).ConfigureAwait(false)
+                && await SuspendAsync(owner, routing, isRenewal: true).ConfigureAwait(false) is { } next
+            )
+            {
+                watch.PassOver(next);
+            }
+        }
+        finally
+        {
+            watch.EndExamination();
+        }
+
+        await KeepSuspendedAsync(owner, watch, routing).ConfigureAwait(false);
+    }
+
+    private async Task<bool> IsStalledAsync(Member member) =>
+        await peerClient.PingAsync(member.Address, _timeouts.Stall, CancellationToken.None).ConfigureAwait(false)
+            is PeerFault { Kind: FaultKind.TimedOut };
+
+    /// <summary>Renews the suspension while the owner lacks writes. If the owner stalls again, that examination takes over.</summary>
+    private async Task KeepSuspendedAsync(int owner, OwnerWatch watch, RoutingSnapshot routing)
+    {
+        while (IsCurrent(routing) && !watch.IsPassedOver && hints.HasHintsFor(routing.Owners[owner]))
+        {
+            await SuspendAsync(owner, routing, isRenewal: true).ConfigureAwait(false);
+            await Task.Delay(_timeouts.Stall, time).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Returns the timestamp until which writes may rely on the suspension; null unless both arbiters agree.</summary>
+    private async Task<long?> SuspendAsync(int owner, RoutingSnapshot routing, bool isRenewal)
+    {
+        var request = new SuspendRequest(routing.Owners[owner].Record.Identity, isRenewal);
+        var sentAt = time.GetTimestamp();
+        var replies = await Task.WhenAll(LeaseArbiter.Of(owner, routing).Select(AskAsync)).ConfigureAwait(false);
+        var milliseconds = replies.Min(static reply => (reply as ArbiterReply)?.Milliseconds ?? 0);
+        return milliseconds > 0 && IsCurrent(routing) ? time.After(sentAt, TimeSpan.FromMilliseconds(milliseconds / 2)) : null;
+
+        Task<PeerReply> AskAsync(Member arbiter) =>
+            routing.IsSelf(arbiter)
+                ? ownArbiter.HandleAsync(request).AsTask()
+                : peerClient.SendAsync(arbiter.Address, request, _timeouts.ReplicaReply, CancellationToken.None).AsTask();
+    }
+
+    private bool IsCurrent(RoutingSnapshot routing) => routingManager.IsCurrent(routing) && !tasks.Stopping.IsCancellationRequested;
+
+    private sealed record Watches(SlotMap SlotMap, OwnerWatch[] ByOwner);
+}
