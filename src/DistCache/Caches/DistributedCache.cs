@@ -89,11 +89,13 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         if (!IsDone(_loneWriter.Set(bytes, value, expiration), value.Length))
         {
             WaitForTurn(bytes);
+            var giveUp = new CancellationTokenSource();
             BlockWrite(
                 value.Length > PeerLimits.InlineBytes
                     ? SetCopiedAsync(bytes.ToArray(), value, expiration)
-                    : SetRemoteAsync(bytes, value, expiration, default),
-                (int)value.Length
+                    : SetRemoteAsync(bytes, value, expiration, giveUp.Token),
+                (int)value.Length,
+                giveUp
             );
         }
     }
@@ -149,7 +151,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         if (!IsDone(_loneWriter.Remove(bytes), valueLength: 0))
         {
             WaitForTurn(bytes);
-            BlockWrite(RemoveRemoteAsync(bytes, default), valueLength: 0);
+            var giveUp = new CancellationTokenSource();
+            BlockWrite(RemoveRemoteAsync(bytes, giveUp.Token), valueLength: 0, giveUp);
         }
     }
 
@@ -397,7 +400,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         return null;
     }
 
-    private void BlockWrite(ValueTask write, int valueLength)
+    private void BlockWrite(ValueTask write, int valueLength, CancellationTokenSource giveUp)
     {
         if (BlockingWait.EndsSoon(write))
         {
@@ -408,6 +411,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         var task = write.AsTask();
         if (!BlockingWait.Wait(task, BlockingWait.Grace + _options.Replication.Timeouts.LongestWrite(valueLength)))
         {
+            // The write must not try again with a new version, which could replace a write that begins after this exception.
+            giveUp.Cancel();
             _blockingWait.LogStarved();
             throw new DistCacheUnavailableException("The write was not acknowledged: no thread was free to complete it in time.");
         }

@@ -48,7 +48,7 @@ internal sealed class CacheEngine : IDisposable
         Departed = new DepartedMembers(time, replication.TombstoneLifetime, seams.MayHavePeers);
         Routing = new RoutingManager(seams.Self, Departed, new SilentOwners(clock, time), replication.ReplicaCount, logger);
         Membership = new MembershipLink(Routing, seams.Time);
-        PeerClient = new PeerClient(seams.Transport, time, Membership.ExchangeAsync);
+        PeerClient = new PeerClient(seams.Transport, time, replication.Timeouts, Membership.ExchangeAsync);
         Releases = new ReleaseGate(Membership, Routing, PeerClient);
         PauseDetector = new PauseDetector(Routing, Departed, time, seams.ActivityTime, replication.Timeouts, Tasks);
 

@@ -17,10 +17,12 @@ namespace DistCache.Routing;
 /// </remarks>
 /// <param name="transport">Carries the requests.</param>
 /// <param name="time">The clock.</param>
+/// <param name="timeouts">Says which replies are slow.</param>
 /// <param name="exchangeMembers">Exchanges the members with a node whose slot map differs. The task completes when this is done.</param>
 internal sealed class PeerClient(
     IPeerTransport transport,
     TimeProvider time,
+    Timeouts timeouts,
     Func<PeerAddress, CancellationToken, ValueTask> exchangeMembers
 )
 {
@@ -49,6 +51,8 @@ internal sealed class PeerClient(
 
     /// <summary>A member answered a request.</summary>
     public event Action<NodeName>? Heard;
+
+    public OverloadDetector Overload { get; } = new(time, timeouts);
 
     /// <summary>Whether this member is likely to answer.</summary>
     public bool IsUsable(Member member) => member.State is MemberState.Alive or MemberState.Leaving && !IsOpen(member.Record.Identity);
@@ -121,9 +125,15 @@ internal sealed class PeerClient(
         CancellationToken cancellationToken
     )
     {
+        var duration = time.GetElapsedTime(startedAt);
         if (Metrics.ArePeersObserved)
         {
-            Metrics.PeerAnswered(to.Name.ToString(), time.GetElapsedTime(startedAt));
+            Metrics.PeerAnswered(to.Name.ToString(), duration);
+        }
+
+        if (channel == PeerChannel.Data)
+        {
+            Overload.Record(reply, duration, timeout);
         }
 
         if (reply is PeerFault fault)

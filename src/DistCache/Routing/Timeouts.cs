@@ -22,6 +22,9 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>With a shorter limit an ordinary scheduling delay would count as a pause.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200);
 
+    /// <summary>A time-out can be this late on an idle machine.</summary>
+    private static readonly TimeSpan TimerResolution = TimeSpan.FromMilliseconds(30);
+
     /// <summary>How long a caller waits for the primary. The remaining time is for the next owner.</summary>
     public TimeSpan PrimaryReply => Operation / 2;
 
@@ -44,6 +47,18 @@ internal readonly record struct Timeouts(TimeSpan Operation)
 
     /// <summary>A read that notices its own time-out this much too late was paused, and starts again once.</summary>
     public TimeSpan ReadOverrun => Operation / 4;
+
+    /// <summary>A reply that takes longer is a sign of overload. A reply that only waits for the end of a lease is faster.</summary>
+    public TimeSpan SlowReply => Operation / 5;
+
+    /// <summary>A timer that fires later than this shows that this process is overloaded, starved or was paused.</summary>
+    public TimeSpan LateTimer => Longer(Operation / 20, TimerResolution);
+
+    /// <summary>
+    /// The total time of all attempts at a read or a write while the cluster is overloaded. It stays within the time of a large value, on
+    /// which <see cref="LongestInFlight"/> and <see cref="LongestOperation"/> rest.
+    /// </summary>
+    public TimeSpan UnderOverload => 5 * Operation < ShortestLargeWrite ? 5 * Operation : ShortestLargeWrite;
 
     /// <summary>How long a lease for near copies lasts for its holder, and how long an answer counts for <c>MinimumMembers</c>.</summary>
     public TimeSpan Lease => Operation / 6;

@@ -94,7 +94,7 @@ internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient pee
                 .ConfigureAwait(false);
 
             // A time-out that comes very late shows that this node was stalled itself.
-            if (reply is PeerFault { Kind: FaultKind.TimedOut } && time.GetElapsedTime(end) < timeouts.Stall / 2)
+            if (reply is PeerFault { Kind: FaultKind.TimedOut } && time.GetElapsedTime(end) < timeouts.LateTimer)
             {
                 lock (_lock)
                 {

@@ -150,7 +150,7 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
         await turn.Task.ConfigureAwait(false);
         lock (_lock)
         {
-            if (term.HeardAt < sentAt && time.GetElapsedTime(dueAt) < timeouts.Stall / 2)
+            if (term.HeardAt < sentAt && time.GetElapsedTime(dueAt) < timeouts.LateTimer)
             {
                 Volatile.Write(ref term.WaivedUntil, time.After(timeouts.Operation));
             }

@@ -76,6 +76,12 @@ internal sealed class QuorumRead(
             for (var delay = FirstAgreementDelay; ; delay *= 2)
             {
                 var best = await AskAsync().ConfigureAwait(false);
+                while (best is null && peerClient.Overload.AllowsAnotherAttempt(pending.StartedAt, _startedAt))
+                {
+                    (routing, _startedAt) = (routingManager.Current, time.GetTimestamp());
+                    _silent.Clear();
+                    best = await AskAsync().ConfigureAwait(false);
+                }
 
                 // A quarter of the remaining time is kept for the next round. By default there are six rounds, the last after 775 ms.
                 if (best is not null || !_doSlotMapsDiffer || delay > TimeLeft * 0.75)

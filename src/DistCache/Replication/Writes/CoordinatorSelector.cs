@@ -64,6 +64,14 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Stal
     public bool IsLastResort(Member target, RoutingSnapshot routing) =>
         _lost.Count > 0 && UnaskedOwners(routing).All(owner => owner.Record.Identity == target.Record.Identity);
 
+    /// <summary>Allows asking the members again that were silent or have refused.</summary>
+    public void ForgetFailures()
+    {
+        _lost.Clear();
+        _refused.Clear();
+        HasWaited = false;
+    }
+
     public void GiveUp(Member member, PeerReply reply)
     {
         // A stalled owner comes last anyway, and has not had its time yet.

@@ -45,6 +45,7 @@ internal sealed class DelegatedWrite(
     private bool _needsNewVersion = write.NeedsNewVersion;
     private int _rejectedVersions = write.NeedsNewVersion ? 1 : 0;
     private string? _cause = write.Cause;
+    private long _attemptedAt = write.StartedAt;
 
     /// <summary>
     /// The reply of a write that has enough copies under an earlier slot map. It is the result if no owner in the current slot map answers.
@@ -82,7 +83,7 @@ internal sealed class DelegatedWrite(
             var routing = routingManager.Current;
 
             // The extra time in this sum is for earlier attempts. The next request adds its own extra time to its timeout.
-            var left = timeouts.Operation + request.ExtraTime - time.GetElapsedTime(write.StartedAt);
+            var left = timeouts.Operation + request.ExtraTime - time.GetElapsedTime(_attemptedAt);
             var target = left > TimeSpan.Zero ? _selector.Find(routing) : null;
             if (
                 target is null
@@ -105,6 +106,11 @@ internal sealed class DelegatedWrite(
                 // No other node can confirm this version or a newer one. Retry with a new version until a coordinator has made enough
                 // copies.
                 _needsNewVersion = true;
+                continue;
+            }
+
+            if (target is null && isSmall && TryBeginAgain())
+            {
                 continue;
             }
 
@@ -137,6 +143,19 @@ internal sealed class DelegatedWrite(
                 return result;
             }
         }
+    }
+
+    /// <summary>In an overloaded cluster, all owners get another chance while the caller waits.</summary>
+    private bool TryBeginAgain()
+    {
+        if (_acknowledged is not null || !write.IsAwaited || !peerClient.Overload.AllowsAnotherAttempt(write.StartedAt, _attemptedAt))
+        {
+            return false;
+        }
+
+        _attemptedAt = time.GetTimestamp();
+        _selector.ForgetFailures();
+        return true;
     }
 
     /// <summary>The wait for a coordinator that stalls ends early. One that was stalled before is the last resort, and gets its time.</summary>

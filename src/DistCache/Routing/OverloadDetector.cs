@@ -1,0 +1,33 @@
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// Tells an overloaded cluster from a broken one, so that reads and writes slow down instead of failing. A fault leaves some members silent
+/// and the others quick. Under overload, answers do come but take long, or this node's own timers are late.
+/// </summary>
+internal sealed class OverloadDetector(TimeProvider time, Timeouts timeouts)
+{
+    private long _seenAt = long.MinValue;
+
+    /// <summary>Looks at how a request on the data channel has ended.</summary>
+    public void Record(PeerReply reply, TimeSpan duration, TimeSpan timeout)
+    {
+        var isSign = reply switch
+        {
+            ReadReply or ReplicateReply => duration > timeouts.SlowReply,
+            PeerFault => ReferenceEquals(reply, PeerFault.TimedOut) && duration > timeout + timeouts.LateTimer,
+            _ => false,
+        };
+        if (isSign)
+        {
+            Volatile.Write(ref _seenAt, time.GetTimestamp());
+        }
+    }
+
+    /// <summary>Whether an operation that has got no answer may begin again, with a new time limit.</summary>
+    /// <param name="calledAt">The timestamp of the operation's first attempt.</param>
+    /// <param name="attemptedAt">The timestamp of its last attempt. Each further attempt needs a new sign of overload.</param>
+    public bool AllowsAnotherAttempt(long calledAt, long attemptedAt) =>
+        Volatile.Read(ref _seenAt) > attemptedAt && time.GetElapsedTime(calledAt) + timeouts.Operation <= timeouts.UnderOverload;
+}
