@@ -49,7 +49,8 @@ internal sealed class NearCopies(
         Span<byte> destination,
         out EntryInfo info,
         out int valueLength,
-        out EntryTicket ticket
+        out EntryTicket ticket,
+        RenewalVeto? veto = null
     )
     {
         (info, valueLength, ticket) = (default, 0, default);
@@ -68,7 +69,7 @@ internal sealed class NearCopies(
         ticket = TicketOf(key, primary, term.Generation);
         Span<byte> numbered = stackalloc byte[key.Length + NumberBytes];
         Number(key, ticket.Generation, ticket.BucketStamp, numbered);
-        return store.Read(numbered, destination, renew: true, out info, out valueLength);
+        return store.Read(numbered, destination, renew: true, out info, out valueLength, veto);
     }
 
     /// <summary>Called before a read is sent to the primary. Any later write invalidates the ticket.</summary>

@@ -203,6 +203,78 @@ public sealed class NearScenarios
         Assert.That(Await(cluster, writer.ReadAsync(Key)).Value, Is.EqualTo(2));
     }
 
+    [Test]
+    public void Key_ThatOthersOverwriteAfterEachRead_GetsFewCopiesUntilItIsReadMore()
+    {
+        using var cluster = Create(seed: 1).Form();
+        var (primary, holder) = Copy(cluster);
+        var drops = 0;
+        cluster.Members.Network.Sent = (_, message) => drops += message is StampedRequest { Request: DropRequest } ? 1 : 0;
+
+        for (var value = 2; value <= 200; value++)
+        {
+            Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(Key, value));
+            Assert.That(Await(cluster, CacheCluster.CacheOf(holder).ReadAsync(Key)).Value, Is.EqualTo(value));
+        }
+
+        Assert.That(drops, Is.LessThan(25));
+        Read(cluster, holder, Key, times: 21);
+        Assert.That(CacheCluster.CacheOf(holder).HeldNear(Key)?.Value, Is.EqualTo(200));
+    }
+
+    [Test]
+    public void Key_ThatIsReadThreeTimesForEachWrite_KeepsGettingCopies()
+    {
+        using var cluster = Create(seed: 1).Form();
+        var (primary, holder) = Copy(cluster);
+        var remoteReads = 0;
+        cluster.Members.Network.Sent = (_, message) => remoteReads += message is StampedRequest { Request: ReadRequest } ? 1 : 0;
+
+        for (var value = 0; value < 100; value++)
+        {
+            Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(Key, value));
+            Read(cluster, holder, Key, times: 3);
+        }
+
+        Assert.That(remoteReads, Is.EqualTo(100));
+    }
+
+    [Test]
+    public void Write_WhileALeaseHasLapsed_CostsTheOtherCopiesOnlyIfItsDropIsLost([Values] bool isLost)
+    {
+        const string OfSameSlot = $"{{{Key}}}other";
+        using var cluster = Create(seed: 1).Form();
+        var (primary, holder) = Copy(cluster);
+        Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(OfSameSlot, 7));
+        Read(cluster, holder, OfSameSlot, times: 2);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(2));
+        cluster.Members.Network.Loses = message => isLost && message is StampedRequest { Request: DropRequest };
+
+        Await(cluster, CacheCluster.CacheOf(primary).WriteAsync(Key, 2));
+
+        Assert.That(Read(cluster, holder, Key, times: 10), Is.All.EqualTo(2));
+        Assert.That(CacheCluster.CacheOf(holder).HeldNear(Key)?.Value, Is.EqualTo(2));
+        Assert.That(CacheCluster.CacheOf(holder).HeldNear(OfSameSlot)?.Value, Is.EqualTo(isLost ? null : (int?)7));
+    }
+
+    [Test]
+    public void Refreshes_OfACopy_KeepTheEntryAliveWithoutAWait()
+    {
+        using var cluster = Create(seed: 1).Form();
+        var (primary, holder) = Copy(cluster, new() { SlidingExpiration = TimeSpan.FromSeconds(10) });
+
+        for (var i = 0; i < 500; i++)
+        {
+            Assert.That(CacheCluster.CacheOf(holder).Caches.Distributed.RefreshAsync(Key).IsCompletedSuccessfully, Is.True);
+            cluster.Simulation.Run(TimeSpan.FromMilliseconds(50));
+        }
+
+        Assert.That(CacheCluster.CacheOf(primary).Held(Key)?.Value, Is.EqualTo(1));
+    }
+
+    private static int?[] Read(CacheCluster cluster, SimulatedNode node, string key, int times) =>
+        [.. Enumerable.Range(0, times).Select(_ => Await(cluster, CacheCluster.CacheOf(node).ReadAsync(key)).Value)];
+
     /// <summary>Writes 1, and has a node that is no owner read it until it has a copy.</summary>
     private static (SimulatedNode Primary, SimulatedNode Holder) Copy(CacheCluster cluster, DistributedCacheEntryOptions? life = null)
     {

@@ -130,7 +130,7 @@ internal sealed class EntryReader(
         return outcome is not (LookupOutcome.TooSmall or LookupOutcome.OnDisk);
     }
 
-    /// <summary>The refresh of <c>IDistributedCache</c>, which a near copy cannot answer.</summary>
+    /// <summary>The refresh of <c>IDistributedCache</c>. A replica or a near copy answers it, unless the entry expires soon.</summary>
     public bool TryRefreshHere(ReadOnlySpan<byte> key, out Slot slot)
     {
         if (reads.CanReadLocally(key, out slot))
@@ -139,7 +139,19 @@ internal sealed class EntryReader(
             return true;
         }
 
-        return LookAtReplica(key, slot, isUse: true, [], out _, out _, out _) != LookupOutcome.Miss;
+        if (LookAtReplica(key, slot, isUse: true, [], out _, out _, out _) != LookupOutcome.Miss)
+        {
+            return true;
+        }
+
+        if (nearCopies.Read(key, slot, [], out var info, out _, out var ticket, _isForPrimary) == LookupOutcome.Miss)
+        {
+            return false;
+        }
+
+        accesses.UsedNearCopy(key, info);
+        nearCopies.CountHit(ticket);
+        return true;
     }
 
     /// <summary>The result of a read that the owners have answered. Releases the reply.</summary>
