@@ -76,6 +76,10 @@ internal sealed class NodeProcess : IAsyncDisposable
     /// <summary>By a thread that blocks for each.</summary>
     public async Task<string?[]> GetBlockingAsync(string[] keys) => (await AskAsync(Command.Block, keys)).Values!;
 
+    /// <inheritdoc cref="Command.GetStarved"/>
+    public async Task<string?[]> GetStarvedAsync(string[] keys, string signalFile, TimeSpan starvesOn) =>
+        (await AskAsync(Command.GetStarved, keys, signalFile, starvesOn)).Values!;
+
     public Task FixPoolAsync() => AskAsync(Command.FixPool, []);
 
     public Task SetAsync(string key, string value, TimeSpan? sliding = null) => AskAsync(Command.Set, [key], value, sliding);

@@ -71,12 +71,36 @@ internal sealed class CommandLoop(
             case Command.Block:
                 var blocked = await Task.WhenAll(command.Keys.Select(key => Task.Run(() => cache.Get(key))));
                 return reply with { Values = [.. blocked.Select(TextOf)] };
+            case Command.GetStarved:
+                return reply with { Values = [.. (await GetStarvedAsync(command)).Select(TextOf)] };
             case Command.FixPool:
                 ThreadPool.SetMinThreads(FixedPoolThreads, FixedPoolThreads);
                 ThreadPool.SetMaxThreads(FixedPoolThreads, FixedPoolThreads);
                 return reply;
             default:
                 return await (more ?? throw new ArgumentException($"\"{command.Verb}\" is not a verb."))(command, reply);
+        }
+    }
+
+    private Task<byte[]?[]> GetStarvedAsync(Command command)
+    {
+        var release = new ManualResetEventSlim();
+        for (var i = 0; i < 2 * FixedPoolThreads; i++)
+        {
+            ThreadPool.QueueUserWorkItem(_ => release.Wait());
+        }
+
+        try
+        {
+            File.WriteAllText(command.Value!, "");
+            SpinWait.SpinUntil(() => !File.Exists(command.Value), TimeSpan.FromMinutes(1));
+            var reads = Task.WhenAll(command.Keys.Select(key => cache.GetAsync(key)));
+            Thread.Sleep(command.Sliding!.Value);
+            return reads;
+        }
+        finally
+        {
+            release.Set();
         }
     }
 

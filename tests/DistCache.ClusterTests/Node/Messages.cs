@@ -74,6 +74,12 @@ internal sealed record Command(long Id, string Verb, string[] Keys, string? Valu
 
     /// <summary>The pool gets as few threads as there can be, but all of them at once, and no more ever after.</summary>
     public const string FixPool = "fix pool";
+
+    /// <summary>
+    /// Blocks all threads of a fixed pool, and creates the file that the value names. When that file is deleted, gets each key. The pool
+    /// stays blocked for the command's time after that.
+    /// </summary>
+    public const string GetStarved = "get starved";
 }
 
 /// <summary>A line of JSON on a node's standard output: a reply, or, with id 0, that it is ready, or was starved.</summary>

@@ -40,6 +40,7 @@ internal sealed class EmittedMetricsTests
         listener.Start();
 
         await FailInVirtualTimeAsync();
+        await PassAnOwnerOverAsync();
         EvictSessions();
         await ReadAndRevokeReplicasAsync();
         await UseNodesAsync(listener.RecordObservableInstruments, token);
@@ -53,6 +54,16 @@ internal sealed class EmittedMetricsTests
         await using var cluster = await ReplicaReadClusterTests.StartAsync(2);
         var leases = cluster[1].Services.GetRequiredService<Node>().Engine.ReplicaLeases;
         await Task.WhenAll(Enumerable.Range(0, 64).Select(key => leases.RevokeAsync([(byte)key])));
+    }
+
+    private static async Task PassAnOwnerOverAsync()
+    {
+        using var cluster = new InMemoryCluster("a", "b", "c") { Features = PeerFeatures.NearCopies | PeerFeatures.OwnerLeases };
+        var (writer, stalled) = (cluster.Nodes[0], cluster.Nodes[1]);
+        await Task.WhenAll(cluster.Nodes.Select(static node => node.Engine.NearRecall.AnnounceAsync()));
+        cluster.Silent.Add(stalled);
+        _ = writer.SetAsync(InMemoryCluster.KeyLedBy(writer, stalled), [1]);
+        cluster.Time.Advance(cluster.Options.Timeout / 5);
     }
 
     private static void EvictSessions()

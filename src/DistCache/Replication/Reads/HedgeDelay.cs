@@ -21,7 +21,7 @@ internal sealed class HedgeDelay(TimeSpan longest)
     public TimeSpan Current => new(Math.Max(Shortest.Ticks, Math.Min(Factor * Volatile.Read(ref _averageTicks), longest.Ticks)));
 
     /// <summary>
-    /// Records how long the last request of a read took. The wait for a silent primary does not count, so that one slow owner does not
+    /// Records how long the winning request of a read took. The wait for a silent primary does not count, so that one slow owner does not
     /// raise the delay while the next owner answers quickly.
     /// </summary>
     public void Record(TimeSpan duration)

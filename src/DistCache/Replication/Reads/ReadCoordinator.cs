@@ -172,7 +172,7 @@ internal sealed class ReadCoordinator(
             var best = await quorum.RunAsync(primary, asked).ConfigureAwait(false);
             if (asked is not null && best is { Outcome: ReadOutcome.Hit })
             {
-                hedgeDelay.Record(time.GetElapsedTime(hedgedAt));
+                hedgeDelay.Record(time.GetElapsedTime(best.Role == SlotRole.Primary ? read.StartedAt : hedgedAt));
             }
 
             return best;

@@ -110,6 +110,9 @@ internal static class SampleMessages
         yield return new DropRequest(ulong.MaxValue, Number: 7, uint.MaxValue);
         yield return new RecallRequest(Number: 7, Table, Identity);
         yield return new RecallRequest(Number: 7, Table, Identity) { IsFromClient = true };
+        yield return OwnerLeaseRequest.Instance;
+        yield return new SuspendRequest(Identity, IsRenewal: false);
+        yield return new SuspendRequest(Identity, IsRenewal: true);
         yield return new FinishWritesRequest("source", ["key", "schlüssel"]);
         var patch = new ValuePatch(Version, [new Splice(7, 3, "new"u8.ToArray()), new Splice(300, 20, default)]);
         var change = new CompareAndSetRequest(Entry.Key, ChangeCondition.Version, Version, false, false, Entry.Remaining, default, Table);
@@ -175,6 +178,7 @@ internal static class SampleMessages
         {
             Silent = [new SilentOwner(Identity, new PeerAddress("host", 7_600), Slots(), ulong.MaxValue, 5_000)],
         };
+        yield return new ArbiterReply(Milliseconds: 125);
         yield return new RecallReply(ulong.MaxValue, Table);
         yield return new LeaseReply(uint.MaxValue, ulong.MaxValue, Drops: 7, Milliseconds: 1);
         yield return new LeaseReply(1, 1, Drops: 0, Milliseconds: 1) { ReplicaSession = ulong.MaxValue };

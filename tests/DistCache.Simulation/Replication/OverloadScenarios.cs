@@ -1,0 +1,89 @@
+using DistCache.Protocol;
+using static DistCache.Simulation.Replication.CacheCluster;
+
+namespace DistCache.Simulation.Replication;
+
+/// <summary>A cluster in which every answer is late slows down. It does not fail, and does not multiply its requests.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+public sealed class OverloadScenarios : IDisposable
+{
+    private const string Key = "key";
+
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+
+    private CacheCluster _cluster = null!;
+
+    private SimulatedNetwork Network => _cluster.Members.Network;
+
+    private SimulatedNode[] Owners => _cluster.OwnersOf(Key, _cluster.Nodes[0]);
+
+    private CacheProcess Caller => CacheOf(_cluster.Nodes.Except(Owners).First());
+
+    [SetUp]
+    public void Form() => _cluster = new CacheCluster(nodes: 5, profile: ClusterProfile.Lan).Form();
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Test]
+    public void Calls_WhileMostRepliesComeTooLate_DoNotFail()
+    {
+        Network.Default = new Link(0.1 * Second, 0.6 * Second);
+        var keys = Enumerable.Range(0, 300).Select(static i => $"k{i}").ToArray();
+
+        var reads = Task.WhenAll(keys.Select(Caller.ReadAsync));
+        var writes = Task.WhenAll(keys.Select(key => Caller.WriteAsync(key, 1)));
+        _cluster.Simulation.Run(1.5 * Second);
+        Network.Default = Link.Good;
+
+        Assert.That(Await(reads, 4 * Second).Select(static read => read.Answered), Is.All.True);
+        Assert.That(Await(writes, 4 * Second), Is.All.True);
+    }
+
+    [Test]
+    public void Calls_WhoseOwnersAreSilentInAQuickCluster_FailAtTheTimeout()
+    {
+        Array.ForEach(Owners, static owner => owner.Pause());
+
+        var (read, write) = (Caller.ReadAsync(Key), Caller.WriteAsync(Key, 1));
+
+        Assert.That(Await(read, 1.01 * Second).Answered, Is.False);
+        Assert.That(Await(write, 0.01 * Second), Is.False);
+    }
+
+    [Test]
+    public void Reads_WhileAllOwnersAreSlow_AreNotHedged()
+    {
+        Await(Caller.WriteAsync(Key, 1), Second);
+        Network.Default = new Link(0.02 * Second, 0.02 * Second);
+        Read(times: 30, Second);
+        var requests = 0;
+        Network.Sent = (_, message) => requests += message is StampedRequest { Request: ReadRequest } ? 1 : 0;
+
+        Read(times: 100, Second);
+
+        Assert.That(requests, Is.LessThanOrEqualTo(100));
+    }
+
+    [Test]
+    public void Reads_WhileOnlyThePrimaryIsSlow_AreStillHedgedEarly()
+    {
+        Await(Caller.WriteAsync(Key, 1), Second);
+        Network[Owners[0].Address, _cluster.Nodes.Except(Owners).First().Address] = new Link(0.1 * Second, 0.1 * Second);
+
+        Read(times: 100, limit: 0.03 * Second);
+    }
+
+    private void Read(int times, TimeSpan limit)
+    {
+        for (var i = 0; i < times; i++)
+        {
+            Assert.That(Await(Caller.ReadAsync(Key), limit).Value, Is.EqualTo(1));
+        }
+    }
+
+    private T Await<T>(Task<T> task, TimeSpan limit)
+    {
+        _cluster.Simulation.RunUntil(() => task.IsCompleted, limit, "the call ends");
+        return task.GetAwaiter().GetResult();
+    }
+}
