@@ -381,6 +381,21 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         return isHit;
     }
 
+    /// <summary>Blocks for the limit, and again for each further attempt that an overloaded cluster allows.</summary>
+    private bool WaitThroughOverload(Task task, TimeSpan limit)
+    {
+        var calledAt = _time.GetTimestamp();
+        for (var attemptedAt = calledAt; !BlockingWait.Wait(task, limit); attemptedAt = _time.GetTimestamp())
+        {
+            if (!engine.PeerClient.Overload.AllowsAnotherAttempt(calledAt, attemptedAt))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
     private ReadReply? BlockRead(PendingRead read)
     {
         var answer = _reads.RunAsync(read, CancellationToken.None);
@@ -390,7 +405,9 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         }
 
         var task = answer.AsTask();
-        if (BlockingWait.Wait(task, _blockingWait.Patience) || (read.IsFollowing && BlockingWait.Wait(task, PeerLimits.TimeForLargeReply)))
+        if (
+            WaitThroughOverload(task, _blockingWait.Patience) || (read.IsFollowing && BlockingWait.Wait(task, PeerLimits.TimeForLargeReply))
+        )
         {
             return Answered(task.GetAwaiter().GetResult());
         }
@@ -409,7 +426,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         }
 
         var task = write.AsTask();
-        if (!BlockingWait.Wait(task, BlockingWait.Grace + _options.Replication.Timeouts.LongestWrite(valueLength)))
+        if (!WaitThroughOverload(task, BlockingWait.Grace + _options.Replication.Timeouts.LongestWrite(valueLength)))
         {
             // The write must not try again with a new version, which could replace a write that begins after this exception.
             giveUp.Cancel();

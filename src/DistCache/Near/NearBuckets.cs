@@ -6,7 +6,7 @@ namespace DistCache.Near;
 /// What a lease holder knows of each <see cref="KeyBucket"/>: the stamp that invalidates its near copies, and whether near copies pay.
 /// <para>
 /// A near copy saves a request each time that it is read. When another node writes its key, it costs a request, and the write a second
-/// round trip. So each bucket has a balance of reads against drops, and gets no near copies while it is in debt. Threads update a balance
+/// round trip. So each bucket has a balance of reads against drops, and gets no near copies below a threshold. Threads update a balance
 /// without synchronization, because a lost update only delays a decision.
 /// </para>
 /// </summary>
@@ -22,8 +22,8 @@ internal sealed class NearBuckets(int tables)
     /// <summary>Each read without a near copy repays 1, so a key that is written all the time is tried again every 20 reads.</summary>
     private const int CostOfDrop = 20;
 
-    /// <summary>A new bucket goes into debt with its third unread near copy.</summary>
-    private const int LowestBalance = -40;
+    /// <summary>A new bucket begins at 0, and falls below this balance with its third unread near copy.</summary>
+    private const int AdmissionThreshold = -40;
 
     private readonly uint[] _stamps = new uint[tables * KeyBucket.Count];
     private readonly sbyte[] _balances = new sbyte[tables * KeyBucket.Count];
@@ -50,7 +50,7 @@ internal sealed class NearBuckets(int tables)
     /// <summary>Whether a read that goes to the primary should leave a near copy.</summary>
     public bool TryAdmit(int index)
     {
-        if (_balances[index] >= LowestBalance)
+        if (_balances[index] >= AdmissionThreshold)
         {
             return true;
         }
@@ -60,5 +60,5 @@ internal sealed class NearBuckets(int tables)
     }
 
     private void Add(int index, int amount) =>
-        _balances[index] = (sbyte)Math.Clamp(_balances[index] + amount, LowestBalance - CostOfDrop, sbyte.MaxValue);
+        _balances[index] = (sbyte)Math.Clamp(_balances[index] + amount, AdmissionThreshold - CostOfDrop, sbyte.MaxValue);
 }

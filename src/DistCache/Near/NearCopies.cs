@@ -206,7 +206,7 @@ internal sealed class NearCopies(
         return new EntryTicket(primary, bucket, generation, buckets.StampOf(bucket), Volatile.Read(ref _clears));
     }
 
-    /// <summary>A local cache need not compute the slot.</summary>
+    /// <summary>A single node need not compute the slot.</summary>
     private static ushort PrimaryOf(ReadOnlySpan<byte> key, RoutingSnapshot routing) =>
         routing.Owners.Length == 1 ? (ushort)0 : routing.SlotMap.Owners(Slot.Of(key))[0];
 

@@ -22,6 +22,9 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// <summary>With a shorter limit an ordinary scheduling delay would count as a pause.</summary>
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(200);
 
+    /// <summary>Owner leases derive from it. Shorter leases would lapse at ordinary scheduling delays.</summary>
+    private static readonly TimeSpan ShortestSuspension = TimeSpan.FromSeconds(1);
+
     /// <summary>A time-out can be this late on an idle machine.</summary>
     private static readonly TimeSpan TimerResolution = TimeSpan.FromMilliseconds(30);
 
@@ -70,8 +73,8 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     public TimeSpan LeaseAtPrimary => 1.1 * Lease;
 
     /// <summary>
-    /// A holder still gets drops for this long after its lease has ended, although no write waits for them. One missed drop costs the holder
-    /// all near copies from that primary, which must not happen at each garbage collection or gap in the load.
+    /// A holder still gets drops for this long after its lease has ended, although no write waits for them. One missed drop costs the
+    /// holder all near copies from that primary, which must not happen at each garbage collection or gap in the load.
     /// </summary>
     public TimeSpan DropsAfterLease => 10 * Operation;
 
@@ -85,16 +88,16 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// How long an owner may answer alone after it has asked an arbiter. Shorter than <see cref="Lease"/>, so that a stalled owner is
     /// suspended by the time that its leases for near copies have ended.
     /// </summary>
-    public TimeSpan OwnerLease => Operation / 8;
+    public TimeSpan OwnerLease => Suspension / 8;
 
     /// <summary>How long an arbiter treats an owner lease as valid: 10 % longer than the owner does, because clocks drift.</summary>
     public TimeSpan OwnerLeaseAtArbiter => 1.1 * OwnerLease;
 
     /// <summary>An owner that answers no ping within this time is stalled.</summary>
-    public TimeSpan Stall => Operation / 10;
+    public TimeSpan Stall => Suspension / 10;
 
-    /// <summary>A suspended owner gets no lease for this long. Writes rely on the first half, and the rest is for their copies.</summary>
-    public TimeSpan Suspension => Operation;
+    /// <summary>A suspended owner gets no lease for this long.</summary>
+    public TimeSpan Suspension => Longer(Operation, ShortestSuspension);
 
     /// <summary>The pause before a failed recall of near copies is repeated. A few attempts fit into one lease.</summary>
     public TimeSpan RecallRetry => LeaseAtPrimary / 4;

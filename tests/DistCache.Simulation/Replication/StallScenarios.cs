@@ -171,6 +171,31 @@ public sealed class StallScenarios : IDisposable
     }
 
     [Test]
+    public void Change_AtAnIdlePrimaryWithoutALease_IsNotOvertakenByTheNextCall()
+    {
+        Start();
+        _cluster.Simulation.Run(Second);
+
+        var change = CacheOf(Primary).Caches.Items.SetAsync(Key, BitConverter.GetBytes(2)).AsTask();
+        Await(CacheOf(Primary).WriteAsync(Key, 3), Second);
+        Await(change, Second);
+
+        Assert.That(ReadEverywhereFor(Second / 10), Is.All.EqualTo(3));
+    }
+
+    [Test]
+    public void Owner_ThatNeverTakesItsHint_GetsItsLeaseBackInTheEnd()
+    {
+        Start();
+        PassOver(Primary);
+        Primary.Resume();
+
+        ReadEverywhereFor(12 * Second);
+
+        Assert.That(CacheOf(Primary).ReadAsync(Key + "other").IsCompleted, Is.True);
+    }
+
+    [Test]
     public void IdleCluster_AsksNoArbiter()
     {
         Start();

@@ -87,8 +87,6 @@ internal sealed class ChangeRound(
 
     public async Task RunAsync()
     {
-        // Only plain writes pass a primary over, and the bucket of a rate limit has none.
-        _lacksLease = batch[0].Request is not PermitRequest && !await lease.ConfirmAsync(routingManager.Current).ConfigureAwait(false);
         for (var attempt = 0; attempt < MaximumAttempts; attempt++)
         {
             pauseDetector.CheckForPause();
@@ -138,6 +136,12 @@ internal sealed class ChangeRound(
                     continue;
                 }
 
+                if (role == SlotRole.Primary && !_lacksLease && !await WasLeasedAsync(routing).ConfigureAwait(false))
+                {
+                    _lacksLease = true;
+                    continue;
+                }
+
                 return;
             }
 
@@ -151,6 +155,23 @@ internal sealed class ChangeRound(
     }
 
     private long Now => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>
+    /// Whether this primary had all writes when it read its entry. Only a result that stores nothing needs this proof, because the replicas
+    /// check each stored change. Waiting for the lease before the read would let the caller's next write overtake the change.
+    /// </summary>
+    private async ValueTask<bool> WasLeasedAsync(RoutingSnapshot routing)
+    {
+        // Only plain writes pass a primary over, and the bucket of a rate limit has none.
+        if (batch[0].Request is PermitRequest)
+        {
+            return true;
+        }
+
+        // A suspension outlasts the delivery of the missed writes, so a lease also vouches for the moments before it.
+        return await lease.ConfirmAsync(routing).ConfigureAwait(false)
+            && (!LeaseArbiter.ExistsIn(routing) || time.GetElapsedTime(_startedAt) < options.Timeouts.Suspension / 2);
+    }
 
     /// <summary>
     /// Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.

@@ -6,7 +6,7 @@ namespace DistCache.Replication;
 
 /// <summary>
 /// Grants and suspends the <see cref="OwnerLease"/> of other nodes. Each owner has two arbiters. A lease needs one of them and a suspension
-/// needs both, so the two never overlap, and a single stalled node takes no other node's lease away.
+/// needs both. So a suspended owner has no lease, and a single stalled node takes no other node's lease away.
 /// </summary>
 internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, Timeouts timeouts)
 {
@@ -36,7 +36,7 @@ internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient pee
         }
     }
 
-    /// <summary>Suspends an owner that answers this node no more than the sender, as soon as the owner's lease has ended.</summary>
+    /// <summary>Suspends an owner that does not answer this node either, as soon as the owner's lease has ended.</summary>
     public async ValueTask<PeerReply> HandleAsync(SuspendRequest request)
     {
         var routing = routingManager.Current;
@@ -64,6 +64,14 @@ internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient pee
         }
     }
 
+    /// <summary>Whether a ping times out. A time-out that comes very late does not count: this node was stalled itself.</summary>
+    public async Task<bool> IsStalledAsync(Member member, TimeSpan timeout)
+    {
+        var end = time.After(timeout);
+        var reply = await peerClient.PingAsync(member.Address, timeout, CancellationToken.None).ConfigureAwait(false);
+        return reply is PeerFault { Kind: FaultKind.TimedOut } && time.GetElapsedTime(end) < timeouts.LateTimer;
+    }
+
     /// <summary>All writers notice a stall at about the same time, so they share one ping and its result.</summary>
     private Task ProbeAsync(Member member)
     {
@@ -89,12 +97,7 @@ internal sealed class LeaseArbiter(RoutingManager routingManager, PeerClient pee
         {
             var now = time.GetTimestamp();
             var end = Math.Max(time.After(now, timeouts.Stall), owner.LeaseEnd);
-            var reply = await peerClient
-                .PingAsync(member.Address, time.GetElapsedTime(now, end), CancellationToken.None)
-                .ConfigureAwait(false);
-
-            // A time-out that comes very late shows that this node was stalled itself.
-            if (reply is PeerFault { Kind: FaultKind.TimedOut } && time.GetElapsedTime(end) < timeouts.LateTimer)
+            if (await IsStalledAsync(member, time.GetElapsedTime(now, end)).ConfigureAwait(false))
             {
                 lock (_lock)
                 {

@@ -41,7 +41,7 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
     /// <summary>Whether this node may answer alone, after it has waited for a renewal if necessary.</summary>
     public async ValueTask<bool> ConfirmAsync(RoutingSnapshot routing)
     {
-        // A lease that was valid at the time of the call is enough, even if its grant arrives after its end.
+        // An answer must show the writes that were acknowledged before the call. So the lease need only cover this moment.
         var now = time.GetTimestamp();
         if (IsHeld(routing, now))
         {
@@ -97,7 +97,7 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
     private async Task RenewAsync(Term term, Member[] arbiters, TaskCompletionSource answered)
     {
         var sentAt = time.GetTimestamp();
-        using var patience = time.CreateTimer(_ => answered.TrySetResult(), null, timeouts.OwnerLease, Timeout.InfiniteTimeSpan);
+        using var patience = time.CreateTimer(_ => answered.TrySetResult(), null, timeouts.ReplicaReply, Timeout.InfiniteTimeSpan);
         try
         {
             await Task.WhenAll(AskAsync(arbiters[0]), AskAsync(arbiters[1])).ConfigureAwait(false);
@@ -119,6 +119,10 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
             if (reply is ArbiterReply answer)
             {
                 Take(term, answer, sentAt);
+            }
+
+            if (reply is ArbiterReply { Milliseconds: > 0 })
+            {
                 answered.TrySetResult();
             }
         }
@@ -169,7 +173,7 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
         /// <summary>Until then, this node counts as partitioned from its arbiters.</summary>
         public long WaivedUntil = long.MinValue;
 
-        /// <summary>Completes with the first answer to the latest request, or when that answer is overdue.</summary>
+        /// <summary>Completes when the latest renewal is granted, refused or overdue.</summary>
         public volatile Task Renewal = Task.CompletedTask;
 
         public RoutingEpoch Epoch => epoch;

@@ -50,7 +50,9 @@ internal sealed class StalledOwners(
         var watches = Volatile.Read(ref _watches);
         if (watches?.SlotMap != routing.SlotMap)
         {
-            _watches = watches = new Watches(routing.SlotMap, [.. routing.Owners.Select(_ => new OwnerWatch(time, BeginChecks))]);
+            var created = new Watches(routing.SlotMap, [.. routing.Owners.Select(_ => new OwnerWatch(time, BeginChecks))]);
+            Interlocked.CompareExchange(ref _watches, created, watches);
+            return WatchOf(owner, routing);
         }
 
         return watches.ByOwner[owner];
@@ -144,7 +146,7 @@ internal sealed class StalledOwners(
             Metrics.OwnerPassedOver(member.Name.ToString());
             watch.PassOver(until);
             while (
-                await IsStalledAsync(member).ConfigureAwait(false)
+                await ownArbiter.IsStalledAsync(member, _timeouts.Stall).ConfigureAwait(false)
                 && await SuspendAsync(owner, routing, isRenewal: true).ConfigureAwait(false) is { } next
             )
             {
@@ -159,14 +161,12 @@ internal sealed class StalledOwners(
         await KeepSuspendedAsync(owner, watch, routing).ConfigureAwait(false);
     }
 
-    private async Task<bool> IsStalledAsync(Member member) =>
-        await peerClient.PingAsync(member.Address, _timeouts.Stall, CancellationToken.None).ConfigureAwait(false)
-            is PeerFault { Kind: FaultKind.TimedOut };
-
     /// <summary>Renews the suspension while the owner lacks writes. If the owner stalls again, that examination takes over.</summary>
     private async Task KeepSuspendedAsync(int owner, OwnerWatch watch, RoutingSnapshot routing)
     {
-        while (IsCurrent(routing) && !watch.IsPassedOver && hints.HasHintsFor(routing.Owners[owner]))
+        // A full owner may refuse a hint for ever, and must not lose its lease for that long.
+        var end = time.After(_timeouts.LongestInFlight);
+        while (time.GetTimestamp() < end && IsCurrent(routing) && !watch.IsPassedOver && hints.HasHintsFor(routing.Owners[owner]))
         {
             await SuspendAsync(owner, routing, isRenewal: true).ConfigureAwait(false);
             await Task.Delay(_timeouts.Stall, time).ConfigureAwait(false);
@@ -180,6 +180,8 @@ internal sealed class StalledOwners(
         var sentAt = time.GetTimestamp();
         var replies = await Task.WhenAll(LeaseArbiter.Of(owner, routing).Select(AskAsync)).ConfigureAwait(false);
         var milliseconds = replies.Min(static reply => (reply as ArbiterReply)?.Milliseconds ?? 0);
+
+        // Writes pass the owner over only in the first half, so that the copy of the last one has time to arrive.
         return milliseconds > 0 && IsCurrent(routing) ? time.After(sentAt, TimeSpan.FromMilliseconds(milliseconds / 2)) : null;
 
         Task<PeerReply> AskAsync(Member arbiter) =>

@@ -156,7 +156,7 @@ internal sealed class QuorumRead(
         _hasOwnAnswerWithoutLease = false;
     }
 
-    /// <summary>Owners that have timed out may only be overloaded. They get the rest of the read's time, if no other node can help.</summary>
+    /// <summary>Owners that have timed out may only be slow. They get the rest of the read's time, if no other node can help.</summary>
     private bool TryForgetSilence()
     {
         if (_silent.Count == 0 || routing.HasTemporaryReplicas)
@@ -250,12 +250,14 @@ internal sealed class QuorumRead(
 
     /// <summary>
     /// After a replica's miss, the read waits for the last owner, which may not have evicted the entry. True if that owner is stalled.
+    /// An entry that is never evicted must not seem absent, so its read keeps waiting.
     /// </summary>
     private async ValueTask<bool> IsMissFinalAsync()
     {
         var isReliableMiss =
             _best is { Outcome: ReadOutcome.Miss, Role: SlotRole.Replica, Holders: [] }
             && Counts(_best, routing.SlotMap.Hash)
+            && responder.IsEvictable(pending.Request.Key.Span)
             && _heard.Count >= AnswersWanted
             && HasMetEveryAcknowledgedWrite;
         if (!isReliableMiss || _asked is not [var (last, reply)] || routing.IsSelf(last) || stalled.WatchOf(last, routing) is not { } watch)
@@ -265,6 +267,9 @@ internal sealed class QuorumRead(
 
         await ((Task)reply).WaitAsync(watch.BeginWait()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         watch.EndWait(hasAnswered: reply.IsCompleted);
+
+        // One thread ends all waits for a stalled owner. The caller's code must not run on it.
+        await time.Yield();
         return !reply.IsCompleted;
     }
 

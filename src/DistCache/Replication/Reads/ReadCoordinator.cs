@@ -115,7 +115,7 @@ internal sealed class ReadCoordinator(
         var isReusable = false;
         try
         {
-            // A primary has more patience with its own disk than with other owners, so it must know now whether it may answer alone.
+            // Renew a lapsed lease first. Without it the read would skip ReadOwnAsync, and give this node's disk less time.
             if (store.Tier is not null && routingManager.Current.RoleOf(read.Slot) == SlotRole.Primary)
             {
                 await lease.ConfirmAsync(routingManager.Current).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);

@@ -6,7 +6,7 @@ using DistCache.Storage;
 
 namespace DistCache.Replication;
 
-/// <summary>Answers reads from this node's memory and disk tier, for other nodes and for callers here. It asks no other node.</summary>
+/// <summary>Answers reads from this node's memory and disk tier, for other nodes and for callers here.</summary>
 internal sealed class ReadResponder(
     RoutingManager routingManager,
     EntryStore store,
@@ -171,6 +171,10 @@ internal sealed class ReadResponder(
             _ => await HandleAsync(request, caller).ConfigureAwait(false),
         };
     }
+
+    /// <summary>Whether the owners may evict the entry of this key.</summary>
+    public bool IsEvictable(ReadOnlySpan<byte> key) =>
+        store.IsEvictable(key) && routingManager.Current.AdoptedRules?.RejectsWhenFull != true;
 
     /// <summary>The answer of a node that does not own the slot in its slot map.</summary>
     public static ReadReply NotMine(RoutingSnapshot routing) =>

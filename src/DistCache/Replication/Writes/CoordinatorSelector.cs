@@ -74,7 +74,7 @@ internal sealed class CoordinatorSelector(Slot slot, PeerClient peerClient, Stal
 
     public void GiveUp(Member member, PeerReply reply)
     {
-        // A stalled owner comes last anyway, and has not had its time yet.
+        // A stalled owner has not timed out. It stays a candidate, behind the other owners.
         if (ReferenceEquals(reply, StalledOwners.PassedOver))
         {
             return;

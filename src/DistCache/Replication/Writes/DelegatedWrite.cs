@@ -158,7 +158,7 @@ internal sealed class DelegatedWrite(
         return true;
     }
 
-    /// <summary>The wait for a coordinator that stalls ends early. One that was stalled before is the last resort, and gets its time.</summary>
+    /// <summary>Stops waiting if the coordinator stalls, unless it was chosen despite a stall because no other owner is left.</summary>
     private Task<PeerReply> AskAsync(
         Member target,
         WriteRequest request,

@@ -118,7 +118,7 @@ internal sealed class ReplicaWriter(
             }
         }
 
-        // Anti-entropy compares owners only, so a temporary replica that is passed over would keep its older copy.
+        // Anti-entropy compares owners only, so a temporary replica that is left out would keep its older copy.
         foreach (
             var skipped in routing.TemporaryReplicas(Slot.Of(entry.Key.Span)).Where(member => !peerClient.IsReachable(member, routing))
         )
