@@ -38,7 +38,10 @@ public sealed class ReplicationOptions
     /// </summary>
     public OnWriteFailure OnWriteFailure { get; set; } = OnWriteFailure.Throw;
 
-    /// <summary>The longest time that a read or a write takes, 10 ms to 1 minute; the default is 1 s.</summary>
+    /// <summary>
+    /// The time limit of a read or a write, 10 ms to 1 minute; the default is 1 s. While the cluster is overloaded, a read or a plain write
+    /// is tried again, for up to five times this limit and at most 5 s in total.
+    /// </summary>
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(1);
 
     // The limits that derive from Timeout.

@@ -60,6 +60,9 @@ internal sealed class EmittedMetricsTests
     {
         using var cluster = new InMemoryCluster("a", "b", "c") { Features = PeerFeatures.NearCopies | PeerFeatures.OwnerLeases };
         var (writer, stalled) = (cluster.Nodes[0], cluster.Nodes[1]);
+
+        // The nodes announce their slot maps again, now that they know leases.
+        cluster.Nodes.ForEach(static node => node.SeeRefuted());
         await Task.WhenAll(cluster.Nodes.Select(static node => node.Engine.NearRecall.AnnounceAsync()));
         cluster.Silent.Add(stalled);
         _ = writer.SetAsync(InMemoryCluster.KeyLedBy(writer, stalled), [1]);

@@ -145,6 +145,8 @@ internal sealed class CacheCluster : IDisposable
 
     private bool IsLoadOn { get; set; }
 
+    private int Era => EraLength is { } length ? (int)(Simulation.Elapsed / length) : 0;
+
     public static CacheProcess CacheOf(SimulatedNode node) => (CacheProcess)node.Process;
 
     /// <summary>By the slot map of one node, the primary first.</summary>
@@ -260,6 +262,15 @@ internal sealed class CacheCluster : IDisposable
             }
 
             Simulation.Schedule(pause, null, Operate);
+        }
+    }
+
+    /// <summary>Begins a judged read of each key that the load writes now.</summary>
+    public void ReadCurrentKeys(SimulatedNode node)
+    {
+        for (var i = 0; i < _keys && CacheOf(node).HasStarted; i++)
+        {
+            Simulation.Observe(ReadAndJudgeAsync(node, $"k{(Era * _keys) + i}"));
         }
     }
 
@@ -388,7 +399,7 @@ internal sealed class CacheCluster : IDisposable
 
     private async void OperateOnce(SimulatedNode node)
     {
-        var era = EraLength is { } length ? (int)(Simulation.Elapsed / length) : 0;
+        var era = Era;
         var key = KeyOf(era);
         switch (Simulation.Random.Next(OperationsPerFourWrites))
         {

@@ -102,6 +102,9 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
 
         Pause(node);
         cluster.Simulation.Run(TimeSpan.FromMilliseconds(_random.Next(50, 501)));
+
+        // The callers may be the first threads to continue, before the node has handled the writes that wait for it.
+        cluster.ReadCurrentKeys(node);
         Resume(node);
     }
 
