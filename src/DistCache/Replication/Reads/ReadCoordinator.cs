@@ -156,18 +156,7 @@ internal sealed class ReadCoordinator(
                 asked = RecordAsync(reply is null ? read.Late : Task.FromResult(reply), read, primary, routing, cancellationToken);
             }
 
-            var quorum = new QuorumRead(
-                read,
-                routing,
-                routingManager,
-                responder,
-                peerClient,
-                stalled,
-                repair,
-                time,
-                options,
-                cancellationToken
-            );
+            var quorum = CreateQuorumRead(read, routing, cancellationToken);
             var hedgedAt = time.GetTimestamp();
             var best = await quorum.RunAsync(primary, asked).ConfigureAwait(false);
             if (asked is not null && best is { Outcome: ReadOutcome.Hit })
@@ -193,6 +182,9 @@ internal sealed class ReadCoordinator(
         : store.Tier is not null ? "no owner of the key could be reached, or could read its disk tier in time"
         : "no owner of the key could be reached";
 
+    private QuorumRead CreateQuorumRead(PendingRead read, RoutingSnapshot routing, CancellationToken cancellationToken) =>
+        new(read, routing, routingManager, responder, peerClient, stalled, repair, time, options, cancellationToken);
+
     /// <summary>Reads a key that this node may answer, but whose value was not in memory.</summary>
     private async ValueTask<ReadReply?> ReadOwnAsync(PendingRead read, CancellationToken cancellationToken)
     {
@@ -216,18 +208,7 @@ internal sealed class ReadCoordinator(
         }
 
         routing = routingManager.Current;
-        var quorum = new QuorumRead(
-            read,
-            routing,
-            routingManager,
-            responder,
-            peerClient,
-            stalled,
-            repair,
-            time,
-            options,
-            cancellationToken
-        );
+        var quorum = CreateQuorumRead(read, routing, cancellationToken);
         return await quorum
             .RunAsync(routing.SelfIndex < 0 ? routing.View.Self : routing.Owners[routing.SelfIndex], own)
             .ConfigureAwait(false);
