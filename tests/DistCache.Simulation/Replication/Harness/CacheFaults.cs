@@ -16,11 +16,15 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     private TimeSpan _calmSince = -Recovery;
     private bool _isNetworkBad;
 
+    /// <summary>The last start of a node in a bad network, until it is known whether that node has found the others.</summary>
+    private TimeSpan? _doubtfulStart;
+
     /// <summary>The nodes that were ended or paused. A fault of the network touches all, since any of them may be suspected then.</summary>
     public HashSet<SimulatedNode> Touched { get; } = [];
 
     public void InjectOne()
     {
+        NoteStartBehindLossyLinks();
         if (cluster.History.IsEstranged && !_isNetworkBad && cluster.IsSettled())
         {
             cluster.History.Reconcile(cluster.Simulation.Elapsed);
@@ -126,6 +130,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
     /// <summary>Everything runs, and every message arrives.</summary>
     public void EndAll()
     {
+        NoteStartBehindLossyLinks();
         Heal();
         foreach (var node in cluster.Nodes.Where(node => node.IsPaused))
         {
@@ -189,8 +194,25 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         _calmSince = cluster.Simulation.Elapsed;
     }
 
+    /// <summary>Links that lose every attempt to join are a partition too, although they are not cut.</summary>
+    private void NoteStartBehindLossyLinks()
+    {
+        if (_doubtfulStart is not { } startedAt || cluster.Simulation.Elapsed - startedAt < Recovery)
+        {
+            return;
+        }
+
+        _doubtfulStart = null;
+        if (_isNetworkBad && cluster.HasTwoClusters())
+        {
+            Note("a node that has started has not found the others");
+            cluster.History.Estrange(startedAt);
+        }
+    }
+
     private void NoteStartBehindACut(SimulatedNode node)
     {
+        _doubtfulStart = _isNetworkBad ? cluster.Simulation.Elapsed : null;
         if (cluster.Simulation.RunningNodes.Except(Reached(node)).Any())
         {
             Note($"nobody beyond the cut knows of {node.Name}");
