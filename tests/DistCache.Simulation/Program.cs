@@ -13,6 +13,7 @@ internal static class Program
     public static readonly Dictionary<string, Func<int, string>> Swarms = new()
     {
         ["cache"] = CacheSwarm.Run,
+        ["overflow"] = OverflowSwarm.Run,
         ["application"] = ApplicationSwarm.Run,
         ["source"] = SourceSwarm.Run,
         ["restart"] = RestartSwarm.Run,

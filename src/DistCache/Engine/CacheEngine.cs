@@ -62,9 +62,11 @@ internal sealed class CacheEngine : IDisposable
 
         // Writes.
         SlotSync = new SlotSync(Routing, Store, PeerClient, Departed, Tasks, time, replication);
-        var hints = new HintedHandoff(Routing, PeerClient, SlotSync, Tasks, time);
+        Lagging = new LaggingMembers(Routing, Departed, Store, clock);
+        var hints = new HintedHandoff(Routing, PeerClient, SlotSync, Lagging, Store, Tasks, time);
         var stable = new StableTimestamp(clock, time, replication);
-        var comparison = new ReplicaComparison(SlotSync, hints, stable, time, replication.Timeouts);
+        Outdated = new OutdatedCopies(Routing, Lagging, Store, stable, time, replication.Timeouts, logger);
+        var comparison = new ReplicaComparison(SlotSync, hints, Outdated, stable, time, replication.Timeouts);
         ReplicaLeases = new ReplicaLeases(Routing, comparison, Tasks, time, replication.Timeouts);
         OwnerLease = new OwnerLease(PeerClient, time, replication.Timeouts);
         Arbiter = new LeaseArbiter(Routing, PeerClient, time, replication.Timeouts);
@@ -101,7 +103,7 @@ internal sealed class CacheEngine : IDisposable
         // Reads.
         var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, replication);
         Accesses = new AccessSync(Routing, Store, PeerClient, Tasks, time, replication);
-        Responder = new ReadResponder(Routing, Store, Accesses, PauseDetector, OwnerLease, NearDirectory, time, replication);
+        Responder = new ReadResponder(Routing, Store, Accesses, PauseDetector, OwnerLease, Outdated, NearDirectory, time, replication);
         Reads = new ReadCoordinator(
             Routing,
             Store,
@@ -149,13 +151,16 @@ internal sealed class CacheEngine : IDisposable
             PeerClient,
             SlotSync,
             Departed,
+            Lagging,
+            Outdated,
             clock,
             Tasks,
             time,
             replication,
             logger
         );
-        Handoff = new SlotHandoff(Routing, Store, SlotSync, stable, Tasks, time, logger);
+        OutdatedRemover = new OutdatedCopyRemover(Routing, Lagging, Outdated, Store, SlotSync, PeerClient, clock, Tasks, replication);
+        Handoff = new SlotHandoff(Routing, Store, SlotSync, Outdated, stable, Tasks, time, logger);
         SplitBrain = new SplitBrainResolver(Routing, Departed, Store, SlotSync, Membership.ResetAndRejoin, Tasks, logger);
         StaleServers = new StaleServerWatch(Routing, PeerClient, Tasks, replication.Timeouts);
         ClockCorrection = new ClockCorrection(Routing, SplitBrain, Store, clock, () => Membership.IsRejected, Tasks, logger);
@@ -222,6 +227,7 @@ internal sealed class CacheEngine : IDisposable
                 PeerClient,
                 PauseDetector,
                 OwnerLease,
+                Outdated,
                 NearDirectory,
                 RunningWrites,
                 clock,
@@ -314,6 +320,12 @@ internal sealed class CacheEngine : IDisposable
     public SilentOwnerProbe SilentOwnerProbe { get; }
 
     public SlotSync SlotSync { get; }
+
+    public LaggingMembers Lagging { get; }
+
+    public OutdatedCopies Outdated { get; }
+
+    public OutdatedCopyRemover OutdatedRemover { get; }
 
     public AntiEntropy AntiEntropy { get; }
 

@@ -43,7 +43,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
         router.AddAwaited<ReadRequest>((_, read) => ReadAsync(read), SenderIsNotStale);
         router.Add<TouchRequest>((_, touch) => engine.Accesses.Handle(touch), SenderIsNotStale);
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), SenderIsNotStale);
-        router.AddAwaited<ReplicateRequest>((from, copy) => replicaWrites.HandleAsync(Sender(from), copy), SenderIsNotStale);
+        router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), SenderIsNotStale);
         router.AddAwaited<IncrementRequest>(LeadAsync, SenderIsNotStale);
         router.AddAwaited<CompareAndSetRequest>(LeadAsync, SenderIsNotStale);
         router.AddAwaited<PermitRequest>(LeadAsync, SenderIsNotStale);
@@ -63,12 +63,9 @@ internal sealed class RequestRoutes(CacheEngine engine)
 
     private void AddRepair(RequestRouter router)
     {
-        router.Add<SlotInventoryRequest>(
-            (_, inventory) => engine.SlotSync.Handle(inventory) with { Silent = engine.Routing.Silent.Report() },
-            WarmStartIsFinished
-        );
+        router.Add<SlotInventoryRequest>(ListSlots, WarmStartIsFinished);
         router.AddAwaited<TransferRequest>(
-            (_, transfer) => engine.Rebalancer.HandleAsync(transfer),
+            (from, transfer) => engine.Rebalancer.HandleAsync(Sender(from), transfer),
             SenderIsNotStale,
             WarmStartIsFinished,
             DataIsValid
@@ -135,6 +132,20 @@ internal sealed class RequestRoutes(CacheEngine engine)
                 IsInDoubt = true,
             }
             : reply;
+
+    private ValueTask<PeerReply> ReplicateAsync(NodeIdentity from, ReplicateRequest copy) =>
+        engine.Outdated.Refuses(from, copy)
+            ? new(new ReplicateReply(ReplicateOutcome.Refused, default, engine.Routing.Current.SlotMap.Hash))
+            : engine.ReplicaWrites.HandleAsync(from, copy);
+
+    private SlotInventoryReply ListSlots(NodeIdentity from, SlotInventoryRequest request)
+    {
+        var reply = engine.SlotSync.Handle(request) with { Silent = engine.Routing.Silent.Report() };
+
+        // The member would take a slot that is empty here for imported, and answer with its outdated copies.
+        reply.Held.UnionWith(engine.Outdated.UncheckedSlots(Sender(from)));
+        return engine.Lagging.AddTo(reply);
+    }
 
     private ValueTask<PeerReply> WriteAsync(WriteRequest write)
     {

@@ -335,6 +335,16 @@ internal sealed class EntryStore : IDisposable
     /// <summary>The highest clock that was confirmed for any slot. Removals up to this clock may have left no trace.</summary>
     public ulong HighestConfirmed => Volatile.Read(ref _highestConfirmed);
 
+    /// <summary>The versions whose tombstones were dropped early. Null before the first write, and without tombstones.</summary>
+    public ForgottenVersions? Forgotten => _state?.Forgotten;
+
+    /// <summary>Takes over what another node has forgotten of a slot, along with its entries.</summary>
+    public void InheritForgotten(KeyShape shape, Slot slot, ulong clock) => GetOrCreateMemory().Forgotten?.Add(shape, slot, clock);
+
+    /// <summary>The version of the key's value or tombstone; default if there is none. This is no use of the entry.</summary>
+    public EntryVersion VersionOf(ReadOnlySpan<byte> key) =>
+        Read(key, [], renew: false, out var info, out _) == LookupOutcome.Miss ? default : info.Version;
+
     /// <summary>Begins to restore the order in which entries are evicted. Call it before the entries are restored.</summary>
     public RecencyRestorer RestoreRecency() => new(GetOrCreateMemory());
 
@@ -408,6 +418,7 @@ internal sealed class EntryStore : IDisposable
         using var pin = state.Pool.Memory.Handle.Pin();
         state.RemoveWhere(static (_, _) => true);
         state.ForgetConfirmations();
+        state.Forgotten?.Clear();
         Volatile.Write(ref _highestConfirmed, 0);
         Journal?.ClearedAll();
 

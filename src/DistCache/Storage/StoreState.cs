@@ -77,6 +77,7 @@ internal sealed class StoreState : IDisposable
         SizeLimit = sizeLimit;
         TombstoneLifetime = tombstoneLifetime;
         _confirmed = new uint[tombstoneLifetime > 0 ? Slot.Count : 0];
+        Forgotten = tombstoneLifetime > 0 ? new ForgottenVersions(sizeLimit, protection) : null;
         var geometry = new PageGeometry(sizeLimit, tuning.GranuleBytes);
         var shardCount = tuning.Shards > 0 ? tuning.Shards : ShardsFor(sizeLimit);
         ShardCount = shardCount;
@@ -88,6 +89,7 @@ internal sealed class StoreState : IDisposable
             + geometry.GranuleBytes
             + (Slot.Count * (sizeof(int) + sizeof(long)))
             + (_confirmed.Length * sizeof(uint))
+            + (Forgotten?.Bytes ?? 0)
             + (shardCount * (ShardBytes + StripedReadBuffer.Bytes));
         Pool = new PagePool(new PageMemory(geometry), sizeLimit, FixedBytes);
         Protection = protection;
@@ -111,6 +113,9 @@ internal sealed class StoreState : IDisposable
     }
 
     public long SizeLimit { get; }
+
+    /// <summary>Null if the store keeps no tombstones.</summary>
+    public ForgottenVersions? Forgotten { get; }
 
     public ProtectionRules Protection { get; }
 

@@ -97,6 +97,14 @@ internal static partial class Log
     public static partial void AllCopiesFailed(ILogger logger, string members);
 
     [LoggerMessage(
+        319,
+        LogLevel.Warning,
+        "Member {Member} has missed writes that this node has forgotten for lack of memory. Its earlier entries that this node does not "
+            + "have may be outdated, and are dropped. To keep such entries, raise Memory.SizeLimit."
+    )]
+    public static partial void OutdatedCopiesDropped(ILogger logger, NodeIdentity member);
+
+    [LoggerMessage(
         320,
         LogLevel.Warning,
         "Member {Member} is silent, and may have the only copies of {Slots} slots. "

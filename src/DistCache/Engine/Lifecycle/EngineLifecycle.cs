@@ -205,6 +205,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
 
     private void StartServerWork()
     {
+        engine.OutdatedRemover.Start();
         engine.Rebalancer.Start();
         engine.Handoff.Start();
         _ = engine.AntiEntropy.RunAsync();

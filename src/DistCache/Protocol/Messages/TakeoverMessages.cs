@@ -32,7 +32,19 @@ internal sealed record SlotInventoryReply(
 {
     /// <summary>The dead members that may have the only copies of some slots.</summary>
     public IReadOnlyList<SilentOwner> Silent { get; init; } = [];
+
+    /// <summary>The members that may have missed writes for which the sender has no hints.</summary>
+    public IReadOnlyList<WriteGap> Gaps { get; init; } = [];
+
+    /// <summary>What the sender has forgotten since the earliest of the <see cref="Gaps"/> began.</summary>
+    public IReadOnlyList<ForgottenSlots> Forgotten { get; init; } = [];
 }
+
+/// <summary>A member may have missed the writes with clocks in [<paramref name="Since"/>, <paramref name="Until"/>].</summary>
+internal readonly record struct WriteGap(NodeIdentity Member, ulong Since, ulong Until);
+
+/// <summary>In these slots, keys of this shape may have had versions up to the clock <paramref name="UpTo"/> that left no trace.</summary>
+internal sealed record ForgottenSlots(KeyShape Shape, SlotSet Slots, ulong UpTo);
 
 /// <summary>A dead member that may only be paused or cut off, and may have the only copies of some slots.</summary>
 /// <param name="Identity">The member.</param>
@@ -59,6 +71,9 @@ internal readonly record struct DepartedMember(NodeIdentity Identity, long Milli
 /// </summary>
 internal sealed record TransferRequest(SlotSet Slots, ulong Cursor, int MaximumBytes) : PeerRequest
 {
+    /// <summary>The sender only compares versions. Releases up to 0.3 send the values nevertheless.</summary>
+    public bool SkipsValues { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Bulk;
 }
 

@@ -31,6 +31,7 @@ internal sealed class ChangeRound(
     PeerClient peerClient,
     PauseDetector pauseDetector,
     OwnerLease lease,
+    OutdatedCopies outdated,
     NearCopyDirectory nearDirectory,
     RunningWrites runningWrites,
     HybridClock clock,
@@ -296,12 +297,14 @@ internal sealed class ChangeRound(
             if (replies[i] is ReadReply { Outcome: not ReadOutcome.NotMine } read)
             {
                 answered.Add((members[i], read.Role, read.SlotMapHash));
+                var isOutdated =
+                    read.Outcome == ReadOutcome.Hit && outdated.IsOutdated(members[i].Record.Identity, _key.Span, read.Version);
                 if (read.Version > _held.Version && !_undone.Contains(read.Version) && TryInclude(read.Version))
                 {
                     Take(
                         new ChangeState(
                             read.Version,
-                            read.Outcome == ReadOutcome.Hit,
+                            read.Outcome == ReadOutcome.Hit && !isOutdated,
                             read.Remaining.ToExpiration(Now),
                             read.Value.ToArray()
                         )

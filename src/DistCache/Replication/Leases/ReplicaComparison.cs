@@ -10,7 +10,14 @@ namespace DistCache.Replication;
 /// <see cref="AntiEntropy"/> does not prove that: it skips recent versions, and a recent version can hide an earlier write that the replica
 /// has missed.
 /// </summary>
-internal sealed class ReplicaComparison(SlotSync sync, HintedHandoff hints, StableTimestamp stable, TimeProvider time, Timeouts timeouts)
+internal sealed class ReplicaComparison(
+    SlotSync sync,
+    HintedHandoff hints,
+    OutdatedCopies outdated,
+    StableTimestamp stable,
+    TimeProvider time,
+    Timeouts timeouts
+)
 {
     /// <summary>The entries that are asked for again form one request. A replica that lacks more is compared again later.</summary>
     private const int MostLacking = 1_000;
@@ -25,7 +32,7 @@ internal sealed class ReplicaComparison(SlotSync sync, HintedHandoff hints, Stab
     public async Task<bool> RunAsync(Member replica, RoutingSnapshot routing, Func<bool> isWanted)
     {
         // A hint may be all that is left here of a write that the replica has missed.
-        if (hints.HasHintsFor(replica))
+        if (hints.HasHintsFor(replica) || outdated.AwaitsCheck(replica.Record.Identity))
         {
             return false;
         }
@@ -60,7 +67,7 @@ internal sealed class ReplicaComparison(SlotSync sync, HintedHandoff hints, Stab
             lacking = await RepairAsync(replica, lacking, routing).ConfigureAwait(false);
         }
 
-        return lacking is [];
+        return lacking is [] && !outdated.AwaitsCheck(replica.Record.Identity);
     }
 
     /// <summary>Sends the replica what it lacks of these entries, and returns what it lacks then. Null if it does not answer.</summary>

@@ -13,6 +13,7 @@ internal sealed class ReadResponder(
     AccessSync accesses,
     PauseDetector pauseDetector,
     OwnerLease lease,
+    OutdatedCopies outdated,
     NearCopyDirectory nearDirectory,
     TimeProvider time,
     ReplicationOptions options
@@ -111,12 +112,12 @@ internal sealed class ReadResponder(
             outcome,
             role,
             routing.SlotMap.Hash,
-            info.Version,
+            found == LookupOutcome.Miss ? outdated.VersionOfMiss(key) : info.Version,
             remaining,
             buffer.AsMemory(0, found == LookupOutcome.Hit ? length : 0)
         )
         {
-            Holders = role == SlotRole.Importing ? routing.Import.HoldersOf(slot) : [],
+            Holders = role == SlotRole.Importing ? outdated.TrustedAmong(routing.Import.HoldersOf(slot), key) : [],
             Rented = buffer,
             LacksLease = !isLeased,
             EndsAt = isHit ? info.Expiration.EndsAt : 0,

@@ -21,6 +21,7 @@ internal sealed class SlotHandoff(
     RoutingManager routingManager,
     EntryStore store,
     SlotSync sync,
+    OutdatedCopies outdated,
     StableTimestamp stable,
     BackgroundTasks tasks,
     TimeProvider time,
@@ -90,7 +91,9 @@ internal sealed class SlotHandoff(
     {
         var limit = stable.Limit;
         var offered = routing.IsTemporaryReplica && _offered.Epoch == routing.Epoch ? _offered.UpTo : 0;
-        var (releasedBefore, foreign, incomplete) = (Released, Foreign(routing), new SlotSet());
+        var (releasedBefore, foreign, incomplete) = (Released, Foreign(routing), outdated.BeginHandoff(routing));
+        incomplete.IntersectWith(foreign);
+        foreign.ExceptWith(incomplete);
         var mayForget = routing.IsTemporaryReplica ? [] : SyncedByOwners(foreign, routing);
         var pages = sync.Scan(foreign, (_, info) => info.Version.Clock > offered);
         foreach (var (entries, _) in pages.TakeWhile(_ => routingManager.IsCurrent(routing)))

@@ -29,6 +29,8 @@ internal sealed class SlotRebalancer(
     PeerClient peerClient,
     SlotSync sync,
     DepartedMembers departed,
+    LaggingMembers lagging,
+    OutdatedCopies outdated,
     HybridClock clock,
     BackgroundTasks tasks,
     TimeProvider time,
@@ -75,18 +77,26 @@ internal sealed class SlotRebalancer(
     /// <summary>
     /// Returns the next batch of this node's entries. The importing node requests each batch, and this node keeps no state.
     /// </summary>
-    public async ValueTask<PeerReply> HandleAsync(TransferRequest request)
+    public async ValueTask<PeerReply> HandleAsync(NodeIdentity from, TransferRequest request)
     {
         var now = time.GetUtcNow().ToUnixTimeMilliseconds();
         var batch = new ScanPage<EntryRecord>(
             static (_, _) => true,
-            (key, info, value) => new EntryRecord(key, info.Version, info.ToRemaining(now), info.Flags, value.ToArray()),
-            Math.Min(request.MaximumBytes, LeavingBatchBytes)
+            (key, info, value) =>
+                new EntryRecord(key, info.Version, info.ToRemaining(now), info.Flags, request.SkipsValues ? [] : value.ToArray()),
+            request.SkipsValues ? null : Math.Min(request.MaximumBytes, LeavingBatchBytes)
         );
         var cursor = new ScanCursor(request.Cursor);
         var isEnd = store.Visit(request.Slots, ref cursor, batch);
         await store.LoadEachAsync(batch.OnDisk, Add).ConfigureAwait(false);
         Interlocked.Add(ref _served, batch.Entries.Count);
+        if (isEnd && !request.SkipsValues && outdated.AwaitsCheck(from))
+        {
+            // The end of its import would let the member answer alone. It asks again, and gets empty batches until it is checked.
+            isEnd = false;
+            await Task.Delay(RetryDelay, time).ConfigureAwait(false);
+        }
+
         return new TransferReply(batch.Entries, cursor.Position, isEnd, Lookups);
 
         void Add(byte[] key, LoadedEntry loaded)
@@ -108,6 +118,7 @@ internal sealed class SlotRebalancer(
     {
         if (routing.Import.IsComplete)
         {
+            lagging.HaveImported(routing);
             return;
         }
 
@@ -117,6 +128,7 @@ internal sealed class SlotRebalancer(
         await Task.WhenAll(Enumerable.Range(0, ConcurrentImports).Select(_ => ReadSourcesAsync(sources, routing))).ConfigureAwait(false);
         if (routing.Import.IsComplete)
         {
+            lagging.HaveImported(routing);
             Log.ImportComplete(logger, routing.SlotMap.Hash, time.GetElapsedTime(started).TotalMilliseconds);
         }
     }
@@ -163,6 +175,7 @@ internal sealed class SlotRebalancer(
     {
         var member = source.Member;
         var holdings = await sync.AskAsync(member, routing).ConfigureAwait(false);
+        Inherit(holdings, member, routing);
         source.Disagreements = holdings is null || holdings.SlotMapHash == routing.SlotMap.Hash ? 0 : source.Disagreements + 1;
         if (holdings is null || source.Disagreements is > 0 and < MaximumDisagreements || !IsWanted(routing, member))
         {
@@ -175,7 +188,22 @@ internal sealed class SlotRebalancer(
             wanted = routing.Import.Narrow(member, differing);
         }
 
-        return wanted.IsEmpty || await TryImportAsync(member, wanted, routing).ConfigureAwait(false);
+        var isImported = wanted.IsEmpty || await TryImportAsync(member, wanted, routing).ConfigureAwait(false);
+        if (isImported && !wanted.IsEmpty && holdings.Gaps.Count > 0)
+        {
+            // The member may have forgotten more before the import reached it.
+            Inherit(await sync.AskAsync(member, routing).ConfigureAwait(false), member, routing);
+        }
+
+        return isImported;
+    }
+
+    private void Inherit(SlotInventoryReply? report, Member source, RoutingSnapshot routing)
+    {
+        if (report is not null && IsWanted(routing, source))
+        {
+            lagging.Inherit(report, routing);
+        }
     }
 
     /// <summary>
@@ -239,13 +267,13 @@ internal sealed class SlotRebalancer(
     {
         foreach (var entry in batch.Entries.TakeWhile(_ => IsWanted(routing, source)))
         {
-            if (clock.TryMerge(entry.Version.Clock))
-            {
-                replicaWrites.Take(entry, out _);
-            }
-            else
+            if (!clock.TryMerge(entry.Version.Clock))
             {
                 Metrics.ReplicaRefused("future_version");
+            }
+            else if (!outdated.Refuses(source.Record.Identity, entry))
+            {
+                replicaWrites.Take(entry, out _);
             }
         }
 

@@ -2,6 +2,7 @@ using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
+using DistCache.Storage;
 
 namespace DistCache.Replication;
 
@@ -15,6 +16,8 @@ internal sealed class HintedHandoff(
     RoutingManager routingManager,
     PeerClient peerClient,
     SlotSync sync,
+    LaggingMembers lagging,
+    EntryStore store,
     BackgroundTasks tasks,
     TimeProvider time
 )
@@ -71,6 +74,7 @@ internal sealed class HintedHandoff(
             else
             {
                 _forgotten[owner.Name] = Math.Max(_forgotten.GetValueOrDefault(owner.Name), entry.Version.Clock);
+                lagging.Add(new(owner.Record.Identity, entry.Version.Clock, entry.Version.Clock));
             }
         }
 
@@ -91,6 +95,7 @@ internal sealed class HintedHandoff(
     /// </summary>
     public void HaveCompared(ulong upTo, IReadOnlySet<NodeName> except)
     {
+        lagging.HaveCompared(upTo, except);
         lock (_lock)
         {
             _forgotten = _forgotten.Where(forgotten => forgotten.Value > upTo || except.Contains(forgotten.Key)).ToDictionary();
@@ -123,6 +128,16 @@ internal sealed class HintedHandoff(
                 batch.Count > 0 && await IsBackAsync(holder!, routing).ConfigureAwait(false)
                     ? (await sync.OfferAsync(holder!, batch, routing).ConfigureAwait(false)).Lacking
                     : batch;
+            if (
+                holder is not null
+                && (batch.Count < oldest.Count || lagging.Find(holder.Record.Identity) is not null || oldest.Exists(IsForgotten))
+            )
+            {
+                // These hints alone will not bring the member up to date.
+                var clocks = oldest.ConvertAll(static hint => hint.Version.Clock);
+                lagging.Add(new(holder.Record.Identity, clocks.Min(), clocks.Max()));
+            }
+
             lock (_lock)
             {
                 // Only the replay removes hints, so this batch is still at the start of the list.
@@ -131,6 +146,9 @@ internal sealed class HintedHandoff(
             }
         }
     }
+
+    private bool IsForgotten(KeyVersion hint) =>
+        store.Forgotten?.Highest >= hint.Version.Clock && store.VersionOf(hint.Key.Span) < hint.Version.Previous();
 
     private List<KeyVersion> First(List<KeyVersion> hints)
     {

@@ -9,7 +9,7 @@ internal interface IProtectedPrefixes
     /// <summary>The positions of the prefixes that have not matched a key yet.</summary>
     IEnumerable<int> Unmatched { get; }
 
-    /// <summary>Whether a prefix covers this stored key. The caller holds a shard's lock.</summary>
+    /// <summary>Whether a prefix covers this stored key. The caller may hold a shard's lock.</summary>
     bool Match(ReadOnlySpan<byte> key);
 }
 
@@ -64,6 +64,21 @@ internal readonly record struct ProtectionRules(double Share, IProtectedPrefixes
         return IsNamed(write.Key) ? Segment.Protected
             : Share > 0 && write.Info.Expiration.Window > 0 ? SegmentOfSliding(write.Key, write.Value)
             : Segment.Window;
+    }
+
+    public KeyShape ShapeOf(ReadOnlySpan<byte> key)
+    {
+        if (IsNamed(key))
+        {
+            return KeyShape.Named;
+        }
+
+        if (key.Length < GuidLength || !IsGuid(key[^GuidLength..]))
+        {
+            return KeyShape.Ordinary;
+        }
+
+        return key.Length == GuidLength ? KeyShape.Guid : KeyShape.EndsWithGuid;
     }
 
     /// <summary>

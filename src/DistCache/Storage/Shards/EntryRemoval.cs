@@ -61,7 +61,11 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
 
         counters.EvictedForSize += header.Shape.IsTombstone ? 0 : 1;
         counters.ProtectedEvicted += header.Segment is Segment.Protected or Segment.Presumed ? 1 : 0;
-        counters.TombstonesDropped += header.Shape.IsTombstone && !IsConfirmedTombstone(header) ? 1 : 0;
+        if (header.Shape.IsTombstone && !IsConfirmedTombstone(header))
+        {
+            DropTombstone(store.Index.KeyOf(handle), header.Version);
+        }
+
         if (!header.Shape.IsTombstone && state.Journal is { } journal)
         {
             journal.Evicted(store.Index.KeyOf(handle), header.Version, !state.IsConfirmed(header.Shape.Slot, header.Clock));
@@ -136,7 +140,7 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
             var fits = write.TotalBytes <= state.Classes.LargestChunkBytes;
             if (!isSuperseded && !(fits && store.TryPut(write, held, departed)))
             {
-                counters.TombstonesDropped++;
+                DropTombstone(key, version);
             }
         }
     }
@@ -167,8 +171,14 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
         }
         else
         {
-            counters.TombstonesDropped++;
+            DropTombstone(key, version);
         }
+    }
+
+    private void DropTombstone(ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        counters.TombstonesDropped++;
+        state.Forgotten?.Add(key, version.Clock);
     }
 
     private bool IsConfirmedTombstone(in EntryHeader header) =>

@@ -36,7 +36,8 @@ internal sealed class CacheCluster : IDisposable
         Action<SimulatedNode, CacheProcess>? composed = null,
         int clients = 0,
         ClusterProfile profile = ClusterProfile.Fast,
-        bool hasTier = false
+        bool hasTier = false,
+        Eviction eviction = Eviction.Lru
     )
     {
         _keys = keys;
@@ -58,7 +59,8 @@ internal sealed class CacheCluster : IDisposable
                     hasObjects,
                     node.Number < disks ? node.Disk.Mount(node.Life) : null,
                     OnMissingMembers,
-                    hasTier ? new SimulatedTierDisk(node.Simulation, node.Life) : null
+                    hasTier ? new SimulatedTierDisk(node.Simulation, node.Life) : null,
+                    eviction
                 );
                 if (hasTier)
                 {

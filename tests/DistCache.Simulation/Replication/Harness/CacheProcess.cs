@@ -55,6 +55,7 @@ internal sealed class CacheProcess : IProcess
     /// <param name="disk">Where it saves its entries; null if it does not.</param>
     /// <param name="onMissingMembers">Whether its files wait for other members.</param>
     /// <param name="tierDisk">Where its cold values move; null if they are evicted.</param>
+    /// <param name="eviction">Which entries are evicted first.</param>
     public CacheProcess(
         Seams seams,
         Func<Seams, MembershipProcess> membership,
@@ -64,7 +65,8 @@ internal sealed class CacheProcess : IProcess
         bool hasObjects,
         IDisk? disk,
         OnMissingMembers onMissingMembers,
-        SimulatedTierDisk? tierDisk = null
+        SimulatedTierDisk? tierDisk = null,
+        Eviction eviction = Eviction.Lru
     )
     {
         TierDisk = tierDisk;
@@ -81,7 +83,7 @@ internal sealed class CacheProcess : IProcess
             Cluster = { Name = "simulation", Role = Membership.View.Self.IsClient ? ClusterRole.Client : ClusterRole.Server },
             Replication = replication,
             Persistence = { OnMissingMembers = onMissingMembers },
-            Memory = { SizeLimit = (sizeLimit + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = Eviction.Lru },
+            Memory = { SizeLimit = (sizeLimit + forNearCopies) * 8 / (hasObjects ? 7 : 8), Eviction = eviction },
             Near = { Enabled = hasNearCopies, SizeLimit = forNearCopies },
             HasHybridCache = hasObjects,
             DiskTier = { SizeLimit = tierDisk is null ? null : SimulatedTierDisk.SizeLimit },

@@ -103,6 +103,7 @@ internal static class SampleMessages
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { IsBackground = true };
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { DropsOwnNearCopy = true };
         yield return new CompareRequest([], Table) { IgnoresEvicted = true };
+        yield return new TransferRequest(Slots(), 7, 1 << 16) { SkipsValues = true };
         yield return new WriteRequest(Bytes("key"), false, Version, default, default, WriteAck.All, Table, false)
         {
             IsKnownToPrimary = true,
@@ -177,6 +178,11 @@ internal static class SampleMessages
         yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
         {
             Silent = [new SilentOwner(Identity, new PeerAddress("host", 7_600), Slots(), ulong.MaxValue, 5_000)],
+        };
+        yield return new SlotInventoryReply(Table, Slots(), [], IsImportComplete: true, TimeSpan.FromHours(1))
+        {
+            Gaps = [new WriteGap(Identity, 7, ulong.MaxValue)],
+            Forgotten = [new ForgottenSlots(KeyShape.Named, Slots(), 9)],
         };
         yield return new ArbiterReply(Milliseconds: 125);
         yield return new RecallReply(ulong.MaxValue, Table);

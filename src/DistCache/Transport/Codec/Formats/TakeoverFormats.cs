@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
+using DistCache.Entries;
 using DistCache.Protocol;
 using MessagePack;
 
@@ -27,10 +28,15 @@ internal static class TakeoverFormats
                     .Write(reply.IsImportComplete)
                     .Write((long)reply.TombstoneLifetime.TotalMilliseconds);
 
-                // The last field is optional, and omitted if its list is empty.
-                if (reply.Silent.Count > 0)
+                // The last fields are optional, and omitted if their lists are empty.
+                if (reply.Silent.Count + reply.Gaps.Count > 0)
                 {
                     writer.List(reply.Silent, WriteSilentOwner);
+                }
+
+                if (reply.Gaps.Count > 0)
+                {
+                    writer.List(reply.Gaps, WriteGap).List(reply.Forgotten, WriteForgotten);
                 }
             },
             read: (ref reader) =>
@@ -45,13 +51,20 @@ internal static class TakeoverFormats
                     Silent = reader.HasOptional(MessagePackType.Array)
                         ? reader.ReadList(ReadSilentOwner, TransportLimits.MemberRecords)
                         : [],
+                    Gaps = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ReadGap, TransportLimits.MemberRecords) : [],
+                    Forgotten = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ReadForgotten, (int)KeyShape.Named + 1) : [],
                 }
         ),
         MessageFormat.Request<TransferRequest>(
             MessageKind.Transfer,
             answeredBy: MessageKind.TransferReply,
-            write: (ref writer, request) => writer.Write(request.Slots).Write(request.Cursor).Write(request.MaximumBytes),
-            read: (ref reader) => new(Slots: reader.ReadSlots(), Cursor: reader.ReadUInt64(), MaximumBytes: reader.ReadInt32())
+            write: (ref writer, request) =>
+                writer.Write(request.Slots).Write(request.Cursor).Write(request.MaximumBytes).Flag(request.SkipsValues),
+            read: (ref reader) =>
+                new(Slots: reader.ReadSlots(), Cursor: reader.ReadUInt64(), MaximumBytes: reader.ReadInt32())
+                {
+                    SkipsValues = reader.ReadFlag(),
+                }
         ),
         MessageFormat.Reply<TransferReply>(
             MessageKind.TransferReply,
@@ -118,6 +131,23 @@ internal static class TakeoverFormats
                     Since: fields.ReadUInt64(),
                     Milliseconds: fields.ReadInt32()
                 )
+        );
+
+    private static void WriteGap(ref BodyWriter writer, WriteGap gap) =>
+        writer.Array(3).Write(gap.Member).Write(gap.Since).Write(gap.Until);
+
+    private static WriteGap ReadGap(ref BodyReader reader) =>
+        reader.ReadArray(
+            static (ref fields) => new WriteGap(Member: fields.ReadIdentity(), Since: fields.ReadUInt64(), Until: fields.ReadUInt64())
+        );
+
+    private static void WriteForgotten(ref BodyWriter writer, ForgottenSlots forgotten) =>
+        writer.Array(3).Write((ulong)forgotten.Shape).Write(forgotten.Slots).Write(forgotten.UpTo);
+
+    private static ForgottenSlots ReadForgotten(ref BodyReader reader) =>
+        reader.ReadArray(
+            static (ref fields) =>
+                new ForgottenSlots(Shape: fields.ReadEnum(KeyShape.Named), Slots: fields.ReadSlots(), UpTo: fields.ReadUInt64())
         );
 
     private static void WriteKeyVersion(ref BodyWriter writer, KeyVersion held) => writer.Array(2).Write(held.Key.Span).Write(held.Version);

@@ -1,0 +1,185 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>A member that may have missed writes for which this node has no hints.</summary>
+/// <param name="Identity">The member.</param>
+/// <param name="Since">The clock of the first write that the member may have missed.</param>
+/// <param name="Until">The clock of the last such write, or <see cref="StillAway"/>.</param>
+/// <param name="EarlierSlots">The <see cref="CompleteSlots"/> of the time at which the member began to lag.</param>
+internal sealed record LaggingMember(NodeIdentity Identity, ulong Since, ulong Until, SlotSet EarlierSlots)
+{
+    /// <summary>The member is dead or not back in the slot map yet, so it still misses writes.</summary>
+    public const ulong StillAway = ulong.MaxValue;
+
+    /// <summary><see cref="OutdatedCopyRemover"/> has checked the member's copies since the last write that it missed.</summary>
+    public bool IsChecked { get; init; }
+}
+
+/// <summary>
+/// The members that were declared dead, or whose hints were dropped. A member stays here until anti-entropy has brought it all writes. If
+/// this node has forgotten some of these writes, the member stays until <see cref="OutdatedCopyRemover"/> has checked its copies.
+/// </summary>
+internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMembers departed, EntryStore store, HybridClock clock)
+{
+    private readonly Lock _lock = new();
+    private volatile LaggingMember[] _members = [];
+    private RoutingSnapshot _followed = routingManager.Current;
+    private ulong _slotsMovedAt = ulong.MaxValue;
+
+    public IReadOnlyList<LaggingMember> All => _members;
+
+    public CompleteSlots CompleteSlots { get; } = new();
+
+    /// <summary>The clock at which the slots began to move to their present owners. Their former owners have missed all later writes.</summary>
+    public ulong SlotsMovedAt => Volatile.Read(ref _slotsMovedAt);
+
+    public void Start() => routingManager.RoutingChanged += Follow;
+
+    public LaggingMember? Find(NodeIdentity identity) => Array.Find(_members, member => member.Identity == identity);
+
+    /// <summary>Whether this node has forgotten a write that the member may have missed.</summary>
+    public bool HasForgottenFor(LaggingMember member) => store.Forgotten?.Highest >= member.Since;
+
+    public void Add(WriteGap gap)
+    {
+        lock (_lock)
+        {
+            AddLocked(gap);
+        }
+    }
+
+    /// <summary>Replaces or, with null, removes a member. Does nothing if the member has missed further writes meanwhile.</summary>
+    public void Replace(LaggingMember member, LaggingMember? next)
+    {
+        lock (_lock)
+        {
+            _members = [.. _members.Select(known => known == member ? next : known).OfType<LaggingMember>()];
+        }
+    }
+
+    /// <inheritdoc cref="HintedHandoff.HaveCompared"/>
+    public void HaveCompared(ulong upTo, IReadOnlySet<NodeName> except)
+    {
+        Follow();
+        foreach (
+            var member in _members.Where(member =>
+                member.Until <= upTo && !except.Contains(member.Identity.Name) && !HasForgottenFor(member)
+            )
+        )
+        {
+            Replace(member, null);
+        }
+    }
+
+    /// <summary>Records that an import is complete. A node that has met no other node owns all slots, but knows nothing about them.</summary>
+    public void HaveImported(RoutingSnapshot routing)
+    {
+        Follow();
+        if (routing.Owners.Length > 1 || _members.Length > 0)
+        {
+            CompleteSlots.AddImported(routing);
+        }
+    }
+
+    /// <summary>Adds the lagging members, and what this node has forgotten for them, to the reply that importing nodes get.</summary>
+    public SlotInventoryReply AddTo(SlotInventoryReply reply)
+    {
+        if (_members is not [_, ..] members || store.Forgotten is not { } forgotten)
+        {
+            return reply;
+        }
+
+        var since = members.Min(static member => member.Since);
+        List<ForgottenSlots> shapes = [];
+        foreach (var shape in Enum.GetValues<KeyShape>())
+        {
+            if (forgotten.SlotsSince(shape, since) is { IsEmpty: false } slots)
+            {
+                shapes.Add(new(shape, slots, slots.Max(slot => forgotten.UpTo(shape, slot))));
+            }
+        }
+
+        return reply with
+        {
+            Gaps = [.. members.Select(static member => new WriteGap(member.Identity, member.Since, member.Until))],
+            Forgotten = shapes,
+        };
+    }
+
+    /// <summary>Takes over what a member has reported with <see cref="AddTo"/>, for the slots that this node still imports.</summary>
+    public void Inherit(SlotInventoryReply report, RoutingSnapshot routing)
+    {
+        // A node that lags itself cannot judge the copies of others.
+        if (report.Gaps.Any(gap => gap.Member == routing.View.Self.Record.Identity))
+        {
+            return;
+        }
+
+        foreach (var gap in report.Gaps)
+        {
+            Add(gap);
+        }
+
+        foreach (var (shape, slots, upTo) in report.Forgotten.Where(forgotten => clock.TryMerge(forgotten.UpTo)))
+        {
+            foreach (var slot in slots.Where(routing.Import.IsPending))
+            {
+                store.InheritForgotten(shape, slot, upTo);
+            }
+        }
+    }
+
+    private void Follow()
+    {
+        lock (_lock)
+        {
+            var routing = routingManager.Current;
+            var self = routing.View.Self.Record.Identity;
+            if (self != _followed.View.Self.Record.Identity)
+            {
+                // This node has dropped its entries and rejoined.
+                _members = [];
+                CompleteSlots.Clear();
+                Volatile.Write(ref _slotsMovedAt, clock.Current);
+            }
+
+            if (routing.SlotMap != _followed.SlotMap && (_followed.Import.IsComplete || _slotsMovedAt == ulong.MaxValue))
+            {
+                Volatile.Write(ref _slotsMovedAt, clock.Current);
+            }
+
+            _followed = routing;
+            foreach (var dead in routing.View.Servers.Where(static member => member.State == MemberState.Dead))
+            {
+                AddLocked(new(dead.Record.Identity, clock.Current, LaggingMember.StillAway));
+            }
+
+            var missing = _members.Length > 0 ? departed.Report(self).Missing : [];
+            _members = Array.FindAll(_members, member => MayHaveEntries(member.Identity, routing.View, missing));
+        }
+    }
+
+    /// <summary>False for a member that has left or restarted, or that was away for so long that one side drops all its entries.</summary>
+    private static bool MayHaveEntries(NodeIdentity identity, MembershipView view, IReadOnlyList<DepartedMember> missing) =>
+        view.Find(identity.Name) is { } member
+            ? member.Record.Identity == identity && member.State != MemberState.Left
+            : missing.Any(absent => absent.Identity == identity && !absent.IsTooLate);
+
+    private void AddLocked(WriteGap gap)
+    {
+        var known = Find(gap.Member);
+        if (known is null)
+        {
+            _members = [.. _members, new(gap.Member, gap.Since, gap.Until, CompleteSlots.Current)];
+        }
+        else if (gap.Since < known.Since || gap.Until > known.Until)
+        {
+            Replace(known, new(gap.Member, Math.Min(gap.Since, known.Since), Math.Max(gap.Until, known.Until), known.EarlierSlots));
+        }
+    }
+}

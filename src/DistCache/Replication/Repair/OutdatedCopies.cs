@@ -1,0 +1,179 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Keeps a full cache from going back to a replaced value:
+/// <list type="number">
+/// <item>A member misses a write, because it is away or no longer owns the slot.</item>
+/// <item>This node evicts the write, and then drops its tombstone: see <see cref="ForgottenVersions"/>.</item>
+/// <item>The member's older copy is the highest version that is left, so it would win each read and each repair.</item>
+/// </list>
+/// So a copy of such a member counts as outdated if this node has nothing under its key, and may have forgotten a later version.
+/// </summary>
+internal sealed class OutdatedCopies(
+    RoutingManager routingManager,
+    LaggingMembers lagging,
+    EntryStore store,
+    StableTimestamp stable,
+    TimeProvider time,
+    Timeouts timeouts,
+    ILogger logger
+)
+{
+    private readonly LogThrottle _log = new(TimeSpan.FromMinutes(10), time);
+
+    /// <summary>
+    /// Without eviction no entry may be dropped on suspicion. Only those copies are judged then that this node must have had: the copies
+    /// in its earlier slots, from before the member began to lag.
+    /// </summary>
+    private bool NeedsProof => store.Eviction == Eviction.None;
+
+    /// <summary>Whether a lagging member's copy is outdated.</summary>
+    public bool IsOutdated(LaggingMember member, ReadOnlySpan<byte> key, EntryVersion version) =>
+        version.Clock <= OutdatedUpTo(member, key) && store.VersionOf(key) == default;
+
+    /// <summary>Whether any member's copy is outdated.</summary>
+    public bool IsOutdated(NodeIdentity holder, ReadOnlySpan<byte> key, EntryVersion version)
+    {
+        if (version.Clock > (store.Forgotten?.Highest ?? 0))
+        {
+            return false;
+        }
+
+        var upTo = lagging.Find(holder) is { } member ? OutdatedUpTo(member, key) : 0;
+        if (!OwnersOf(key).Any(owner => owner.Record.Identity == holder))
+        {
+            upTo = Math.Max(upTo, OutdatedAtFormerOwnersUpTo(key));
+        }
+
+        return version.Clock <= upTo && store.VersionOf(key) == default;
+    }
+
+    /// <summary>Whether an import must skip the entry.</summary>
+    public bool Refuses(NodeIdentity source, EntryRecord entry)
+    {
+        if (entry.Flags.HasFlag(EntryFlags.Tombstone) || !IsOutdated(source, entry.Key.Span, entry.Version))
+        {
+            return false;
+        }
+
+        Metrics.ReplicaRefused("outdated");
+        Warn(source);
+        return true;
+    }
+
+    /// <summary>Logs that copies of this member are given up.</summary>
+    public void Warn(NodeIdentity holder)
+    {
+        if (_log.TryPass())
+        {
+            Log.OutdatedCopiesDropped(logger, holder);
+        }
+    }
+
+    /// <summary>Whether a copy of a repair or a hand-off, or a very late write, must be refused.</summary>
+    public bool Refuses(NodeIdentity sender, ReplicateRequest copy) =>
+        copy.Entry.Version.Clock <= store.Forgotten?.Highest
+        && (copy.IsBackground || copy.Entry.Version.Clock <= stable.UpTo(timeouts.Operation))
+        && Refuses(sender, copy.Entry);
+
+    /// <summary>
+    /// The version that this node reports for a missing key, so that the miss wins against outdated copies in the readers of every release.
+    /// Dead members count too, because a reader may learn of their return before this node does. Default if no copy can be outdated.
+    /// </summary>
+    public EntryVersion VersionOfMiss(ReadOnlySpan<byte> key)
+    {
+        if (lagging.All is not [_, ..] members || !lagging.CompleteSlots.Current.Contains(Slot.Of(key)))
+        {
+            return default;
+        }
+
+        var upTo = 0UL;
+        foreach (var member in members)
+        {
+            upTo = Math.Max(upTo, OutdatedUpTo(member, key));
+        }
+
+        return upTo == 0 ? default : new(upTo, uint.MaxValue);
+    }
+
+    /// <summary>Leaves out the former owners among the members that a reader should ask, if their copies of the key may be outdated.</summary>
+    public IReadOnlyList<PeerAddress> TrustedAmong(IReadOnlyList<PeerAddress> holders, ReadOnlySpan<byte> key) =>
+        OutdatedAtFormerOwnersUpTo(key) == 0 ? holders : [.. holders.Intersect(OwnersOf(key).Select(static owner => owner.Address))];
+
+    /// <summary>The slots in which the member may have outdated copies, as far as this node can judge them.</summary>
+    public SlotSet SlotsInDoubt(LaggingMember member)
+    {
+        SlotSet slots = [];
+        foreach (var shape in Enum.GetValues<KeyShape>())
+        {
+            slots.UnionWith(store.Forgotten?.SlotsSince(shape, member.Since) ?? []);
+        }
+
+        slots.IntersectWith(lagging.CompleteSlots.Current);
+        return slots;
+    }
+
+    /// <summary>Whether <see cref="OutdatedCopyRemover"/> has yet to check the member's copies. The member must not answer alone until then.</summary>
+    public bool AwaitsCheck(NodeIdentity identity) =>
+        lagging.Find(identity) is { IsChecked: false } member && lagging.HasForgottenFor(member);
+
+    /// <summary>The slots of the check that the member awaits; empty if it awaits none.</summary>
+    public SlotSet UncheckedSlots(NodeIdentity identity) =>
+        lagging.Find(identity) is { IsChecked: false } member ? SlotsInDoubt(member) : [];
+
+    /// <summary>
+    /// Must be called before each round of the hand-off. Returns the slots that the round must skip, because their entries are needed to
+    /// check the copies of their owner.
+    /// </summary>
+    public SlotSet BeginHandoff(RoutingSnapshot routing)
+    {
+        SlotSet kept = [];
+        foreach (var owner in routing.Owners.Where(owner => AwaitsCheck(owner.Record.Identity)))
+        {
+            kept.UnionWith(RoutingSnapshot.SlotsOf(owner, routing.SlotMap, UncheckedSlots(owner.Record.Identity)));
+        }
+
+        lagging.CompleteSlots.RemoveForeign(routing, kept);
+        return kept;
+    }
+
+    private ulong OutdatedUpTo(LaggingMember member, ReadOnlySpan<byte> key)
+    {
+        var forgotten = ForgottenSince(member.Since, key);
+        if (forgotten == 0 || !NeedsProof)
+        {
+            return Math.Min(forgotten, member.Until);
+        }
+
+        var slot = Slot.Of(key);
+        return member.EarlierSlots.Contains(slot) && lagging.CompleteSlots.Current.Contains(slot) ? member.Since - 1 : 0;
+    }
+
+    private ulong OutdatedAtFormerOwnersUpTo(ReadOnlySpan<byte> key) => NeedsProof ? 0 : ForgottenSince(lagging.SlotsMovedAt, key);
+
+    /// <summary>The highest clock that the key may have had without a trace; 0 if that is before <paramref name="since"/>.</summary>
+    private ulong ForgottenSince(ulong since, ReadOnlySpan<byte> key)
+    {
+        if (store.Forgotten is not { } forgotten || forgotten.Highest < since || !ForgottenVersions.Covers(key))
+        {
+            return 0;
+        }
+
+        var upTo = forgotten.UpTo(key);
+        return upTo >= since ? upTo : 0;
+    }
+
+    private IEnumerable<Member> OwnersOf(ReadOnlySpan<byte> key)
+    {
+        var routing = routingManager.Current;
+        return routing.SlotMap.Owners(Slot.Of(key)).ToArray().Select(owner => routing[owner]);
+    }
+}

@@ -1,0 +1,153 @@
+using DistCache.Diagnostics;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Removes the <see cref="OutdatedCopies"/> of a member that is back in the slot map. All requests are those of the first release.
+/// <list type="number">
+/// <item>This node reads the member's keys and versions in the slots that are in doubt, one page at a time.</item>
+/// <item>Where this node has a later version, it sends that version now, because it may soon forget that version too.</item>
+/// <item>Where the member's copy is outdated, this node sends a tombstone with the next higher version, which removes no later write.</item>
+/// </list>
+/// </summary>
+internal sealed class OutdatedCopyRemover(
+    RoutingManager routingManager,
+    LaggingMembers lagging,
+    OutdatedCopies outdated,
+    EntryStore store,
+    SlotSync sync,
+    PeerClient peerClient,
+    HybridClock clock,
+    BackgroundTasks tasks,
+    ReplicationOptions options
+)
+{
+    private const int PageBytes = 64 << 10;
+    private const int ConcurrentRemovals = 128;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
+
+    public void Start()
+    {
+        lagging.Start();
+        _ = tasks.RepeatAsync(nameof(OutdatedCopyRemover), Interval, () => Task.WhenAll(lagging.All.Select(AdvanceAsync)));
+    }
+
+    private async Task AdvanceAsync(LaggingMember member)
+    {
+        var routing = routingManager.Current;
+        if (
+            routing.IsDataPossiblyStale
+            || !routing.Knows(member.Identity)
+            || routing.View.Find(member.Identity.Name) is not { IsLive: true } peer
+        )
+        {
+            return;
+        }
+
+        if (member.Until == LaggingMember.StillAway)
+        {
+            // By the next round, the other nodes have the member in their slot maps too.
+            lagging.Replace(member, member with { Until = HybridClock.Add(clock.Current, Interval) });
+            return;
+        }
+
+        // The first check cannot wait for this node's import: after a partition, each side's import waits for the check by the other side.
+        var isFinal = routing.Import.IsComplete;
+        if (
+            lagging.HasForgottenFor(member)
+            && (isFinal || !member.IsChecked)
+            && await TryCheckAsync(member, peer, routing).ConfigureAwait(false)
+        )
+        {
+            lagging.Replace(member, isFinal ? null : member with { IsChecked = true });
+        }
+    }
+
+    private async Task<bool> TryCheckAsync(LaggingMember member, Member peer, RoutingSnapshot routing)
+    {
+        // All complete slots, since more of them may come into doubt during the check.
+        var request = new TransferRequest(lagging.CompleteSlots.Current, Cursor: 0, PageBytes) { SkipsValues = true };
+        while (
+            await peerClient.SendAsync(peer, request, routing, options.Timeouts.Transfer, tasks.Stopping).ConfigureAwait(false)
+                is TransferReply page
+        )
+        {
+            var copies = page
+                .Entries.Where(static entry => !entry.Flags.HasFlag(EntryFlags.Tombstone) && ForgottenVersions.Covers(entry.Key.Span))
+                .Select(static entry => new KeyVersion(entry.Key.ToArray(), entry.Version))
+                .ToArray();
+            page.Release();
+            if (
+                !await TryUpdateAsync(peer, copies, routing).ConfigureAwait(false)
+                || !await TryRemoveAsync(member, peer, copies, routing).ConfigureAwait(false)
+            )
+            {
+                return false;
+            }
+
+            if (page.IsEnd)
+            {
+                return true;
+            }
+
+            request = request with { Cursor = page.Cursor };
+        }
+
+        return false;
+    }
+
+    private async Task<bool> TryUpdateAsync(Member peer, KeyVersion[] copies, RoutingSnapshot routing)
+    {
+        List<KeyVersion> later = [];
+        foreach (var (key, version) in copies)
+        {
+            if (store.VersionOf(key.Span) is var own && own > version)
+            {
+                later.Add(new(key, own));
+            }
+        }
+
+        var owned = routing.ByHolder(later, static entry => Slot.Of(entry.Key.Span)).GetValueOrDefault(peer) ?? [];
+        return (await sync.OfferAsync(peer, owned, routing).ConfigureAwait(false)).Lacking.Count == 0;
+    }
+
+    private async Task<bool> TryRemoveAsync(LaggingMember member, Member peer, KeyVersion[] copies, RoutingSnapshot routing)
+    {
+        // In this order: a slot stops being complete before the hand-off drops its first entry.
+        var removals = copies.Where(copy =>
+            outdated.IsOutdated(member, copy.Key.Span, copy.Version) && lagging.CompleteSlots.Current.Contains(Slot.Of(copy.Key.Span))
+        );
+        foreach (var few in removals.Chunk(ConcurrentRemovals))
+        {
+            if (routingManager.Current.Epoch != routing.Epoch)
+            {
+                return false;
+            }
+
+            outdated.Warn(member.Identity);
+            var replies = await Task.WhenAll(few.Select(copy => RemoveAsync(peer, copy, routing))).ConfigureAwait(false);
+            if (!replies.All(static reply => reply is ReplicateReply { Outcome: ReplicateOutcome.Applied or ReplicateOutcome.Older }))
+            {
+                return false;
+            }
+
+            Metrics.EntriesRemoved(few.Length, "outdated");
+        }
+
+        return true;
+    }
+
+    private Task<PeerReply> RemoveAsync(Member peer, KeyVersion copy, RoutingSnapshot routing)
+    {
+        // A temporary copy is also stored by a member that no longer owns the slot.
+        var tombstone = new EntryRecord(copy.Key, copy.Version.Next(), routing.TombstoneTime(options), EntryFlags.Tombstone, default);
+        var request = new ReplicateRequest(tombstone, routing.SlotMap.Hash, IsTemporary: true);
+        return peerClient.SendAsync(peer, request, routing, options.Timeout, tasks.Stopping).AsTask();
+    }
+}

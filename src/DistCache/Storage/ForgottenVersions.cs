@@ -1,0 +1,66 @@
+using DistCache.Entries;
+
+namespace DistCache.Storage;
+
+/// <summary>
+/// What remains of tombstones that were dropped while another node may still have an older copy: the highest clock of their versions, for
+/// each group of slots. Each <see cref="KeyShape"/> has its own clocks, so a flood of pages casts no doubt on sessions. Thread-safe.
+/// </summary>
+internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protection)
+{
+    private const int Shapes = (int)KeyShape.Named + 1;
+
+    /// <summary>The table takes a thousandth of the budget. From 512 MiB on, each slot is a group of its own.</summary>
+    private const int BudgetPerGroup = 32 << 10;
+
+    private readonly ulong[] _clocks = new ulong[Shapes * Math.Clamp(sizeLimit / BudgetPerGroup, 1, Slot.Count)];
+    private ulong _highest;
+
+    public int Bytes => _clocks.Length * sizeof(ulong);
+
+    /// <summary>The highest clock of all keys; 0 if nothing was forgotten.</summary>
+    public ulong Highest => Volatile.Read(ref _highest);
+
+    /// <summary>The key may have had a version up to this clock, of which no trace is left.</summary>
+    public ulong UpTo(ReadOnlySpan<byte> key) => UpTo(protection.ShapeOf(key), Slot.Of(key));
+
+    public ulong UpTo(KeyShape shape, Slot slot) => Volatile.Read(ref ClockOf(shape, slot));
+
+    /// <summary>The slots in which a version with at least this clock may have been forgotten.</summary>
+    public SlotSet SlotsSince(KeyShape shape, ulong clock) =>
+        Highest < clock ? [] : [.. SlotSet.All().Where(slot => UpTo(shape, slot) >= clock)];
+
+    /// <summary>Call it before the last trace of the version is removed.</summary>
+    public void Add(ReadOnlySpan<byte> key, ulong clock)
+    {
+        if (Covers(key))
+        {
+            Add(protection.ShapeOf(key), Slot.Of(key), clock);
+        }
+    }
+
+    public void Add(KeyShape shape, Slot slot, ulong clock)
+    {
+        Raise(ref ClockOf(shape, slot), clock);
+        Raise(ref _highest, clock);
+    }
+
+    public void Clear()
+    {
+        Volatile.Write(ref _highest, 0);
+        Array.Clear(_clocks);
+    }
+
+    /// <summary>Locks and pending writes to a database are never dropped on suspicion. An older bucket of a rate limit only refills.</summary>
+    public static bool Covers(ReadOnlySpan<byte> key) => !EntryKey.IsPinned(key) && !EntryKey.IsRateLimit(key);
+
+    private ref ulong ClockOf(KeyShape shape, Slot slot) => ref _clocks[((slot.Number * Shapes) + (int)shape) % _clocks.Length];
+
+    private static void Raise(ref ulong target, ulong clock)
+    {
+        for (var seen = Volatile.Read(ref target); seen < clock; seen = Volatile.Read(ref target))
+        {
+            Interlocked.CompareExchange(ref target, clock, seen);
+        }
+    }
+}

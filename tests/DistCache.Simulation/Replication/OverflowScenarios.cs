@@ -1,0 +1,170 @@
+using DistCache.Protocol;
+using static DistCache.Simulation.Replication.CacheCluster;
+
+namespace DistCache.Simulation.Replication;
+
+/// <summary>A cache may forget, but must not go back: a member misses writes, of which the full owners keep no trace.</summary>
+public sealed class OverflowScenarios
+{
+    [TestCase(2, 1, 0)]
+    [TestCase(2, 1, 13)]
+    [TestCase(3, 1, 0)]
+    [TestCase(3, 1, 13)]
+    [TestCase(3, 0, 13)]
+    [TestCase(4, 2, 13)]
+    public void Owner_PausedDuringAFlood_BringsNoOldValueBack(int nodes, int replicas, int secondsBeforeTheWrites)
+    {
+        using var run = new OverflowingCluster(nodes, options: new() { ReplicaCount = replicas });
+        run.Start();
+        run[1].Pause();
+        run.Run(secondsBeforeTheWrites);
+        run.Replace();
+        run.Flood();
+        run.Run(13);
+
+        run[1].Resume();
+
+        run.CheckNothingGoesBack();
+        Assert.That(run.Cluster.Simulation.Trace.Events.Keys.Select(static logged => logged.EventId), Does.Contain(319));
+    }
+
+    [Test]
+    public void Owner_ThatIsBackBeforeItIsDeclaredDead_BringsNoOldValueBack([Values] bool areHintsFull)
+    {
+        using var run = new OverflowingCluster(2);
+        run.Start();
+        run[1].Pause();
+        if (areHintsFull)
+        {
+            run.FillHintsFor(run[1]);
+        }
+
+        run.Replace();
+        run.Flood();
+        run.Run(1);
+
+        run[1].Resume();
+
+        run.CheckNothingGoesBack();
+    }
+
+    [Test]
+    public void Owner_PausedWhileAllOthersRestartInTurn_BringsNoOldValueBack()
+    {
+        using var run = new OverflowingCluster(3);
+        run.Start();
+        run[2].Pause();
+        run.Replace();
+        run.Flood();
+        foreach (var node in run.Cluster.Nodes.Take(2))
+        {
+            run.Run(15);
+            node.Leave();
+            run.Run(15);
+            node.Start();
+        }
+
+        run.Run(15);
+        run[2].Resume();
+
+        run.CheckNothingGoesBack();
+    }
+
+    [Test]
+    public void FormerOwner_WhoseHandoffIsSlow_BringsNoOldValueBack()
+    {
+        using var run = new OverflowingCluster(3);
+        run.Start();
+        run.Cluster.Members.Network.Loses = static message => message is StampedRequest { Request: TransferRequest or CompareRequest };
+        run[2].Leave();
+        run.Run(0.5);
+        run.Replace();
+        run.Flood();
+
+        run.Cluster.Members.Network.Loses = null;
+
+        run.CheckNothingGoesBack();
+    }
+
+    [Test]
+    public void Counter_ThatWasRemovedAndForgotten_BeginsAgain([Values(0, 1)] int caller)
+    {
+        using var run = new OverflowingCluster(2);
+        run.Start();
+        var counters = Enumerable.Range(0, 20).Select(static number => $"counter{number}").ToArray();
+        run.Await(counters.Select(key => CacheOf(run[0]).Caches.Items.IncrementAsync(key, 100).AsTask()));
+        run[1].Pause();
+        run.Await(counters.Select(key => CacheOf(run[0]).WriteAsync(key, null)));
+        run.Flood();
+        run.Run(1);
+
+        run[1].Resume();
+
+        Assert.That(run.Await(counters.Select(key => CacheOf(run[caller]).Caches.Items.IncrementAsync(key).AsTask())), Is.All.EqualTo(1));
+    }
+
+    [Test]
+    public void Lock_ThatOnlyThePausedOwnerHas_StaysTaken()
+    {
+        using var run = new OverflowingCluster(2, options: new() { ReplicaCount = 0 });
+        run.Start();
+        Assert.That(TakeLocks(), Is.All.Not.Null);
+        run[1].Pause();
+        run.Run(13);
+        run.Replace();
+        run.Flood();
+
+        run[1].Resume();
+        run.CheckNothingGoesBack();
+
+        Assert.That(TakeLocks(), Is.All.Null);
+
+        CacheLock?[] TakeLocks() =>
+            run.Await(
+                Enumerable
+                    .Range(0, 20)
+                    .Select(number => CacheOf(run[0]).Caches.Items.TryLockAsync($"lock{number}", TimeSpan.FromMinutes(10)).AsTask())
+            );
+    }
+
+    [Test]
+    public void Entries_ThatTheOtherOwnerConfirms_StayAfterAFloodOfRemovals(
+        [Values(2, 3)] int nodes,
+        [Values(Eviction.Lru, Eviction.None)] Eviction eviction,
+        [Values(0, 13)] int secondsBeforeTheWrites
+    )
+    {
+        using var run = new OverflowingCluster(nodes, eviction: eviction);
+        run.Start();
+        var kept = Enumerable.Range(0, 50).Select(static number => $"kept{number}").ToArray();
+        run.Await(kept.Select(key => CacheOf(run[0]).WriteAsync(key, 7)));
+        run[1].Pause();
+        run.Run(secondsBeforeTheWrites);
+        run.Replace();
+        run.Flood(onlyRemoves: true);
+        run.Run(13);
+
+        run[1].Resume();
+
+        run.CheckNothingGoesBack();
+        Assert.That(
+            kept.SelectMany(key => run.Cluster.OwnersOf(key, run[0]).Select(owner => CacheOf(owner).Held(key)?.Value)),
+            Is.All.EqualTo(7)
+        );
+    }
+
+    [Test]
+    public void OnlyCopies_WithoutEviction_AreNotDroppedOnSuspicion()
+    {
+        using var run = new OverflowingCluster(2, options: new() { ReplicaCount = 0 }, eviction: Eviction.None);
+        run.Start();
+        run[1].Pause();
+        run.Run(13);
+        run.Flood(onlyRemoves: true);
+
+        run[1].Resume();
+        run.Run(60);
+
+        Assert.That(run.ReadEverywhere(run.Replaced), Is.All.EqualTo(OverflowingCluster.Old));
+    }
+}
