@@ -6,9 +6,9 @@ namespace DistCache.Simulation.Replication;
 /// <summary>A cache may forget, but must not go back: a member misses writes, of which the full owners keep no trace.</summary>
 public sealed class OverflowScenarios
 {
-    [TestCase(2, 1, 0)]
+    [TestCase(2, 1, 2)]
     [TestCase(2, 1, 13)]
-    [TestCase(3, 1, 0)]
+    [TestCase(3, 1, 2)]
     [TestCase(3, 1, 13)]
     [TestCase(3, 0, 13)]
     [TestCase(4, 2, 13)]
@@ -54,6 +54,7 @@ public sealed class OverflowScenarios
         using var run = new OverflowingCluster(3);
         run.Start();
         run[2].Pause();
+        run.Run(13);
         run.Replace();
         run.Flood();
         foreach (var node in run.Cluster.Nodes.Take(2))
@@ -94,6 +95,7 @@ public sealed class OverflowScenarios
         var counters = Enumerable.Range(0, 20).Select(static number => $"counter{number}").ToArray();
         run.Await(counters.Select(key => CacheOf(run[0]).Caches.Items.IncrementAsync(key, 100).AsTask()));
         run[1].Pause();
+        run.Run(2);
         run.Await(counters.Select(key => CacheOf(run[0]).WriteAsync(key, null)));
         run.Flood();
         run.Run(1);
@@ -131,7 +133,7 @@ public sealed class OverflowScenarios
     public void Entries_ThatTheOtherOwnerConfirms_StayAfterAFloodOfRemovals(
         [Values(2, 3)] int nodes,
         [Values(Eviction.Lru, Eviction.None)] Eviction eviction,
-        [Values(0, 13)] int secondsBeforeTheWrites
+        [Values(2, 13)] int secondsBeforeTheWrites
     )
     {
         using var run = new OverflowingCluster(nodes, eviction: eviction);

@@ -9,7 +9,7 @@ internal static partial class Log
         400,
         LogLevel.Warning,
         "{Count} tombstones were dropped early, because they took more than a tenth ({Bytes} bytes) of the memory budget. "
-            + "A node that was away may bring removed or expired entries back. Raise Memory.SizeLimit."
+            + "A node that was away loses the entries that may be outdated. Raise Memory.SizeLimit."
     )]
     public static partial void TombstonesDropped(ILogger logger, long count, long bytes);
 

@@ -1,0 +1,61 @@
+namespace DistCache.ClusterTests;
+
+/// <summary>One of two full nodes is paused, while the other one takes more writes than its memory, hints and tombstones hold.</summary>
+[Platform(Unix)]
+[Category("Processes")]
+internal sealed class PausedFullNodeTests : ClusterTest
+{
+    private static readonly string OldValue = new('o', 1_000);
+    private static readonly string NewValue = new('n', 1_000);
+
+    [Test]
+    public async Task OverwrittenKeys_AfterThePause_NeverHaveTheirOldValues([Values] bool isOfRelease03)
+    {
+        var cluster = NewCluster(2, NodeHost.ConsoleRole, "--DistCache:Memory:SizeLimit=16MB");
+        await cluster.StartAsync(0);
+        await cluster.StartAsync(1, isOfRelease03 ? await ReleasedNode.GetProgramAsync("0.3") : null);
+        await cluster.WaitUntilAgreedAsync();
+        await WriteAsync(cluster[0], "fill", 20_000, NewValue);
+        var keys = await WriteAsync(cluster[0], "key", 2_000, OldValue);
+        Assert.That(await CountOldAsync(cluster[1], keys), Is.EqualTo(keys.Length));
+
+        cluster[1].Pause();
+        var pause = Task.Delay(TimeSpan.FromSeconds(13));
+        await WriteAsync(cluster[0], "key", keys.Length, NewValue);
+        await WriteAsync(cluster[0], "flood", 60_000, NewValue);
+        await pause;
+        cluster[1].Continue();
+
+        await cluster.WaitUntilAsync("the nodes are in step", async () =>
+        {
+            var isInStep = await cluster.IsAgreedAsync() && await cluster[0].IsSafeToStopAsync();
+            Assert.That(await CountOldAsync(cluster[1], keys) + await CountOldAsync(cluster[0], keys), Is.Zero);
+            return isInStep;
+        });
+        await cluster[0].StopAsync();
+        Assert.That(cluster[0].HasLogged(319), Is.True);
+        Assert.That(await CountOldAsync(cluster[1], keys), Is.Zero);
+    }
+
+    private static async Task<string[]> WriteAsync(NodeProcess node, string prefix, int count, string value)
+    {
+        string[] keys = [.. Enumerable.Range(0, count).Select(number => $"{prefix}:{number}")];
+        foreach (var some in keys.Chunk(100))
+        {
+            await node.SetAsync(some, value);
+        }
+
+        return keys;
+    }
+
+    private static async Task<int> CountOldAsync(NodeProcess node, string[] keys)
+    {
+        var count = 0;
+        foreach (var some in keys.Chunk(100))
+        {
+            count += (await node.GetAsync(some)).Count(static value => value == OldValue);
+        }
+
+        return count;
+    }
+}
