@@ -16,7 +16,25 @@ internal sealed class ClusterTests
     private static readonly string[] Keys = [.. Enumerable.Range(0, 100).Select(static i => $"key:{i}")];
 
     [Test]
-    public async Task Del_OfAKeyThatThePrimaryEvicted_RemovesTheOtherCopies()
+    public async Task Del_ThatRepliesZero_HasNotRemovedAConcurrentWrite()
+    {
+        await using var nodes = await RedisNodes.StartAsync(2);
+        await Task.WhenAll(Enumerable.Range(0, 16).Select(RaceAsync));
+
+        async Task RaceAsync(int pair)
+        {
+            using var remover = await nodes.ConnectAsync();
+            using var writer = await nodes.ConnectAsync(pair % 2);
+            foreach (var key in Enumerable.Range(0, 100).Select(i => $"key:{pair}:{i}"))
+            {
+                var replies = await Task.WhenAll(remover.AskAsync("DEL", key), writer.AskAsync("SET", key, "v"));
+                Assert.That(replies[0] + await writer.AskAsync("EXISTS", key), Is.AnyOf(":0:1", ":1:0"));
+            }
+        }
+    }
+
+    [Test]
+    public async Task Removal_OfAKeyThatThePrimaryEvicted_RemovesTheOtherCopies([Values("DEL", "GETDEL")] string command)
     {
         await using var nodes = await RedisNodes.StartAsync(2);
         using var client = await nodes.ConnectAsync();
@@ -26,7 +44,7 @@ internal sealed class ClusterTests
             await other.Caches.Strict.GetStringAsync(key) == "old" && other.Engine.NearStore!.Statistics.Hits > 5
         );
         Assert.That(primary.Engine.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
-        Assert.That(await client.AskAsync("DEL", key), Does.StartWith(":"));
+        Assert.That(await client.AskAsync(command, key), Does.Not.StartWith("-"));
         Assert.That(await other.Caches.Strict.GetStringAsync(key), Is.Null);
     }
 

@@ -47,15 +47,16 @@ internal static class KeyCommands
 
     private static async Task<bool> DeleteAsync(RedisStore store, ReadOnlyMemory<byte> key)
     {
-        var reply = await store
-            .UpdateAsync(key, static held => held.Exists ? (new RedisUpdate(null), Reply.One) : (null, Reply.Zero), withValue: false)
-            .ConfigureAwait(false);
-        if (reply.Number == 0)
+        var reply = await RemoveAsync().ConfigureAwait(false);
+        if (reply.Number == 0 && !await store.TryRemoveCopiesAsync(key, mustBeAtomic: false).ConfigureAwait(false))
         {
-            await store.RemoveCopiesAsync(key).ConfigureAwait(false);
+            reply = await RemoveAsync().ConfigureAwait(false);
         }
 
         return reply.Number == 1;
+
+        ValueTask<Reply> RemoveAsync() =>
+            store.UpdateAsync(key, static held => held.Exists ? (new RedisUpdate(null), Reply.One) : (null, Reply.Zero), withValue: false);
     }
 
     /// <summary><c>DELEX key [IFEQ value | IFNE value]</c>: how clients release a lock.</summary>

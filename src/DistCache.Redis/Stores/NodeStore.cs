@@ -194,12 +194,22 @@ internal sealed class NodeStore(
     /// Removes the replicas' copies and the near copies, which outlive an entry that its primary has evicted. A watched key is skipped,
     /// because another transaction may just have written it.
     /// </summary>
-    public override async ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key)
+    public override async ValueTask<bool> TryRemoveCopiesAsync(ReadOnlyMemory<byte> key, bool mustBeAtomic)
     {
-        if (node.Topology.Current is not { IsAlone: true, Owners.Length: 1 } && !TryGetWatched(key, out _))
+        if (node.Topology.Current is { IsAlone: true, Owners.Length: 1 } || TryGetWatched(key, out _))
         {
-            await TryWriteAsync(key, ChangeCondition.Always, default, value: null, lifetime: null).ConfigureAwait(false);
+            return true;
         }
+
+        using var operation = _observer.Observe(Operation.Remove, key.Span);
+        var reply = await ChangeAsync(CompareAndSetRequest.IsAbsent(key) with { LeavesTombstone = true }).ConfigureAwait(false);
+        if (reply is { Outcome: ChangeOutcome.Changed, Number: 0 } && !mustBeAtomic)
+        {
+            await ChangeAsync(CompareAndSetRequest.IsAbsent(key) with { Condition = ChangeCondition.Always }).ConfigureAwait(false);
+        }
+
+        operation?.Succeeded();
+        return reply.Outcome == ChangeOutcome.Changed;
     }
 
     /// <inheritdoc/>

@@ -138,7 +138,10 @@ internal abstract class RedisStore(TimeProvider time)
     }
 
     /// <summary>Removes the copies and near copies that other nodes may still have of a key that a read did not find.</summary>
-    public virtual ValueTask RemoveCopiesAsync(ReadOnlyMemory<byte> key) => default;
+    /// <param name="key">The key.</param>
+    /// <param name="mustBeAtomic">A leader of release 0.3 cannot do this atomically. With true, the copies stay in that case.</param>
+    /// <returns>False if the key has an entry after all, which another owner has kept or another client has just written.</returns>
+    public virtual ValueTask<bool> TryRemoveCopiesAsync(ReadOnlyMemory<byte> key, bool mustBeAtomic) => new(true);
 
     /// <summary>Runs a command that writes with several keys, while no other such command uses one of them.</summary>
     public virtual ValueTask<Reply> RunExclusivelyAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command) =>

@@ -17,7 +17,7 @@ internal static class StringCommands
         Writing("setex", 4, static call => SetForAsync(call, 1_000)),
         Writing("psetex", 4, static call => SetForAsync(call, 1)),
         Writing("getset", 3, static call => ReplaceAsync(call, new StringValue(call[2]), RemainingTime.Unlimited)),
-        Writing("getdel", 2, static call => ReplaceAsync(call, next: null, remaining: null)),
+        Writing("getdel", 2, GetAndDeleteAsync),
         Writing("getex", -2, GetAndExpireAsync),
         Reading("mget", -2, GetManyAsync, lastKey: -1),
         new("mset", -3, SetManyAsync, 1, -1, 2, IsWrite: true),
@@ -128,6 +128,17 @@ internal static class StringCommands
             var old = CommandCall.Expect<StringValue>(held.Value)?.Bytes;
             return (held.Exists || next is not null ? new RedisUpdate(next, remaining) : null, Reply.Of(old));
         });
+
+    private static async ValueTask<Reply> GetAndDeleteAsync(CommandCall call)
+    {
+        var reply = await ReplaceAsync(call, next: null, remaining: null).ConfigureAwait(false);
+        if (reply.Kind == ReplyKind.Null && !await call.Store.TryRemoveCopiesAsync(call[1], mustBeAtomic: true).ConfigureAwait(false))
+        {
+            reply = await ReplaceAsync(call, next: null, remaining: null).ConfigureAwait(false);
+        }
+
+        return reply;
+    }
 
     private static ValueTask<Reply> GetAndExpireAsync(CommandCall call)
     {

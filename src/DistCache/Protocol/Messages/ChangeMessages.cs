@@ -79,6 +79,12 @@ internal sealed record CompareAndSetRequest(
     /// <summary>An absolute expiration by the leader's clock, in milliseconds since 1970, instead of the remaining time; or 0.</summary>
     public long EndsAt { get; init; }
 
+    /// <summary>
+    /// The removal of an absent key stores a tombstone, which replaces the copies of an entry that the leader has evicted. The reply then
+    /// has the number 1. Releases up to 0.3 store nothing, and reply with 0.
+    /// </summary>
+    public bool LeavesTombstone { get; init; }
+
     /// <summary>The same value as a patch of the expected version, to send instead of the value. Not a field of this message.</summary>
     public ValuePatch? Patch { get; init; }
 

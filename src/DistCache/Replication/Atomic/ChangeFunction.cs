@@ -103,7 +103,7 @@ internal static class ChangeFunction
             return (held, ChangeOutcome.NotExpected, 0);
         }
 
-        if (request is { Condition: ChangeCondition.Absent, Remove: true, LockId.IsEmpty: true })
+        if (request is { Condition: ChangeCondition.Absent, Remove: true, LockId.IsEmpty: true, LeavesTombstone: false })
         {
             // This request only asks whether the key is absent. Write no tombstone, because it would replace the copies of owners that are
             // away. The release of a lock does need the tombstone, because an owner that is away may have stored the lock.
@@ -114,6 +114,7 @@ internal static class ChangeFunction
             request.KeepsExpiration && held.Exists ? held.Expiration
             : request.EndsAt != 0 ? new Expiration(request.EndsAt, request.Remaining.Window)
             : request.Remaining.ToExpiration(now);
-        return (new ChangeState(version, !request.Remove, expiration, request.Value) { Patch = request.Patch }, ChangeOutcome.Changed, 0);
+        var next = new ChangeState(version, !request.Remove, expiration, request.Value) { Patch = request.Patch };
+        return (next, ChangeOutcome.Changed, request.LeavesTombstone ? 1 : 0);
     }
 }

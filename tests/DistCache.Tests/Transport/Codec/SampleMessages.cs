@@ -104,6 +104,10 @@ internal static class SampleMessages
         yield return new ReplicateRequest(Entry, Table, IsTemporary: false) { DropsOwnNearCopy = true };
         yield return new CompareRequest([], Table) { IgnoresEvicted = true };
         yield return new TransferRequest(Slots(), 7, 1 << 16) { SkipsValues = true };
+        yield return CompareAndSetRequest.IsAbsent(Bytes("key")) with
+        {
+            LeavesTombstone = true,
+        };
         yield return new WriteRequest(Bytes("key"), false, Version, default, default, WriteAck.All, Table, false)
         {
             IsKnownToPrimary = true,

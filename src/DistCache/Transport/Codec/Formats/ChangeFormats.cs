@@ -52,14 +52,14 @@ internal static class ChangeFormats
                     .Write(request.Deadline)
                     .Write(request.LockId.Span)
                     .Write(request.IsExpendable);
-                if (request.Ticket != 0 || request.EndsAt != 0)
+                if (request.Ticket != 0 || request.EndsAt != 0 || request.LeavesTombstone)
                 {
                     writer.Write(request.Ticket).Write(request.Waits).Write(request.NextTicket);
                 }
 
-                if (request.EndsAt != 0)
+                if (request.EndsAt != 0 || request.LeavesTombstone)
                 {
-                    writer.Write(request.EndsAt);
+                    writer.Write(request.EndsAt).Flag(request.LeavesTombstone);
                 }
             },
             read: (ref reader) =>
@@ -84,6 +84,7 @@ internal static class ChangeFormats
                     Waits = reader.ReadFlag(),
                     NextTicket = reader.HasOptional(MessagePackType.Integer) ? reader.ReadUInt64() : 0,
                     EndsAt = reader.HasOptional(MessagePackType.Integer) ? reader.ReadInt64() : 0,
+                    LeavesTombstone = reader.ReadFlag(),
                 };
             }
         ),
