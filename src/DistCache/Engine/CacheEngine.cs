@@ -143,7 +143,20 @@ internal sealed class CacheEngine : IDisposable
         SilentOwnerProbe = new SilentOwnerProbe(Routing, SlotSync, PeerClient, Tasks, replication, logger);
 
         // Repair and rebalancing.
-        AntiEntropy = new AntiEntropy(Routing, Store, PeerClient, SlotSync, hints, Departed, stable, Tasks, time, seams.Random, logger);
+        AntiEntropy = new AntiEntropy(
+            Routing,
+            Store,
+            PeerClient,
+            SlotSync,
+            hints,
+            Lagging,
+            Departed,
+            stable,
+            Tasks,
+            time,
+            seams.Random,
+            logger
+        );
         Rebalancer = new SlotRebalancer(
             Routing,
             Store,

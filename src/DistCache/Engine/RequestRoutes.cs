@@ -40,7 +40,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
     {
         var replicaWrites = engine.ReplicaWrites;
         var patches = new PatchReceiver(engine.Routing, engine.Store, engine.Leader, replicaWrites);
-        router.AddAwaited<ReadRequest>((_, read) => ReadAsync(read), SenderIsNotStale);
+        router.AddAwaited<ReadRequest>(ReadAsync, SenderIsNotStale);
         router.Add<TouchRequest>((_, touch) => engine.Accesses.Handle(touch), SenderIsNotStale);
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), SenderIsNotStale);
@@ -117,13 +117,20 @@ internal sealed class RequestRoutes(CacheEngine engine)
             ? engine.ReplicaLeases.Extend(to, lease, engine.NearDirectory.Grant(to, lease))
             : LeaseReply.None;
 
-    private async ValueTask<PeerReply> ReadAsync(ReadRequest read) =>
-        read.AsHolder switch
+    private async ValueTask<PeerReply> ReadAsync(NodeIdentity from, ReadRequest read)
+    {
+        if (engine.Lagging.All.Count > 0)
+        {
+            engine.Lagging.NoteRead(Sender(from));
+        }
+
+        return read.AsHolder switch
         {
             true when IsReadingFiles => StillStarting,
             false when !IsOpen => ReadResponder.NotMine(engine.Routing.Current),
             _ => WithDoubt(await engine.Responder.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
         };
+    }
 
     private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>
         reply is ReadReply { Outcome: not ReadOutcome.Hit } miss && engine.Changes.HasSilentOwners(key)

@@ -292,6 +292,11 @@ internal sealed class EntryStore : IDisposable
         var write = new EntryWrite(state.Hash.Compute(key), key, info, value, condition);
         var outcome = _writer!.Apply(ref write, admission);
         (held, isEvicted) = (write.Held, write.IsEvicted);
+        if (outcome == ApplyOutcome.TooLarge && Eviction == Eviction.None)
+        {
+            HasRefusedEntries = true;
+        }
+
         Turnover.Add(write.AddedBytes);
         _tier?.NoteWrite(write.AddedBytes);
         return outcome;
@@ -337,6 +342,9 @@ internal sealed class EntryStore : IDisposable
 
     /// <summary>The versions whose tombstones were dropped early. Null before the first write, and without tombstones.</summary>
     public ForgottenVersions? Forgotten => _state?.Forgotten;
+
+    /// <summary>The store has refused an entry for lack of room, so it may lack entries without a trace.</summary>
+    public bool HasRefusedEntries { get; private set; }
 
     /// <summary>Takes over what another node has forgotten of a slot, along with its entries.</summary>
     public void InheritForgotten(KeyShape shape, Slot slot, ulong clock) => GetOrCreateMemory().Forgotten?.Add(shape, slot, clock);

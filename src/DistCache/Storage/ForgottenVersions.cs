@@ -15,11 +15,15 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
 
     private readonly ulong[] _clocks = new ulong[Shapes * Math.Clamp(sizeLimit / BudgetPerGroup, 1, Slot.Count)];
     private ulong _highest;
+    private ulong _highestOwn;
 
     public int Bytes => _clocks.Length * sizeof(ulong);
 
     /// <summary>The highest clock of all keys; 0 if nothing was forgotten.</summary>
     public ulong Highest => Volatile.Read(ref _highest);
+
+    /// <summary>The same without what this node has inherited from others.</summary>
+    public ulong HighestOwn => Volatile.Read(ref _highestOwn);
 
     /// <summary>The key may have had a version up to this clock, of which no trace is left.</summary>
     public ulong UpTo(ReadOnlySpan<byte> key) => UpTo(protection.ShapeOf(key), Slot.Of(key));
@@ -36,6 +40,7 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
         if (Covers(key))
         {
             Add(protection.ShapeOf(key), Slot.Of(key), clock);
+            Raise(ref _highestOwn, clock);
         }
     }
 
@@ -48,10 +53,13 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
     public void Clear()
     {
         Volatile.Write(ref _highest, 0);
+        Volatile.Write(ref _highestOwn, 0);
         Array.Clear(_clocks);
     }
 
-    /// <summary>Locks and pending writes to a database are never dropped on suspicion. An older bucket of a rate limit only refills.</summary>
+    /// <summary>
+    /// Locks and pending writes to a database are never dropped on suspicion. An older bucket of a rate limit only refills.
+    /// </summary>
     public static bool Covers(ReadOnlySpan<byte> key) => !EntryKey.IsPinned(key) && !EntryKey.IsRateLimit(key);
 
     private ref ulong ClockOf(KeyShape shape, Slot slot) => ref _clocks[((slot.Number * Shapes) + (int)shape) % _clocks.Length];

@@ -1,3 +1,4 @@
+using System.Text;
 using DistCache.Protocol;
 using static DistCache.Simulation.Replication.CacheCluster;
 
@@ -153,6 +154,82 @@ public sealed class OverflowScenarios
             kept.SelectMany(key => run.Cluster.OwnersOf(key, run[0]).Select(owner => CacheOf(owner).Held(key)?.Value)),
             Is.All.EqualTo(7)
         );
+    }
+
+    [Test]
+    public void Owners_PausedInTurn_LeaveNoOldValueAtTheNodeThatImportedMeanwhile()
+    {
+        using var run = new OverflowingCluster(3);
+        run.Start();
+        run.Replaced.RemoveAll(key => run.Cluster.OwnersOf(key, run[0]).Contains(run[2]));
+        run[1].Pause();
+        run.Cluster.Members.Network.Loses = static message =>
+            message is StampedRequest { Request: ReplicateRequest { IsTemporary: false } };
+        run.Run(1.8);
+        run.Replace();
+
+        // The third node coordinates no write of this slot, so it does not know that the paused node lags.
+        run.Flood(onlyRemoves: true, prefix: $"{{{run.Replaced[0]}}}");
+        run.Run(0.5);
+        run[0].Pause();
+        run.Cluster.Members.Network.Loses = null;
+        run[1].Resume();
+        run.Run(15);
+        Assert.That(run.Replaced.Select(key => CacheOf(run[2]).Held(key)?.Value), Does.Contain(OverflowingCluster.Old));
+
+        run[0].Resume();
+        run.Run(15);
+
+        run.CheckNothingGoesBack();
+    }
+
+    [Test]
+    public void OneCutOffNode_WithAFloodOfItsOwn_DoesNotEmptyTheOthers()
+    {
+        using var run = new OverflowingCluster(5);
+        run.Start();
+        run.Cluster.Members.Cut([run[0]], run.Cluster.Nodes.Skip(1));
+        run.Run(20);
+        run.Flood(onlyRemoves: true);
+
+        run.Cluster.Members.Network.Heal();
+        run.Cluster.Settle();
+        run.Run(10);
+
+        Assert.That(run.ReadEverywhere(run.Replaced), Is.All.EqualTo(OverflowingCluster.Old));
+    }
+
+    [Test]
+    public void WritesOfTheOtherSide_WithoutEviction_SurviveAFloodOfRemovals()
+    {
+        using var run = new OverflowingCluster(2, eviction: Eviction.None);
+        run.Start();
+        run.Cluster.Members.Cut([run[0]], [run[1]]);
+        run.Run(1);
+        var keys = Enumerable.Range(0, 20).Select(static number => $"new{number}").ToArray();
+        Assert.That(run.Await(keys.Select(key => CacheOf(run[1]).WriteAsync(key, 7))), Is.All.True);
+        run.Run(13);
+        run.Flood(onlyRemoves: true);
+
+        run.Cluster.Members.Network.Heal();
+        run.Cluster.Settle();
+        run.Run(10);
+
+        Assert.That(run.ReadEverywhere(keys), Is.All.EqualTo(7));
+    }
+
+    [Test]
+    public void Entries_ThatOneOwnerHasEvicted_AreStillReadWhileAMemberStaysDead()
+    {
+        using var run = new OverflowingCluster(3, options: new() { ReadFrom = ReadFrom.Majority });
+        run.Start();
+        run[2].Crash(isMachineOff: true);
+        run.Run(13);
+        run.Flood(onlyRemoves: true);
+
+        run.Replaced.ForEach(key => CacheOf(run[1]).Store.Forget(Encoding.UTF8.GetBytes(key)));
+
+        Assert.That(run.ReadEverywhere(run.Replaced), Is.All.EqualTo(OverflowingCluster.Old));
     }
 
     [Test]

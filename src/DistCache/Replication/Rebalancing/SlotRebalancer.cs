@@ -202,7 +202,7 @@ internal sealed class SlotRebalancer(
     {
         if (report is not null && IsWanted(routing, source))
         {
-            lagging.Inherit(report, routing);
+            lagging.Inherit(source.Record.Identity, report, routing);
         }
     }
 

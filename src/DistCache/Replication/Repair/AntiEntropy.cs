@@ -27,6 +27,7 @@ internal sealed class AntiEntropy(
     PeerClient peerClient,
     SlotSync sync,
     HintedHandoff hints,
+    LaggingMembers lagging,
     DepartedMembers departed,
     StableTimestamp stable,
     BackgroundTasks tasks,
@@ -88,6 +89,7 @@ internal sealed class AntiEntropy(
         }
 
         hints.HaveCompared(upTo, except: differing);
+        lagging.HaveCompared(upTo, except: differing);
         await ConfirmAsync(upTo, own, routing, isNobodyMissing).ConfigureAwait(false);
     }
 
@@ -105,6 +107,7 @@ internal sealed class AntiEntropy(
     /// </summary>
     private async ValueTask ConfirmAsync(ulong upTo, SlotSet slots, RoutingSnapshot routing, bool isNobodyMissing)
     {
+        var ownCount = slots.Count;
         foreach (var member in routing.OtherServers)
         {
             if (
@@ -118,6 +121,11 @@ internal sealed class AntiEntropy(
             var strays = holdings.Held.Copy();
             strays.ExceptWith(RoutingSnapshot.SlotsOf(member, routing.SlotMap, slots));
             slots.ExceptWith(strays);
+        }
+
+        if (slots.Count == ownCount)
+        {
+            lagging.NoteSlotsHaveMoved(routing);
         }
 
         if (

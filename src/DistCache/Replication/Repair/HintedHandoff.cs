@@ -95,7 +95,6 @@ internal sealed class HintedHandoff(
     /// </summary>
     public void HaveCompared(ulong upTo, IReadOnlySet<NodeName> except)
     {
-        lagging.HaveCompared(upTo, except);
         lock (_lock)
         {
             _forgotten = _forgotten.Where(forgotten => forgotten.Value > upTo || except.Contains(forgotten.Key)).ToDictionary();
@@ -128,14 +127,9 @@ internal sealed class HintedHandoff(
                 batch.Count > 0 && await IsBackAsync(holder!, routing).ConfigureAwait(false)
                     ? (await sync.OfferAsync(holder!, batch, routing).ConfigureAwait(false)).Lacking
                     : batch;
-            if (
-                holder is not null
-                && (batch.Count < oldest.Count || lagging.Find(holder.Record.Identity) is not null || oldest.Exists(IsForgotten))
-            )
+            if (holder is not null)
             {
-                // These hints alone will not bring the member up to date.
-                var clocks = oldest.ConvertAll(static hint => hint.Version.Clock);
-                lagging.Add(new(holder.Record.Identity, clocks.Min(), clocks.Max()));
+                ReportGap(holder, oldest, areAllKept: batch.Count == oldest.Count);
             }
 
             lock (_lock)
@@ -144,6 +138,17 @@ internal sealed class HintedHandoff(
                 hints.RemoveRange(0, oldest.Count);
                 hints.AddRange(lacking);
             }
+        }
+    }
+
+    /// <summary>Reports hints that will not bring the member up to date. The other hints only tell when a known gap began.</summary>
+    private void ReportGap(Member holder, List<KeyVersion> hints, bool areAllKept)
+    {
+        var areLost = !areAllKept || hints.Exists(IsForgotten);
+        if (areLost || lagging.Find(holder.Record.Identity) is not null)
+        {
+            var clocks = hints.ConvertAll(static hint => hint.Version.Clock);
+            lagging.Add(new(holder.Record.Identity, Since: clocks.Min(), Until: areLost ? clocks.Max() : 0));
         }
     }
 

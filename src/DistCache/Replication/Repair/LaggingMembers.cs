@@ -18,6 +18,15 @@ internal sealed record LaggingMember(NodeIdentity Identity, ulong Since, ulong U
 
     /// <summary><see cref="OutdatedCopyRemover"/> has checked the member's copies since the last write that it missed.</summary>
     public bool IsChecked { get; init; }
+
+    /// <summary>The member has sent a read, so it is back even if this node still takes it for dead.</summary>
+    public bool HasRead { get; init; }
+
+    /// <summary>The clock from which this node has missed writes too, as in a partition.</summary>
+    public ulong MutualSince { get; init; } = ulong.MaxValue;
+
+    /// <summary>The member was on the larger side of a partition.</summary>
+    public bool IsOfLargerSide { get; init; }
 }
 
 /// <summary>
@@ -30,12 +39,15 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
     private volatile LaggingMember[] _members = [];
     private RoutingSnapshot _followed = routingManager.Current;
     private ulong _slotsMovedAt = ulong.MaxValue;
+    private bool _areSlotsMoving;
 
     public IReadOnlyList<LaggingMember> All => _members;
 
     public CompleteSlots CompleteSlots { get; } = new();
 
-    /// <summary>The clock at which the slots began to move to their present owners. Their former owners have missed all later writes.</summary>
+    /// <summary>
+    /// The clock at which the slots began to move to their present owners. Their former owners have missed all later writes.
+    /// </summary>
     public ulong SlotsMovedAt => Volatile.Read(ref _slotsMovedAt);
 
     public void Start() => routingManager.RoutingChanged += Follow;
@@ -50,6 +62,27 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
         lock (_lock)
         {
             AddLocked(gap);
+        }
+    }
+
+    /// <summary>Records that a member has sent a read.</summary>
+    public void NoteRead(NodeIdentity reader)
+    {
+        foreach (var member in _members)
+        {
+            if (member is { HasRead: false, Until: LaggingMember.StillAway } && member.Identity == reader)
+            {
+                Replace(member, member with { HasRead = true });
+            }
+        }
+    }
+
+    /// <summary>Records that no former owner has entries of this node's slots any more.</summary>
+    public void NoteSlotsHaveMoved(RoutingSnapshot routing)
+    {
+        lock (_lock)
+        {
+            _areSlotsMoving &= !routingManager.IsCurrent(routing);
         }
     }
 
@@ -76,7 +109,9 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
         }
     }
 
-    /// <summary>Records that an import is complete. A node that has met no other node owns all slots, but knows nothing about them.</summary>
+    /// <summary>
+    /// Records that an import is complete. A node that has met no other node owns all slots, but knows nothing about them.
+    /// </summary>
     public void HaveImported(RoutingSnapshot routing)
     {
         Follow();
@@ -89,7 +124,7 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
     /// <summary>Adds the lagging members, and what this node has forgotten for them, to the reply that importing nodes get.</summary>
     public SlotInventoryReply AddTo(SlotInventoryReply reply)
     {
-        if (_members is not [_, ..] members || store.Forgotten is not { } forgotten)
+        if (Array.FindAll(_members, static member => !member.IsChecked) is not [_, ..] members || store.Forgotten is not { } forgotten)
         {
             return reply;
         }
@@ -112,10 +147,17 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
     }
 
     /// <summary>Takes over what a member has reported with <see cref="AddTo"/>, for the slots that this node still imports.</summary>
-    public void Inherit(SlotInventoryReply report, RoutingSnapshot routing)
+    public void Inherit(NodeIdentity source, SlotInventoryReply report, RoutingSnapshot routing)
     {
         // A node that lags itself cannot judge the copies of others.
-        if (report.Gaps.Any(gap => gap.Member == routing.View.Self.Record.Identity))
+        if (report.Gaps.FirstOrDefault(gap => gap.Member == routing.View.Self.Record.Identity) is var own && own != default)
+        {
+            NoteOwnGap(source, own, report.Gaps.Count);
+            return;
+        }
+
+        // A new node that believed both sides of a partition would refuse the copies of both.
+        if (Find(source) is not null)
         {
             return;
         }
@@ -134,6 +176,27 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
         }
     }
 
+    /// <summary>
+    /// Learns from <paramref name="source"/>, which misses <paramref name="gapCount"/> members, that this node was away too.
+    /// </summary>
+    private void NoteOwnGap(NodeIdentity source, WriteGap own, int gapCount)
+    {
+        lock (_lock)
+        {
+            if (Find(source) is { } known)
+            {
+                var isOutnumbered = known.Until == LaggingMember.StillAway && _members.Length > gapCount;
+                _members = Array.ConvertAll(_members, member =>
+                    member with
+                    {
+                        MutualSince = Math.Min(member.MutualSince, own.Since),
+                        IsOfLargerSide = member.IsOfLargerSide || isOutnumbered,
+                    }
+                );
+            }
+        }
+    }
+
     private void Follow()
     {
         lock (_lock)
@@ -148,8 +211,9 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
                 Volatile.Write(ref _slotsMovedAt, clock.Current);
             }
 
-            if (routing.SlotMap != _followed.SlotMap && (_followed.Import.IsComplete || _slotsMovedAt == ulong.MaxValue))
+            if (routing.SlotMap != _followed.SlotMap && !_areSlotsMoving)
             {
+                _areSlotsMoving = true;
                 Volatile.Write(ref _slotsMovedAt, clock.Current);
             }
 
@@ -179,7 +243,15 @@ internal sealed class LaggingMembers(RoutingManager routingManager, DepartedMemb
         }
         else if (gap.Since < known.Since || gap.Until > known.Until)
         {
-            Replace(known, new(gap.Member, Math.Min(gap.Since, known.Since), Math.Max(gap.Until, known.Until), known.EarlierSlots));
+            Replace(
+                known,
+                known with
+                {
+                    Since = Math.Min(gap.Since, known.Since),
+                    Until = Math.Max(gap.Until, known.Until),
+                    IsChecked = false,
+                }
+            );
         }
     }
 }

@@ -29,12 +29,6 @@ internal sealed class OutdatedCopies(
 {
     private readonly LogThrottle _log = new(TimeSpan.FromMinutes(10), time);
 
-    /// <summary>
-    /// Without eviction no entry may be dropped on suspicion. Only those copies are judged then that this node must have had: the copies
-    /// in its earlier slots, from before the member began to lag.
-    /// </summary>
-    private bool NeedsProof => store.Eviction == Eviction.None;
-
     /// <summary>Whether a lagging member's copy is outdated.</summary>
     public bool IsOutdated(LaggingMember member, ReadOnlySpan<byte> key, EntryVersion version) =>
         version.Clock <= OutdatedUpTo(member, key) && store.VersionOf(key) == default;
@@ -86,7 +80,7 @@ internal sealed class OutdatedCopies(
 
     /// <summary>
     /// The version that this node reports for a missing key, so that the miss wins against outdated copies in the readers of every release.
-    /// Dead members count too, because a reader may learn of their return before this node does. Default if no copy can be outdated.
+    /// It also wins against an entry that only this node has evicted, so it is default while no lagging member is back.
     /// </summary>
     public EntryVersion VersionOfMiss(ReadOnlySpan<byte> key)
     {
@@ -98,13 +92,18 @@ internal sealed class OutdatedCopies(
         var upTo = 0UL;
         foreach (var member in members)
         {
-            upTo = Math.Max(upTo, OutdatedUpTo(member, key));
+            if (member.HasRead || DepartedMembers.IsPresent(member.Identity, routingManager.Current.View))
+            {
+                upTo = Math.Max(upTo, OutdatedUpTo(member, key));
+            }
         }
 
         return upTo == 0 ? default : new(upTo, uint.MaxValue);
     }
 
-    /// <summary>Leaves out the former owners among the members that a reader should ask, if their copies of the key may be outdated.</summary>
+    /// <summary>
+    /// Leaves out the former owners among the members that a reader should ask, if their copies of the key may be outdated.
+    /// </summary>
     public IReadOnlyList<PeerAddress> TrustedAmong(IReadOnlyList<PeerAddress> holders, ReadOnlySpan<byte> key) =>
         OutdatedAtFormerOwnersUpTo(key) == 0 ? holders : [.. holders.Intersect(OwnersOf(key).Select(static owner => owner.Address))];
 
@@ -121,7 +120,9 @@ internal sealed class OutdatedCopies(
         return slots;
     }
 
-    /// <summary>Whether <see cref="OutdatedCopyRemover"/> has yet to check the member's copies. The member must not answer alone until then.</summary>
+    /// <summary>
+    /// Whether <see cref="OutdatedCopyRemover"/> has yet to check the member's copies. The member must not answer alone until then.
+    /// </summary>
     public bool AwaitsCheck(NodeIdentity identity) =>
         lagging.Find(identity) is { IsChecked: false } member && lagging.HasForgottenFor(member);
 
@@ -148,16 +149,24 @@ internal sealed class OutdatedCopies(
     private ulong OutdatedUpTo(LaggingMember member, ReadOnlySpan<byte> key)
     {
         var forgotten = ForgottenSince(member.Since, key);
-        if (forgotten == 0 || !NeedsProof)
+        if (forgotten == 0 || (store.Eviction != Eviction.None && !member.IsOfLargerSide))
         {
             return Math.Min(forgotten, member.Until);
         }
 
+        // A cache without eviction drops nothing on suspicion, and a few cut-off nodes must not empty the rest of the cluster. So only
+        // those
+        // copies are judged that this node must have had: the copies in its earlier slots, from before either side missed a write.
         var slot = Slot.Of(key);
-        return member.EarlierSlots.Contains(slot) && lagging.CompleteSlots.Current.Contains(slot) ? member.Since - 1 : 0;
+        var mustHaveHad = member.EarlierSlots.Contains(slot) && lagging.CompleteSlots.Current.Contains(slot) && !store.HasRefusedEntries;
+        return mustHaveHad ? Math.Max(1, Math.Min(member.Since, member.MutualSince)) - 1 : 0;
     }
 
-    private ulong OutdatedAtFormerOwnersUpTo(ReadOnlySpan<byte> key) => NeedsProof ? 0 : ForgottenSince(lagging.SlotsMovedAt, key);
+    /// <summary>What a former owner has itself forgotten and passed on is no reason to refuse its hand-off.</summary>
+    private ulong OutdatedAtFormerOwnersUpTo(ReadOnlySpan<byte> key) =>
+        store.Eviction != Eviction.None && store.Forgotten?.HighestOwn >= lagging.SlotsMovedAt
+            ? ForgottenSince(lagging.SlotsMovedAt, key)
+            : 0;
 
     /// <summary>The highest clock that the key may have had without a trace; 0 if that is before <paramref name="since"/>.</summary>
     private ulong ForgottenSince(ulong since, ReadOnlySpan<byte> key)

@@ -12,7 +12,8 @@ namespace DistCache.Replication;
 /// <list type="number">
 /// <item>This node reads the member's keys and versions in the slots that are in doubt, one page at a time.</item>
 /// <item>Where this node has a later version, it sends that version now, because it may soon forget that version too.</item>
-/// <item>Where the member's copy is outdated, this node sends a tombstone with the next higher version, which removes no later write.</item>
+/// <item>Where the member's copy is outdated, this node sends a tombstone with the next higher version, which removes no later
+/// write.</item>
 /// </list>
 /// </summary>
 internal sealed class OutdatedCopyRemover(
@@ -28,6 +29,7 @@ internal sealed class OutdatedCopyRemover(
 )
 {
     private const int PageBytes = 64 << 10;
+    private const int AttemptsPerPage = 3;
     private const int ConcurrentRemovals = 128;
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
@@ -52,8 +54,7 @@ internal sealed class OutdatedCopyRemover(
 
         if (member.Until == LaggingMember.StillAway)
         {
-            // By the next round, the other nodes have the member in their slot maps too.
-            lagging.Replace(member, member with { Until = HybridClock.Add(clock.Current, Interval) });
+            await NoteReturnAsync(peer, routing).ConfigureAwait(false);
             return;
         }
 
@@ -69,37 +70,55 @@ internal sealed class OutdatedCopyRemover(
         }
     }
 
+    /// <summary>Only the member can say whether it was paused, or has taken writes on the other side of a partition.</summary>
+    private async Task NoteReturnAsync(Member peer, RoutingSnapshot routing)
+    {
+        if (await sync.AskAsync(peer, routing).ConfigureAwait(false) is not { } report || routingManager.Current.Epoch != routing.Epoch)
+        {
+            return;
+        }
+
+        lagging.Inherit(peer.Record.Identity, report, routing);
+        if (report.SlotMapHash == routing.SlotMap.Hash && lagging.Find(peer.Record.Identity) is { } member)
+        {
+            // By the next round, the other nodes have the member in their slot maps too.
+            lagging.Replace(member, member with { Until = HybridClock.Add(clock.Current, Interval) });
+        }
+    }
+
     private async Task<bool> TryCheckAsync(LaggingMember member, Member peer, RoutingSnapshot routing)
     {
         // All complete slots, since more of them may come into doubt during the check.
         var request = new TransferRequest(lagging.CompleteSlots.Current, Cursor: 0, PageBytes) { SkipsValues = true };
-        while (
-            await peerClient.SendAsync(peer, request, routing, options.Timeouts.Transfer, tasks.Stopping).ConfigureAwait(false)
-                is TransferReply page
-        )
+        for (var failures = 0; failures < AttemptsPerPage && routingManager.Current.Epoch == routing.Epoch; )
         {
-            var copies = page
-                .Entries.Where(static entry => !entry.Flags.HasFlag(EntryFlags.Tombstone) && ForgottenVersions.Covers(entry.Key.Span))
-                .Select(static entry => new KeyVersion(entry.Key.ToArray(), entry.Version))
-                .ToArray();
-            page.Release();
-            if (
-                !await TryUpdateAsync(peer, copies, routing).ConfigureAwait(false)
-                || !await TryRemoveAsync(member, peer, copies, routing).ConfigureAwait(false)
-            )
+            var reply = await peerClient.SendAsync(peer, request, routing, options.Timeouts.Transfer, tasks.Stopping).ConfigureAwait(false);
+            if (reply is not TransferReply page || !await TryCheckPageAsync(member, peer, page, routing).ConfigureAwait(false))
             {
-                return false;
+                failures++;
             }
-
-            if (page.IsEnd)
+            else if (page.IsEnd)
             {
                 return true;
             }
-
-            request = request with { Cursor = page.Cursor };
+            else
+            {
+                (request, failures) = (request with { Cursor = page.Cursor }, 0);
+            }
         }
 
         return false;
+    }
+
+    private async Task<bool> TryCheckPageAsync(LaggingMember member, Member peer, TransferReply page, RoutingSnapshot routing)
+    {
+        var copies = page
+            .Entries.Where(static entry => !entry.Flags.HasFlag(EntryFlags.Tombstone) && ForgottenVersions.Covers(entry.Key.Span))
+            .Select(static entry => new KeyVersion(entry.Key.ToArray(), entry.Version))
+            .ToArray();
+        page.Release();
+        return await TryUpdateAsync(peer, copies, routing).ConfigureAwait(false)
+            && await TryRemoveAsync(member, peer, copies, routing).ConfigureAwait(false);
     }
 
     private async Task<bool> TryUpdateAsync(Member peer, KeyVersion[] copies, RoutingSnapshot routing)

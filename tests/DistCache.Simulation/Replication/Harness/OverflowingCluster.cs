@@ -47,12 +47,12 @@ internal sealed class OverflowingCluster(int nodes, int seed = 1, ReplicationOpt
     }
 
     /// <summary>Writes until every node that gets the writes has replaced all its ordinary entries and its tombstones.</summary>
-    public void Flood(bool onlyRemoves = false)
+    public void Flood(bool onlyRemoves = false, string prefix = "")
     {
         var count = 2_500 * Math.Max(1.0, (double)nodes / (Cluster.Options.ReplicaCount + 1));
         foreach (var some in Enumerable.Range(0, (int)count).Chunk(500))
         {
-            Await(some.Select(_ => CacheOf(this[0]).WriteAsync(Padding + _floodKeys++, onlyRemoves ? null : 0)));
+            Await(some.Select(_ => CacheOf(this[0]).WriteAsync(prefix + Padding + _floodKeys++, onlyRemoves ? null : 0)));
         }
     }
 

@@ -39,21 +39,7 @@ internal static class TakeoverFormats
                     writer.List(reply.Gaps, WriteGap).List(reply.Forgotten, WriteForgotten);
                 }
             },
-            read: (ref reader) =>
-                new(
-                    SlotMapHash: reader.ReadUInt64(),
-                    Held: reader.ReadSlots(),
-                    Missing: reader.ReadList(ReadDepartedMember),
-                    IsImportComplete: reader.ReadBoolean(),
-                    TombstoneLifetime: reader.HasMore ? TimeSpan.FromMilliseconds((double)reader.ReadInt32()) : default
-                )
-                {
-                    Silent = reader.HasOptional(MessagePackType.Array)
-                        ? reader.ReadList(ReadSilentOwner, TransportLimits.MemberRecords)
-                        : [],
-                    Gaps = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ReadGap, TransportLimits.MemberRecords) : [],
-                    Forgotten = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ReadForgotten, (int)KeyShape.Named + 1) : [],
-                }
+            read: ReadInventory
         ),
         MessageFormat.Request<TransferRequest>(
             MessageKind.Transfer,
@@ -111,6 +97,33 @@ internal static class TakeoverFormats
             read: (ref reader) => new(IsSameSlotMap: reader.ReadBoolean(), Differing: reader.ReadSlots())
         ),
     ];
+
+    private static SlotInventoryReply ReadInventory(ref BodyReader reader)
+    {
+        var reply = new SlotInventoryReply(
+            SlotMapHash: reader.ReadUInt64(),
+            Held: reader.ReadSlots(),
+            Missing: reader.ReadList(ReadDepartedMember),
+            IsImportComplete: reader.ReadBoolean(),
+            TombstoneLifetime: reader.HasMore ? TimeSpan.FromMilliseconds((double)reader.ReadInt32()) : default
+        );
+        if (!reader.HasOptional(MessagePackType.Array))
+        {
+            return reply;
+        }
+
+        reply = reply with { Silent = reader.ReadList(ReadSilentOwner, TransportLimits.MemberRecords) };
+        if (!reader.HasOptional(MessagePackType.Array))
+        {
+            return reply;
+        }
+
+        return reply with
+        {
+            Gaps = reader.ReadList(ReadGap, TransportLimits.MemberRecords),
+            Forgotten = reader.HasOptional(MessagePackType.Array) ? reader.ReadList(ReadForgotten, (int)KeyShape.Named + 1) : [],
+        };
+    }
 
     private static void WriteDepartedMember(ref BodyWriter writer, DepartedMember member) =>
         writer.Array(2).Write(member.Identity).Write(member.Milliseconds);
