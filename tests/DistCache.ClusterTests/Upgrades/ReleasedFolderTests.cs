@@ -6,17 +6,19 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.ClusterTests;
 
 /// <summary>
-/// A node in this process opens a copy of <c>FolderOfRelease02</c>. The only node of the cluster "shop" wrote that folder with release 0.2
-/// (commit 2fe90b5), and with its clock set to the first seconds of 2025:
+/// A node in this process opens a copy of a folder that release 0.2 (commit 2fe90b5) or 0.3 (commit f6fb8c2) wrote. The writer was the only
+/// node of the cluster "shop", with its clock set to the first seconds of 2025:
 /// <list type="number">
 /// <item>It wrote the keys that begin with "snapshot:", and called <see cref="DistCacheCluster.SaveAsync"/>.</item>
 /// <item>It wrote the same keys with "log:".</item>
 /// <item>It removed both keys "removed", overwrote both keys "overwritten", and was killed.</item>
 /// </list>
 /// </summary>
-[TestFixture("snapshot")]
-[TestFixture("log")]
-internal sealed class ReleasedFolderTests(string file)
+[TestFixture("FolderOfRelease02", "snapshot")]
+[TestFixture("FolderOfRelease02", "log")]
+[TestFixture("FolderOfRelease03", "snapshot")]
+[TestFixture("FolderOfRelease03", "log")]
+internal sealed class ReleasedFolderTests(string folder, string file)
 {
     /// <summary>The sliding expiration, and the expiration of the objects. The keys "expired" had one hour.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromDays(10_000);
@@ -37,7 +39,7 @@ internal sealed class ReleasedFolderTests(string file)
     public async Task StartOnACopyAsync()
     {
         _folder = Directory.CreateTempSubdirectory("distcache-");
-        foreach (var path in Directory.GetFiles(RepositoryRoot.Combine("tests", "DistCache.ClusterTests", "Upgrades", "FolderOfRelease02")))
+        foreach (var path in Directory.GetFiles(RepositoryRoot.Combine("tests", "DistCache.ClusterTests", "Upgrades", folder)))
         {
             File.Copy(path, Path.Combine(_folder.FullName, Path.GetFileName(path)));
         }
