@@ -37,12 +37,13 @@ internal sealed class PurityTests
                 "DistCache/Storage/Pages/PageMemory.cs",
                 "DistCache/Storage/Pages/VirtualMemory.cs",
                 "DistCache/Hosting/Tier/PageCache.cs",
+                "DistCache/Entries/NativeArray.cs",
             ],
             [SyntaxKind.UnsafeKeyword],
             static use =>
                 (use.Type.Name is "Marshal" or "NativeMemory" && !use.Name.Contains("PInvokeError", StringComparison.Ordinal))
                 || use.Name is "Unsafe.Add" or "Unsafe.AsPointer",
-            "only PageMemory, VirtualMemory and PageCache know addresses. Ask them for a reference or a span."
+            "only PageMemory, VirtualMemory, PageCache and NativeArray know addresses. Ask them for a reference or a span."
         ),
         new(
             Within: ["DistCache/", "DistCache.Redis/"],

@@ -1,3 +1,5 @@
+using DistCache.Entries;
+
 namespace DistCache.Storage;
 
 /// <summary>
@@ -88,13 +90,14 @@ internal sealed class RecencyLists(PageMemory memory, SizeClasses classes)
         }
 
         // The age in the upper half, the handle in the lower one.
-        var entries = new ulong[list.Count];
+        using var array = new NativeArray<ulong>(list.Count);
+        var entries = array.Span;
         for (var (i, handle) = (0, list.Oldest); handle != 0; handle = memory.Header(handle).Newer)
         {
             entries[i++] = ((ulong)(tick - memory.Header(handle).UsedAt) << 32) | handle;
         }
 
-        Array.Sort(entries);
+        entries.Sort();
         var newer = 0u;
         foreach (var entry in entries)
         {
