@@ -14,6 +14,7 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
     private const int BudgetPerGroup = 32 << 10;
 
     private readonly ulong[] _clocks = new ulong[Shapes * Math.Clamp(sizeLimit / BudgetPerGroup, 1, Slot.Count)];
+    private readonly ulong[] _highestByShape = new ulong[Shapes];
     private ulong _highest;
     private ulong _highestOwn;
 
@@ -24,6 +25,11 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
 
     /// <summary>The same without what this node has inherited from others.</summary>
     public ulong HighestOwn => Volatile.Read(ref _highestOwn);
+
+    /// <summary>The highest clock of all keys with this shape.</summary>
+    public ulong HighestOf(KeyShape shape) => Volatile.Read(ref _highestByShape[(int)shape]);
+
+    public KeyShape ShapeOf(ReadOnlySpan<byte> key) => protection.ShapeOf(key);
 
     /// <summary>The key may have had a version up to this clock, of which no trace is left.</summary>
     public ulong UpTo(ReadOnlySpan<byte> key) => UpTo(protection.ShapeOf(key), Slot.Of(key));
@@ -47,6 +53,7 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
     public void Add(KeyShape shape, Slot slot, ulong clock)
     {
         Raise(ref ClockOf(shape, slot), clock);
+        Raise(ref _highestByShape[(int)shape], clock);
         Raise(ref _highest, clock);
     }
 
@@ -55,6 +62,7 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
         Volatile.Write(ref _highest, 0);
         Volatile.Write(ref _highestOwn, 0);
         Array.Clear(_clocks);
+        Array.Clear(_highestByShape);
     }
 
     /// <summary>

@@ -32,6 +32,9 @@ internal ref struct EntryWrite(
 
     public TierMove Move;
 
+    /// <summary>The entry comes from saved files, so it replaces the tombstone that its own eviction has left.</summary>
+    public bool IsRestored;
+
     /// <summary>The first page of a large entry, while its pages belong to the writer; otherwise 0.</summary>
     public int Head;
 

@@ -64,6 +64,7 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
 
     private ApplyOutcome ApplyIfItFits(ref EntryWrite write, Admission admission)
     {
+        write.IsRestored = admission == Admission.Restored;
         var shard = state.ShardOf(write.KeyHash);
         if (write.TotalBytes > state.MaximumEntryBytes || (!write.Info.IsTombstone && !Fits(shard, write, admission)))
         {

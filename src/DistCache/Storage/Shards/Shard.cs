@@ -383,6 +383,11 @@ internal sealed class Shard
             return false;
         }
 
+        if (write.IsRestored && write.Held == write.Info.Version && _memory.Header(handle).Shape.IsTombstone)
+        {
+            return write.Info.IsTombstone;
+        }
+
         if (write.Held != write.Info.Version || write.Info.Expiration.Window == 0)
         {
             return true;
