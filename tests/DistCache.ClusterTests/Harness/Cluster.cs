@@ -45,6 +45,9 @@ internal sealed class Cluster : IAsyncDisposable
         _urls = new string?[count];
     }
 
+    /// <summary>A command that becomes each node's process, such as <c>env</c> with variables.</summary>
+    public string[] Launcher { get; set; } = [];
+
     public int Count => _nodes.Length;
 
     /// <summary>The indexes of the nodes that are started and were neither killed nor stopped.</summary>
@@ -63,7 +66,12 @@ internal sealed class Cluster : IAsyncDisposable
     /// <param name="settings">Further configuration for this start. It overrides that of the cluster.</param>
     public async Task StartAsync(int index, string? program = null, params string[] settings)
     {
-        var node = NodeProcess.Start(_role, [.. SettingsOf(index), .. settings], _network?.LauncherOf(index), program);
+        var node = NodeProcess.Start(
+            _role,
+            [.. SettingsOf(index), .. settings],
+            [.. _network?.LauncherOf(index) ?? [], .. Launcher],
+            program
+        );
         lock (_lives)
         {
             _lives.Add((index, node));

@@ -54,7 +54,7 @@ internal sealed class CacheCluster : IDisposable
                     seams,
                     membership,
                     node.IsClient ? ClientOptions : Options,
-                    hasTier ? CacheProcess.TierMemoryBytes : sizeLimit,
+                    hasTier ? CacheProcess.TierMemoryBytes : NextSizeLimit ?? sizeLimit,
                     hasNearCopies || (NearCopies is null ? seed % 2 == 0 : NearCopies == "1"),
                     hasObjects,
                     node.Number < disks ? node.Disk.Mount(node.Life) : null,
@@ -102,6 +102,9 @@ internal sealed class CacheCluster : IDisposable
 
     /// <summary>The setting of the nodes that start from now on.</summary>
     public OnMissingMembers OnMissingMembers { get; set; }
+
+    /// <summary>The memory of the nodes that start from now on, if it is not that of the first start.</summary>
+    public long? NextSizeLimit { get; set; }
 
     public History History { get; } = new();
 
