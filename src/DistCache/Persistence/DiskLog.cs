@@ -119,14 +119,18 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     /// <summary>
     /// Asks for a snapshot. It replaces the given sets, whose entries must be in memory, and their files are then deleted.
     /// </summary>
-    public void RequestSnapshot(IEnumerable<SavedSet> loaded)
+    /// <returns>A number for <see cref="HasWritten"/>.</returns>
+    public long RequestSnapshot(IEnumerable<SavedSet> loaded)
     {
         lock (_lock)
         {
             _loaded.AddRange(loaded);
-            _lastWanted++;
+            return ++_lastWanted;
         }
     }
+
+    /// <summary>Whether a snapshot that began after this request is complete.</summary>
+    public bool HasWritten(long request) => Volatile.Read(ref _lastWritten) >= request;
 
     /// <summary>Asks for a snapshot unless one was asked for before. Release 0.2 cannot read a log without one.</summary>
     public void RequestFirstSnapshot()
@@ -151,10 +155,9 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     /// </summary>
     public async Task<bool> SaveAsync()
     {
-        RequestSnapshot([]);
-        var (wanted, failures) = (Volatile.Read(ref _lastWanted), Volatile.Read(ref _failures));
+        var (wanted, failures) = (RequestSnapshot([]), Volatile.Read(ref _failures));
         _isSaveWaiting = true;
-        while (Volatile.Read(ref _lastWritten) < wanted)
+        while (!HasWritten(wanted))
         {
             if (_isClosed || folder.Problem is not null || Volatile.Read(ref _failures) != failures)
             {
@@ -368,7 +371,7 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
 
             (_snapshotBytes, _needsSnapshot, _snapshotPause) = (length, false, TimeSpan.Zero);
         }
-        catch (Exception exception) when (DiskError.Is(exception))
+        catch (Exception exception) when (DiskError.Is(exception) || exception is OutOfMemoryException)
         {
             var pause = Interval + (2 * _snapshotPause);
             (_snapshotPause, _snapshotAt) = (pause < LongestSnapshotPause ? pause : LongestSnapshotPause, time.GetTimestamp());

@@ -1,4 +1,4 @@
-using System.Runtime.InteropServices;
+using System.Runtime.CompilerServices;
 using DistCache.Entries;
 
 namespace DistCache.Persistence;
@@ -20,14 +20,30 @@ internal enum EntryFate : byte
 /// The last word of a set's logs on each key. With it the loader stores only what the node held in the end. So a loaded entry can be served
 /// at once, no record needs to remove anything from the running cache, and old writes do not evict what was in use.
 /// </summary>
-/// <remarks>Keys are known by a 64-bit hash. The table takes about 60 bytes for each key in the logs, and only during the load.</remarks>
+/// <remarks>
+/// The table has a fixed size, lies outside the garbage-collected heap, and knows keys by a 64-bit hash. It covers one range of hashes at a
+/// time, and narrows that range whenever it is full. The loader reads the files once for each range.
+/// </remarks>
 /// <param name="seed">A random number, so that no caller can choose keys that collide.</param>
-internal sealed class LatestRecords(ulong seed)
+/// <param name="sizeBytes">The size of the table.</param>
+internal sealed class LatestRecords(ulong seed, long sizeBytes) : IDisposable
 {
-    private readonly Dictionary<ulong, Latest> _latest = [];
+    /// <summary>A place takes 32 bytes, and a fifth of the places stay free, so that linear probing is fast.</summary>
+    public const int BytesPerKey = 40;
+
+    private const int SmallestLength = 16;
+
+    private readonly NativeArray<Latest> _table = new((int)Math.Clamp(sizeBytes / Unsafe.SizeOf<Latest>(), SmallestLength, int.MaxValue));
+    private int _count;
+
+    /// <summary>The range of hashes, with both of its ends.</summary>
+    private (ulong First, ulong Last) _range = (0, ulong.MaxValue);
 
     /// <summary>Whether a log has the recency of all entries, as after a graceful stop. That of the snapshot is then out of date.</summary>
     public bool HasRecency { get; private set; }
+
+    /// <summary>The share of all keys that the present range has.</summary>
+    public double RangeShare => (double)(_range.Last - _range.First) / ulong.MaxValue;
 
     /// <summary>Notes a record of a log. Records must come in their order.</summary>
     public void Add(RecordKind kind, ReadOnlyMemory<byte> body)
@@ -57,26 +73,98 @@ internal sealed class LatestRecords(ulong seed)
         }
     }
 
-    /// <summary>What has become of an entry, and its last use that the logs have; 0 for none.</summary>
+    /// <summary>Whether the key is in the present range. The answer is final when all records have been added.</summary>
+    public bool Covers(ReadOnlySpan<byte> key) => _range is (0, ulong.MaxValue) || Covers(HashOf(key));
+
+    /// <summary>What has become of an entry in the present range, and its last use that the logs have; 0 for none.</summary>
     public (EntryFate Fate, long LastUse) Find(ReadOnlySpan<byte> key, EntryVersion version) =>
-        _latest.Count == 0 || !_latest.TryGetValue(StableHash.Compute(key, seed), out var latest) || version > latest.Version
-            ? (EntryFate.Held, 0)
+        _count == 0 || PlaceOf(HashOf(key)) is not { IsUsed: true } latest || version > latest.Version ? (EntryFate.Held, 0)
         : version == latest.Version ? (latest.Fate, latest.LastUse)
         : (EntryFate.Gone, 0);
+
+    /// <summary>Empties the table for the next range, for which all records must be added again. False after the last range.</summary>
+    public bool TryBeginNextRange()
+    {
+        var (first, last) = _range;
+        if (last == ulong.MaxValue)
+        {
+            return false;
+        }
+
+        _table.Span.Clear();
+        (_range, _count) = ((last + 1, last + Math.Min(last - first + 1, ulong.MaxValue - last)), 0);
+        return true;
+    }
+
+    public void Dispose() => _table.Dispose();
+
+    private ulong HashOf(ReadOnlySpan<byte> key) => StableHash.Compute(key, seed);
+
+    private bool Covers(ulong hash) => hash >= _range.First && hash <= _range.Last;
 
     /// <summary>Records of one key may be out of order, so the highest version counts. Of equal versions the last record counts.</summary>
     private void Note(ReadOnlySpan<byte> key, EntryVersion version, EntryFate? fate, long lastUse = 0)
     {
-        ref var latest = ref CollectionsMarshal.GetValueRefOrAddDefault(_latest, StableHash.Compute(key, seed), out _);
-        if (version > latest.Version)
+        var hash = HashOf(key);
+        if (!Covers(hash))
         {
-            latest = new Latest(version, fate ?? EntryFate.Held, lastUse);
+            return;
+        }
+
+        ref var latest = ref PlaceOf(hash);
+        if (!latest.IsUsed || version > latest.Version)
+        {
+            _count += latest.IsUsed ? 0 : 1;
+            latest = new Latest(hash, version.Clock, lastUse, version.Origin, fate ?? EntryFate.Held, IsUsed: true);
         }
         else if (version == latest.Version)
         {
-            latest = new Latest(version, fate ?? latest.Fate, Math.Max(lastUse, latest.LastUse));
+            latest = latest with { Fate = fate ?? latest.Fate, LastUse = Math.Max(lastUse, latest.LastUse) };
+        }
+
+        while (_count > _table.Span.Length * 4L / 5)
+        {
+            Narrow();
         }
     }
 
-    private readonly record struct Latest(EntryVersion Version, EntryFate Fate, long LastUse);
+    /// <summary>The place of a hash, or the free place where it belongs. A range fixes the high bits, so the low ones choose.</summary>
+    private ref Latest PlaceOf(ulong hash)
+    {
+        var table = _table.Span;
+        var index = (int)(((uint)hash * (ulong)table.Length) >> 32);
+        while (table[index].IsUsed && table[index].Hash != hash)
+        {
+            index = index + 1 == table.Length ? 0 : index + 1;
+        }
+
+        return ref table[index];
+    }
+
+    /// <summary>Gives up the last quarter of the range. The walk begins at a free place, so keys only move to places behind it.</summary>
+    private void Narrow()
+    {
+        _range.Last -= (_range.Last - _range.First) / 4;
+        var table = _table.Span;
+        var free = table.IndexOf(default(Latest));
+        for (var step = 1L; step < table.Length; step++)
+        {
+            ref var place = ref table[(int)((free + step) % table.Length)];
+            var latest = place;
+            place = default;
+            if (latest.IsUsed && Covers(latest.Hash))
+            {
+                PlaceOf(latest.Hash) = latest;
+            }
+            else if (latest.IsUsed)
+            {
+                _count--;
+            }
+        }
+    }
+
+    private readonly record struct Latest(ulong Hash, ulong Clock, long LastUse, uint Origin, EntryFate Fate, bool IsUsed)
+    {
+        public EntryVersion Version => new(Clock, Origin);
+    }
 }

@@ -6,8 +6,9 @@ using DistCache.Entries;
 namespace DistCache.Persistence;
 
 /// <summary>
-/// Buffers the records that are not on disk yet. If the disk falls too far behind, or all entries are dropped, the buffer is emptied. The
-/// log then has a gap, which only a new snapshot can close. The buckets of rate limits are not recorded, because each request changes one.
+/// Buffers the records that are not on disk yet. If the disk falls too far behind, the heap is full, or all entries are dropped, the buffer
+/// is emptied. The log then has a gap, which only a new snapshot can close. The buckets of rate limits are not recorded, because each
+/// request changes one.
 /// </summary>
 internal sealed class LogBuffer : IEntryJournal
 {
@@ -46,10 +47,18 @@ internal sealed class LogBuffer : IEntryJournal
         var length = RecordFormat.EntryBytes(key.Length, info, (int)value.Length);
         if (length > ChunkBytes / 4)
         {
-            // Copy the value before taking the lock, because copying a large value takes milliseconds.
-            var record = GC.AllocateUninitializedArray<byte>(length);
-            value.CopyTo(RecordFormat.WriteEntry(record, key, info));
-            AddLarge(Encoding.Latin1.GetString(key), info.Version, record);
+            try
+            {
+                // Copy the value before taking the lock, because copying a large value takes milliseconds.
+                var record = GC.AllocateUninitializedArray<byte>(length);
+                value.CopyTo(RecordFormat.WriteEntry(record, key, info));
+                AddLarge(Encoding.Latin1.GetString(key), info.Version, record);
+            }
+            catch (OutOfMemoryException)
+            {
+                BeginGap();
+            }
+
             return;
         }
 
@@ -111,13 +120,7 @@ internal sealed class LogBuffer : IEntryJournal
         AddKey(RecordKind.Clear, clear.Prefix.Span, clear.Version);
     }
 
-    public void ClearedAll()
-    {
-        lock (_lock)
-        {
-            BeginGapLocked();
-        }
-    }
+    public void ClearedAll() => BeginGap();
 
     /// <summary>Drops the buffered records and stops recording for good.</summary>
     public void Close()
@@ -258,7 +261,16 @@ internal sealed class LogBuffer : IEntryJournal
 
         if (length > ChunkBytes - _used)
         {
-            EndChunkLocked();
+            try
+            {
+                EndChunkLocked();
+            }
+            catch (OutOfMemoryException)
+            {
+                // The store has the write already, so the log must not go on without it.
+                BeginGapLocked();
+                return false;
+            }
         }
 
         record = _chunk.AsSpan(_used, length);
@@ -287,14 +299,25 @@ internal sealed class LogBuffer : IEntryJournal
     {
         if (_used > 0)
         {
+            // Allocate first: if that fails, the chunk must not be in the list and in use at once.
+            var next = _unused.TryPop(out var unused) ? unused : new byte[ChunkBytes];
             _full.Add(_chunk.AsMemory(0, _used));
-            (_chunk, _used) = (_unused.TryPop(out var unused) ? unused : new byte[ChunkBytes], 0);
+            (_chunk, _used) = (next, 0);
+        }
+    }
+
+    private void BeginGap()
+    {
+        lock (_lock)
+        {
+            BeginGapLocked();
         }
     }
 
     private void BeginGapLocked()
     {
-        (_full, _used, _bytes, _hasGap) = ([], 0, 0, true);
+        (_used, _bytes, _hasGap) = (0, 0, true);
+        _full.Clear();
         _large.Clear();
     }
 }

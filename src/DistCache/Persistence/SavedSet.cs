@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Persistence;
@@ -26,6 +27,15 @@ internal sealed record SavedSet(ulong FileId, IReadOnlyList<string> Names)
 
     /// <summary>The horizon of the run when the set ended.</summary>
     public ulong Horizon { get; init; }
+
+    /// <summary>What the run's cluster had forgotten when the set ended: see <see cref="RosterReport.Forgotten"/>.</summary>
+    public ShapeClocks Forgotten { get; init; }
+
+    /// <summary>The room that the run had for its entries; null for a backup, and for files of earlier releases.</summary>
+    public StoreRoom? Room { get; init; }
+
+    /// <summary>The number of records in the logs.</summary>
+    public long LogRecords { get; init; }
 
     /// <summary>The roster of the run when the set ended. Entries that were running then say so, and were last seen at the end.</summary>
     public IReadOnlyList<RosterEntry> Roster { get; init; } = [];

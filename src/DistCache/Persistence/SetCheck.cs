@@ -21,6 +21,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
     private AliveNote? _alive;
     private RosterEntry[] _roster = [];
     private ulong _highest;
+    private long _records;
     private RecordKind _lastKind;
 
     /// <summary>The earlier sets whose entries the set's snapshot has.</summary>
@@ -67,8 +68,18 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
             throw new InvalidDataException(first is { } number ? $"{FileNames.Of(number, FileNames.Log)} is missing" : "they have no log");
         }
 
+        var snapshotRecords = _records;
         var hasGap = !await TryAddLogsAsync(logs, first).ConfigureAwait(false);
-        var checkedSet = set with { Files = _files, Highest = _highest, Alive = _alive, IsOutdated = hasGap };
+        var checkedSet = set with
+        {
+            Files = _files,
+            Highest = _highest,
+            Alive = _alive,
+            IsOutdated = hasGap,
+            LogRecords = _records - snapshotRecords,
+            Room = _heartbeat?.Room,
+            Forgotten = _heartbeat?.Forgotten ?? default,
+        };
         return _alive is { } alive && (set.FileId == 0 || _heartbeat is { HasOldMembers: true })
             ? WithRosterByName(checkedSet, alive)
             : WithSavedRoster(checkedSet);
@@ -131,6 +142,7 @@ internal sealed class SetCheck(IDisk disk, int copies, Action<int> progress)
     private void Visit(RecordKind kind, ReadOnlyMemory<byte> body)
     {
         _lastKind = kind;
+        _records++;
         _highest = Math.Max(_highest, RecordFormat.ClockOf(kind, body.Span));
         switch (kind)
         {

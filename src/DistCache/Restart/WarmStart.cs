@@ -71,7 +71,9 @@ internal sealed class WarmStart(
                 );
 
     /// <summary>Why this serving node lacks saved entries, for the health check; null if it lacks none that matter.</summary>
-    public string? Wait =>
+    public string? Wait => WaitForOperator ?? loader.Problem;
+
+    private string? WaitForOperator =>
         loader.Decisions.FirstOrDefault(static decision => decision.Action == LoadAction.WaitForOperator).Reason is { } reason
             ? $"The saved entries of this node are not loaded until {reason}."
             : null;
@@ -249,7 +251,7 @@ internal sealed class WarmStart(
             loader.Publish();
         }
 
-        var wait = _isStartOver ? Wait : null;
+        var wait = _isStartOver ? WaitForOperator : null;
         if (wait is not null && Interlocked.Exchange(ref _reportedWait, wait) != wait)
         {
             Log.SavedEntriesWait(logger, wait, (int)settings.LongestAbsence.TotalMinutes);

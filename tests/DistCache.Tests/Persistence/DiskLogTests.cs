@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using DistCache.Entries;
 using DistCache.Persistence;
 using DistCache.Restart;
+using DistCache.Storage;
 using DistCache.Tests.Membership;
 
 namespace DistCache.Tests.Persistence;
@@ -103,8 +104,9 @@ internal sealed class DiskLogTests
         var set = (await SampleLog.CheckAsync(SampleLog.Folder(disk))).Single();
         disk.Files[FileNames.Of(2, FileNames.Log)] = [];
 
-        // The reading fails before it needs a store.
-        var reader = new SetReader(set, disk, store: null!, cleaner: null!, seed: 1);
+        // The reading fails before it stores anything.
+        using var store = new EntryStore(8 << 20, Eviction.Lru, new ManualTime());
+        using var reader = new SetReader(set, disk, store, restorer: null!, cleaner: null!, seed: 1);
         await Assert.ThatAsync(() => reader.ReadAsync(CancellationToken.None), Throws.TypeOf<InvalidDataException>());
     }
 

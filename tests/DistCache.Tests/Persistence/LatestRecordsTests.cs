@@ -4,8 +4,36 @@ using static DistCache.Tests.Restart.SampleRoster;
 
 namespace DistCache.Tests.Persistence;
 
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class LatestRecordsTests
 {
+    private readonly List<LatestRecords> _tables = [];
+
+    [TearDown]
+    public void FreeTheTables() => _tables.ForEach(static table => table.Dispose());
+
+    [Test]
+    public void Keys_ThatExceedTheTable_AreEachInOneRange_WithTheirLastWord([Values(0, 1_000, 50_000)] int sizeBytes)
+    {
+        var keys = Enumerable.Range(0, 2_000).Select(BitConverter.GetBytes).ToList();
+        using var latest = new LatestRecords(seed: 1, sizeBytes);
+        List<int> covered = [];
+        var ranges = 0;
+        do
+        {
+            Add(latest, log => keys.ForEach(key => log.Used(key, Version(2), BitConverter.ToInt32(key))));
+            Add(latest, log => keys.ForEach(key => log.Forgotten(key, Version(2))));
+            foreach (var key in keys.Where(key => latest.Covers(key)))
+            {
+                covered.Add(BitConverter.ToInt32(key));
+                Assert.That(latest.Find(key, Version(2)), Is.EqualTo((EntryFate.Gone, (long)covered[^1])));
+            }
+        } while (++ranges < keys.Count && latest.TryBeginNextRange());
+
+        Assert.That(ranges, Is.GreaterThan(1));
+        Assert.That(covered.Order(), Is.EqualTo(Enumerable.Range(0, keys.Count)));
+    }
+
     [Test]
     public void Key_ThatNoLogMentions_IsHeld() =>
         Assert.That(
@@ -77,9 +105,16 @@ internal sealed class LatestRecordsTests
         Assert.That(Read(static _ => { }, RecordFormat.Record(RecordKind.Recency, [])).HasRecency, Is.True);
     }
 
-    private static LatestRecords Read(Action<IEntryJournal> write, byte[]? before = null)
+    private LatestRecords Read(Action<IEntryJournal> write, byte[]? before = null)
     {
-        var (latest, buffer) = (new LatestRecords(seed: 1), new LogBuffer());
+        _tables.Add(new LatestRecords(seed: 1, sizeBytes: 1_000));
+        Add(_tables[^1], write, before);
+        return _tables[^1];
+    }
+
+    private static void Add(LatestRecords latest, Action<IEntryJournal> write, byte[]? before = null)
+    {
+        var buffer = new LogBuffer();
         write(buffer);
         foreach (var piece in buffer.Take()!.Prepend(before))
         {
@@ -88,8 +123,6 @@ internal sealed class LatestRecordsTests
                 latest.Add(RecordFormat.ReadNext(ref rest, out var body), body);
             }
         }
-
-        return latest;
     }
 
     private static byte[] HeartbeatAt(int seconds) => StateRecords.Write(new Heartbeat(At(seconds), Horizon: 0, HasOldMembers: false));

@@ -106,4 +106,21 @@ internal static partial class Log
         "A file in {Folder} could not be read, moved or deleted: {Reason}. Check its owner and permissions."
     )]
     public static partial void FileLeftAlone(ILogger logger, string folder, string reason);
+
+    [LoggerMessage(
+        817,
+        LogLevel.Error,
+        "The entries in {Folder} could not be loaded: {Reason}. The files are kept, and this node tries again in {Seconds:F0} s. "
+            + "To do without these entries, stop this node and move the files away."
+    )]
+    public static partial void LoadFailed(ILogger logger, string folder, string reason, double seconds, Exception exception);
+
+    [LoggerMessage(
+        818,
+        LogLevel.Warning,
+        "{Count} of the entries in {Folder} found no room, so their files are kept. To get these entries back, mend the disk tier or "
+            + "raise Memory.SizeLimit or DiskTier.SizeLimit, and restart this node. "
+            + "After at most {Minutes} minutes the files are set aside."
+    )]
+    public static partial void SavedEntriesKept(ILogger logger, long count, string folder, int minutes);
 }

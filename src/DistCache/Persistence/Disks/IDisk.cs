@@ -55,5 +55,8 @@ internal static class DiskError
     public static bool Is(Exception exception) => exception is IOException or UnauthorizedAccessException or NotSupportedException;
 
     /// <summary>The message as a clause, to be used inside a sentence.</summary>
-    public static string Describe(Exception exception) => exception.Message.TrimEnd('.');
+    public static string Describe(Exception exception) =>
+        exception is OutOfMemoryException and not InsufficientMemoryException
+            ? "the process is out of memory. Raise its memory limit or DOTNET_GCHeapHardLimit"
+            : exception.Message.TrimEnd('.');
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Persistence;
@@ -25,7 +26,19 @@ internal sealed record SetHeader(ulong Id, ulong Folder, long FirstNumber, ulong
 /// <param name="HasMovingEntries">
 /// The node holds entries of slots that it does not own or still imports. It may have missed later writes to them.
 /// </param>
-internal sealed record Heartbeat(ulong Clock, ulong Horizon, bool HasOldMembers, bool HasMovingEntries = false);
+internal sealed record Heartbeat(ulong Clock, ulong Horizon, bool HasOldMembers, bool HasMovingEntries = false)
+{
+    /// <summary>Null in files of release 0.3.</summary>
+    public StoreRoom? Room { get; init; }
+
+    /// <summary>See <see cref="RosterReport.Forgotten"/>. It is saved only together with <see cref="Room"/>.</summary>
+    public ShapeClocks Forgotten { get; init; }
+}
+
+/// <summary>The room that a run has for its entries.</summary>
+/// <param name="MemoryBytes">The budget of its store.</param>
+/// <param name="TierBytes">The size limit of its disk tier; 0 if no value has moved there.</param>
+internal readonly record struct StoreRoom(long MemoryBytes, long TierBytes);
 
 /// <param name="Time">Milliseconds since 1970 by the node's wall clock.</param>
 /// <param name="Self">The node's name.</param>
@@ -39,6 +52,7 @@ internal sealed record AliveNote(long Time, string Self, IReadOnlyList<string> M
 ///            [set 8, folder 8, first number 8, clock 8, count 2, replaced sets 8 each]    not in release 0.2
 /// Alive      time 8, this node's name text, count 2, names of the live members text each
 /// Heartbeat  clock 8, horizon 8, flags 1: 1 has old members, 2 has moving entries
+///            [memory bytes 8, tier bytes 8, forgotten clock 8 for each of four key shapes]    not in release 0.3
 /// Roster     count 2, for each set: set 8, folder 8, name text, incarnation 8, last seen 8, away 8, state 1, copies 1, flags 1
 ///            flags: 1 is running, 2 votes, 4 must load
 /// text       length in bytes 2, UTF-8
@@ -87,13 +101,24 @@ internal static class StateRecords
                 .. Number(heartbeat.Clock),
                 .. Number(heartbeat.Horizon),
                 (byte)((heartbeat.HasOldMembers ? OldMembersFlag : 0) | (heartbeat.HasMovingEntries ? MovingEntriesFlag : 0)),
+                .. heartbeat.Room is { } room ? Fields(room, heartbeat.Forgotten) : [],
             ]
         );
 
     public static Heartbeat ReadHeartbeat(ReadOnlySpan<byte> rest)
     {
         var (clock, horizon, flags) = (ReadNumber(ref rest), ReadNumber(ref rest), ReadByte(ref rest));
-        return new Heartbeat(clock, horizon, (flags & OldMembersFlag) != 0, (flags & MovingEntriesFlag) != 0);
+        var heartbeat = new Heartbeat(clock, horizon, (flags & OldMembersFlag) != 0, (flags & MovingEntriesFlag) != 0);
+        if (rest.IsEmpty)
+        {
+            return heartbeat;
+        }
+
+        return heartbeat with
+        {
+            Room = new((long)ReadNumber(ref rest), (long)ReadNumber(ref rest)),
+            Forgotten = new(ReadNumber(ref rest), ReadNumber(ref rest), ReadNumber(ref rest), ReadNumber(ref rest)),
+        };
     }
 
     public static byte[] Write(IReadOnlyList<RosterEntry> roster) =>
@@ -121,6 +146,16 @@ internal static class StateRecords
 
         return roster;
     }
+
+    private static byte[] Fields(StoreRoom room, ShapeClocks forgotten) =>
+        [
+            .. Number((ulong)room.MemoryBytes),
+            .. Number((ulong)room.TierBytes),
+            .. Number(forgotten.Ordinary),
+            .. Number(forgotten.EndsWithGuid),
+            .. Number(forgotten.Guid),
+            .. Number(forgotten.Named),
+        ];
 
     private static byte[] Fields(SetHeader set) =>
         [

@@ -1,3 +1,5 @@
+using DistCache.Entries;
+
 namespace DistCache.Protocol;
 
 /// <summary>What has become of a file set, as far as the cluster knows. Of two states the later one in this order wins.</summary>
@@ -101,6 +103,12 @@ internal sealed record RosterReport(
 
     /// <summary>The hash of the slot map under which the member has imported everything; 0 while entries are still moving.</summary>
     public ulong SettledMap { get; init; }
+
+    /// <summary>
+    /// The highest clocks of the tombstones that full members have dropped early. A set that ends before such a clock may have replaced
+    /// values under keys of that shape. Release 0.3 does not report it.
+    /// </summary>
+    public ShapeClocks Forgotten { get; init; }
 }
 
 /// <summary>Sends a member this node's report, and asks for that member's. Releases 0.1 and 0.2 do not know this request.</summary>

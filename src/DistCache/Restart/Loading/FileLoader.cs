@@ -14,6 +14,8 @@ namespace DistCache.Restart;
 /// does not matter to it whether the node is still starting or has long been serving.
 /// <code>
 /// found → Held or Due → Reading → Read → Shared → replaced by a snapshot, and deleted
+/// … → Shared → kept           some entries found no room: the next start loads the set again, or it is set aside when it is too old
+/// … → Shared → set aside      some entries may be out of date
 /// found → Held → deleted      the set has no entries, or the cluster never lacked any of them
 /// found → Held → set aside    the set is damaged, or loading it could bring back removed entries
 /// </code>
@@ -32,14 +34,12 @@ internal sealed class FileLoader(
     ILogger logger
 )
 {
-    /// <summary>The pause after a disk error.</summary>
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(2);
-
     /// <summary>Files that end more than this after the present time show that the clock is wrong.</summary>
     private static readonly TimeSpan ClockTolerance = TimeSpan.FromMinutes(1);
 
     private readonly Lock _lock = new();
     private readonly CancellationTokenSource _stopping = new();
+    private readonly LoadRetry _retry = new(folder, time, logger);
 
     /// <summary>The sets whose files are still in the folder, oldest first. The array is replaced, never modified.</summary>
     private volatile EarlierSet[] _sets = [];
@@ -47,7 +47,6 @@ internal sealed class FileLoader(
     private volatile SetReader? _reader;
     private volatile bool _hasRead;
     private Task _step = Task.CompletedTask;
-    private long? _failedAt;
     private bool _isTidy;
 
     /// <summary>The sets are known. False while the check runs, or the disk fails.</summary>
@@ -56,8 +55,14 @@ internal sealed class FileLoader(
     /// <summary>Whether this node has begun to load any set.</summary>
     public bool HasRead => _hasRead;
 
-    /// <summary>The disk keeps the loader from going on.</summary>
-    public bool IsBlocked => folder.Problem is not null || folder.Disk.Stall is not null;
+    /// <summary>The disk, or an error that repeats, keeps the loader from going on.</summary>
+    public bool IsBlocked => folder.Problem is not null || folder.Disk.Stall is not null || _retry.Problem is not null;
+
+    /// <summary>Why entries that may be loaded are not, for the health check; null if there are none.</summary>
+    public string? Problem =>
+        _sets.Sum(static set => set.WithoutRoom) is > 0 and var count
+            ? $"{count} saved entries found no room. Mend the disk tier or raise Memory.SizeLimit, and restart this node."
+            : _retry.Problem;
 
     /// <summary>How far the check or a load is, for the log and the health check; null while neither runs.</summary>
     public string? Progress =>
@@ -76,11 +81,7 @@ internal sealed class FileLoader(
     {
         lock (_lock)
         {
-            if (
-                _step.IsCompleted
-                && !_stopping.IsCancellationRequested
-                && !(_failedAt is { } failedAt && time.GetElapsedTime(failedAt) < RetryDelay)
-            )
+            if (_step.IsCompleted && !_stopping.IsCancellationRequested && !_retry.IsPaused)
             {
                 _step = time.RunAsync(RunStepAsync);
             }
@@ -139,23 +140,22 @@ internal sealed class FileLoader(
     {
         try
         {
-            _failedAt = null;
-            if (!_isChecked && !await TryCheckAsync().ConfigureAwait(false))
-            {
-                _failedAt = time.GetTimestamp();
-                return;
-            }
-
-            if (!_isTidy)
+            if ((_isChecked || await TryCheckAsync().ConfigureAwait(false)) && !_isTidy)
             {
                 await LoadAllAsync().ConfigureAwait(false);
                 ShareLoaded();
                 await TidyAsync().ConfigureAwait(false);
             }
+
+            _retry.EndStep();
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
         {
             // The node stops.
+        }
+        catch (Exception exception) when (!_stopping.IsCancellationRequested)
+        {
+            _retry.Fail(exception);
         }
         finally
         {
@@ -167,6 +167,7 @@ internal sealed class FileLoader(
     {
         if (!await folder.TryOpenAsync(acceptsForeignBackups: settings.LoadsAtOnce).ConfigureAwait(false))
         {
+            _retry.Pause();
             return false;
         }
 
@@ -179,6 +180,7 @@ internal sealed class FileLoader(
         keeper.Announce();
         if (await folder.TryCheckAsync(settings.Copies, _stopping.Token).ConfigureAwait(false) is not { } saved)
         {
+            _retry.BackOff();
             return false;
         }
 
@@ -266,7 +268,13 @@ internal sealed class FileLoader(
     private async Task LoadAsync(EarlierSet set)
     {
         var (saved, startedAt) = (set.Saved, time.GetTimestamp());
-        var reader = new SetReader(saved, folder.Disk, store, cleaner, (ulong)random.NextInt64()) { YieldsToStore = set.WasAheadOfClock };
+        var restorer = new EntryRestorer(saved, store, () => keeper.View)
+        {
+            YieldsToStore = set.WasAheadOfClock,
+            IgnoresForgotten = settings.LoadsAtOnce || saved.IsBackup,
+            OlderSetsEnd = Unread.Where(other => other.HasEntries && other.End < saved.End).Max(static other => (ulong?)other.End) ?? 0,
+        };
+        using var reader = new SetReader(saved, folder.Disk, store, restorer, cleaner, (ulong)random.NextInt64());
         (_reader, _hasRead, set.Stage) = (reader, true, LoadStage.Reading);
         Publish();
         Log.ReadingSavedEntries(
@@ -280,16 +288,28 @@ internal sealed class FileLoader(
             if (!await folder.TryReadAsync(() => reader.ReadAsync(_stopping.Token)).ConfigureAwait(false))
             {
                 // A later step reads the set again.
-                (set.Stage, _failedAt) = (LoadStage.Due, time.GetTimestamp());
+                set.Stage = LoadStage.Due;
+                _retry.BackOff();
                 return;
             }
 
-            Log.SavedEntriesRead(logger, reader.Count, folder.Disk.Name, time.GetElapsedTime(startedAt).TotalMilliseconds);
+            Log.SavedEntriesRead(logger, restorer.Count, folder.Disk.Name, time.GetElapsedTime(startedAt).TotalMilliseconds);
+            (set.WithoutRoom, set.Doubted) = (restorer.CountWithoutRoom(), restorer.Doubted);
+            if (set.WithoutRoom > 0)
+            {
+                keeper.Keep(saved);
+                Log.SavedEntriesKept(logger, set.WithoutRoom, folder.Disk.Name, (int)settings.LongestAbsence.TotalMinutes);
+            }
         }
-        catch (Exception exception) when (FileReader.IsDamage(exception) || exception is InsufficientMemoryException)
+        catch (Exception exception) when (FileReader.IsDamage(exception))
         {
             Log.SavedEntriesDamaged(logger, folder.Disk.Name, exception.Message);
             set.Verdict = new(LoadAction.SetAside, $"only a part of them could be loaded: {exception.Message}");
+        }
+        catch (Exception exception) when (exception is not OperationCanceledException)
+        {
+            set.Stage = LoadStage.Due;
+            throw;
         }
         finally
         {
@@ -317,11 +337,11 @@ internal sealed class FileLoader(
 
     private void RequestReplacement(IEnumerable<EarlierSet> loaded)
     {
-        var sets = loaded.Where(static set => !set.IsBeingReplaced && set.Verdict is not { Action: LoadAction.SetAside }).ToArray();
+        var sets = loaded.Where(static set => set.SnapshotRequest is null && set.Verdict is not { Action: LoadAction.SetAside }).ToArray();
         if (sets.Length > 0)
         {
-            Array.ForEach(sets, static set => set.IsBeingReplaced = true);
-            log.RequestSnapshot(sets.Select(static set => set.Saved));
+            var request = log.RequestSnapshot(sets.Where(static set => set.Remainder is null).Select(static set => set.Saved));
+            Array.ForEach(sets, set => set.SnapshotRequest = request);
         }
     }
 
@@ -349,7 +369,11 @@ internal sealed class FileLoader(
             hasFailed |= !await folder.TryRemoveAsync(folder.DeleteMarkersAsync).ConfigureAwait(false);
         }
 
-        _failedAt = hasFailed ? time.GetTimestamp() : _failedAt;
+        if (hasFailed)
+        {
+            _retry.Pause();
+        }
+
         _isTidy = _sets.Length == 0 && !hasFailed;
         if (_sets.Length == 0)
         {
@@ -358,7 +382,11 @@ internal sealed class FileLoader(
     }
 
     private bool IsDone(EarlierSet set) =>
-        set.Stage != LoadStage.Read && (set.Verdict is { Action: LoadAction.Delete or LoadAction.SetAside } || log.HasReplaced(set.Saved));
+        set.Stage != LoadStage.Read && (set.Verdict is { Action: LoadAction.Delete or LoadAction.SetAside } || IsSavedAgain(set));
+
+    /// <summary>A snapshot of this run has all that can be loaded of the set, now or at a later start.</summary>
+    private bool IsSavedAgain(EarlierSet set) =>
+        set.SnapshotRequest is { } request && log.HasWritten(request) && (set.WithoutRoom == 0 || set.Saved.End < keeper.View.Horizon);
 
     private async Task<bool> TryRemoveAsync(EarlierSet set)
     {
@@ -372,9 +400,8 @@ internal sealed class FileLoader(
         // The log has tried to delete the files that its snapshot replaces, and tries again with each snapshot. For other files the release
         // must be on disk first: after a crash the members would wait for a set that is gone.
         return log.HasReplaced(set.Saved)
-            || (
-                await log.SyncAsync().ConfigureAwait(false)
-                && await folder.TryRemoveAsync(() => folder.DeleteAsync(set.Saved.Names)).ConfigureAwait(false)
-            );
+            || (await log.SyncAsync().ConfigureAwait(false) && await folder.TryRemoveAsync(RemoveFilesAsync).ConfigureAwait(false));
+
+        Task RemoveFilesAsync() => set.Remainder is { } rest ? folder.SetAsideAsync(set.Saved, rest) : folder.DeleteAsync(set.Saved.Names);
     }
 }

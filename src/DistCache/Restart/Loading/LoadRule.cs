@@ -37,6 +37,7 @@ internal readonly record struct LoadDecision(LoadAction Action, string Reason = 
 /// <item>The missing sets that may know more than this one cannot have all copies of a removal.</item>
 /// <item>The later sets that are back have been loaded.</item>
 /// </list>
+/// Tombstones that a full member has dropped concern only some keys, which <see cref="EntryRestorer"/> leaves out.
 /// </summary>
 internal static class LoadRule
 {
@@ -94,6 +95,28 @@ internal static class LoadRule
 
     /// <summary>The decision for a set that is not loaded.</summary>
     public static LoadDecision GiveUp(SavedSet set, string reason) => set.HasEntries ? new(LoadAction.SetAside, reason) : Delete;
+
+    /// <summary>
+    /// The clock after which a forgotten write casts doubt on the set's values. Members that ended together count as ending at once:
+    /// otherwise the last moment before a crash, whose writes may be lost anyway, would cost all but one of their sets.
+    /// </summary>
+    public static ulong TrustedUntil(SavedSet set, RosterView view) =>
+        view
+            .Entries.Where(other => !other.IsRunning && other.Set != set.Id && set.Roster.Any(known => known.Set == other.Set))
+            .Select(static other => other.LastSeen)
+            .Where(end => end <= HybridClock.Add(set.End, SameEnd))
+            .Append(set.End)
+            .Max();
+
+    /// <summary>The clock after which other sets may lack the writes of this set, and have older values instead.</summary>
+    public static ulong SharedUntil(SavedSet set, RosterView view)
+    {
+        var ends = view
+            .Entries.Where(other => other is { IsRunning: false, State: < FileSetState.Released } && other.Set != set.Id)
+            .Select(static other => other.LastSeen)
+            .Concat(view.Found.Where(other => other.Set != set.Id).Select(static other => other.End));
+        return set.HasMovingEntries ? 0 : HybridClock.Subtract(ends.Append(ulong.MaxValue).Min(), SameEnd);
+    }
 
     private static LoadDecision DecideWithRoster(SavedSet set, RosterEntry? entry, RosterView view)
     {

@@ -1,4 +1,3 @@
-using System.Buffers;
 using DistCache.Entries;
 using DistCache.Persistence;
 using DistCache.Replication;
@@ -8,9 +7,11 @@ namespace DistCache.Restart;
 
 /// <summary>
 /// Loads the entries of one set into the store, which may be serving. It reads the logs first, to learn what the run held in the end. Then
-/// it stores only that, so no caller sees a value that a later record removes. A load that fails has stored nothing wrong.
+/// it stores only that, so no caller sees a value that a later record removes. A load that fails has stored nothing wrong. If the logs
+/// have more keys than <see cref="LatestRecords"/> can hold, both steps are repeated for one range of keys after another.
 /// </summary>
-internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, PrefixCleaner cleaner, ulong seed)
+internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, EntryRestorer restorer, PrefixCleaner cleaner, ulong seed)
+    : IDisposable
 {
     /// <summary>
     /// The share of the budget up to which entries are restored before their order of eviction is known. A full node's entries may not
@@ -24,7 +25,16 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     /// </summary>
     private const int Lookahead = 16;
 
-    private readonly LatestRecords _latest = new(seed);
+    /// <summary>The table for the logs' keys takes at most this part of the budget, so a larger node needs no more ranges.</summary>
+    private const int PartForTable = 16;
+
+    /// <summary>In a small budget the table may take this much, which is enough for 400,000 keys.</summary>
+    private const long SmallTableBytes = 16 << 20;
+
+    private readonly LatestRecords _latest = new(
+        seed,
+        Math.Min(2 * set.LogRecords * LatestRecords.BytesPerKey, Math.Max(SmallTableBytes, store.SizeLimit / PartForTable))
+    );
 
     /// <summary>Entry records of the present block that wait for their prefetch.</summary>
     private readonly Queue<(ReadOnlyMemory<byte> Key, EntryInfo Info, ReadOnlyMemory<byte> Value)> _prefetched = new();
@@ -40,21 +50,36 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     private long? _postponedFrom;
     private bool _isSecondPass;
 
-    /// <summary>
-    /// Keys that the store already has are skipped. Their versions may be lower than the saved ones although they are newer, because the
-    /// clock was behind when they were written.
-    /// </summary>
-    public bool YieldsToStore { get; init; }
-
     public long Bytes => set.Bytes;
 
     public long BytesRead => Volatile.Read(ref _bytesRead);
 
-    /// <summary>How many values were read, tombstones not counted.</summary>
-    public long Count { get; private set; }
-
     /// <exception cref="InvalidDataException">The files have changed since they were checked.</exception>
     public async Task ReadAsync(CancellationToken cancellationToken)
+    {
+        await IndexAsync(cancellationToken).ConfigureAwait(false);
+
+        // A removed tag concerns objects on all nodes, so all must know it before any of them can get such an object from here.
+        await cleaner.RestoreAsync(_cleared.Since(0).Select(static clear => clear.Clear), cancellationToken).ConfigureAwait(false);
+        _recency = store.RestoreRecency();
+        try
+        {
+            await RestoreRangeAsync(cancellationToken).ConfigureAwait(false);
+            while (_latest.TryBeginNextRange())
+            {
+                await IndexAsync(cancellationToken).ConfigureAwait(false);
+                await RestoreRangeAsync(cancellationToken).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            _recency.Finish();
+        }
+    }
+
+    public void Dispose() => _latest.Dispose();
+
+    private async Task IndexAsync(CancellationToken cancellationToken)
     {
         foreach (var (name, length) in set.Files)
         {
@@ -70,13 +95,16 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
                 )
                 .ConfigureAwait(false);
         }
+    }
 
-        // A removed tag concerns objects on all nodes, so all must know it before any of them can get such an object from here.
-        await cleaner.RestoreAsync(_cleared.Since(0).Select(static clear => clear.Clear), cancellationToken).ConfigureAwait(false);
-        _recency = store.RestoreRecency();
-        await RestoreAllAsync(bytes => Interlocked.Add(ref _bytesRead, bytes), cancellationToken).ConfigureAwait(false);
+    private async Task RestoreRangeAsync(CancellationToken cancellationToken)
+    {
+        (_isSecondPass, _position, _postponedFrom) = (false, 0, null);
+        var share = _latest.RangeShare;
+        await RestoreAllAsync(bytes => Interlocked.Add(ref _bytesRead, (long)(bytes * share)), cancellationToken).ConfigureAwait(false);
         if (_postponedFrom is not null)
         {
+            _recency!.Finish();
             (_isSecondPass, _position) = (true, 0);
             await RestoreAllAsync(static _ => { }, cancellationToken).ConfigureAwait(false);
         }
@@ -85,17 +113,10 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     private async Task RestoreAllAsync(Action<int> progress, CancellationToken cancellationToken)
     {
         Func<long, Task>? pace = store.Tier is { } tier ? tier.WaitForRoomAsync : null;
-        try
+        foreach (var (name, length) in set.Files)
         {
-            foreach (var (name, length) in set.Files)
-            {
-                _skipsRecency = _latest.HasRecency && !FileNames.Is(name, FileNames.Log);
-                await ReadAsync(name, length, Restore, EndBlock, pace, cancellationToken).ConfigureAwait(false);
-            }
-        }
-        finally
-        {
-            _recency!.Finish();
+            _skipsRecency = _latest.HasRecency && !FileNames.Is(name, FileNames.Log);
+            await ReadAsync(name, length, Restore, EndBlock, pace, cancellationToken).ConfigureAwait(false);
         }
 
         void EndBlock(int bytes)
@@ -151,9 +172,8 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
 
     private void Restore(RecordKind kind, ReadOnlyMemory<byte> body)
     {
-        if (kind == RecordKind.Entry)
+        if (kind == RecordKind.Entry && RecordFormat.ReadEntry(body) is var entry && _latest.Covers(entry.Key.Span))
         {
-            var entry = RecordFormat.ReadEntry(body);
             store.Prefetch(entry.Key.Span);
             _prefetched.Enqueue(entry);
 
@@ -188,20 +208,29 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
             for (var count = 0; count < Lookahead && !after.IsEmpty; count++)
             {
                 RecordFormat.ReadRecency(ref after, out var key);
-                store.Prefetch(key);
+                if (_latest.Covers(key))
+                {
+                    store.Prefetch(key);
+                }
             }
 
             var group = items[..^after.Length];
             for (var rest = group; !rest.IsEmpty; )
             {
                 RecordFormat.ReadRecency(ref rest, out var key);
-                _recency!.Prefetch(key);
+                if (_latest.Covers(key))
+                {
+                    _recency!.Prefetch(key);
+                }
             }
 
             for (var rest = group; !rest.IsEmpty; )
             {
                 var recency = RecordFormat.ReadRecency(ref rest, out var key);
-                _recency!.Set(key, recency, set.End);
+                if (_latest.Covers(key))
+                {
+                    _recency!.Set(key, recency, set.End);
+                }
             }
 
             items = after;
@@ -218,23 +247,10 @@ internal sealed class SetReader(SavedSet set, IDisk disk, EntryStore store, Pref
     private void Restore(ReadOnlySpan<byte> key, in EntryInfo info, ReadOnlyMemory<byte> value)
     {
         var (fate, lastUse) = _latest.Find(key, info.Version);
-        if (
-            fate == EntryFate.Gone
-            || (_cleared.TryFind(key, out var clearedAt) && info.Version < clearedAt)
-            || (YieldsToStore && store.Read(key, [], renew: false, out _, out _) != LookupOutcome.Miss)
-        )
+        if (fate != EntryFate.Gone && !(_cleared.TryFind(key, out var clearedAt) && info.Version < clearedAt))
         {
-            return;
+            var used = lastUse > info.LastAccess ? info with { LastAccess = lastUse } : info;
+            restorer.Restore(key, used, value, wasEvicted: fate == EntryFate.GoneWithTombstone);
         }
-
-        if (fate == EntryFate.GoneWithTombstone)
-        {
-            // One version lower, so that the tombstone removes older values and spares another owner's copy of this one.
-            store.Restore(key, info with { Version = info.Version.Previous(), Flags = EntryFlags.Tombstone }, default);
-            return;
-        }
-
-        Count += info.IsTombstone ? 0 : 1;
-        store.Restore(key, lastUse > info.LastAccess ? info with { LastAccess = lastUse } : info, new ReadOnlySequence<byte>(value));
     }
 }

@@ -15,6 +15,7 @@ internal sealed class CopyWatch(int copies, TimeProvider time)
     /// <summary>How long all members must have been settled. It covers the delay of their reports, and a round of their logs.</summary>
     private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(2);
 
+    private readonly OwnerHistory _owners = new(time);
     private (RoutingEpoch Epoch, int Unloaded, long Since)? _settled;
     private RoutingEpoch? _intactEpoch;
 
@@ -23,6 +24,9 @@ internal sealed class CopyWatch(int copies, TimeProvider time)
 
     /// <summary>All members have had all entries of their slots for a while.</summary>
     public bool IsClusterSettled { get; private set; }
+
+    /// <summary>The running members have all entries of the unloaded sets: see <see cref="OwnerHistory"/>.</summary>
+    public bool HasLostNothing { get; private set; }
 
     /// <summary>The slots that this node has owned ever since no set was unloaded. Such sets have no entry of them that it lacks.</summary>
     public SlotSet Intact { get; private set; } = [];
@@ -55,6 +59,8 @@ internal sealed class CopyWatch(int copies, TimeProvider time)
             : (routing.Epoch, unloaded, time.GetTimestamp());
         IsClusterSettled = _settled is { } since && time.GetElapsedTime(since.Since) >= SettleTime;
         Copies = IsClusterSettled ? routing.SlotMap.OwnerCount : Math.Min(Copies, routing.SlotMap.OwnerCount);
+        _owners.Follow(routing, view, isWhole: IsClusterSettled && unloaded == 0);
+        HasLostNothing = _owners.HasOutlived(view.Unloaded);
         FollowSlots(
             routing,
             view,

@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Restart;
@@ -15,9 +16,15 @@ internal static class ReportChange
         {
             Number = 0,
             Horizon = 0,
+
+            // A forgotten clock is news only when it passes the end of a set that may still be loaded.
+            Forgotten = ShapeClocks.From(shape => (ulong)report.Entries.Count(entry => EndsBefore(entry, report.Forgotten.Of(shape)))),
             Entries = Array.Empty<RosterEntry>(),
             Found = Array.Empty<FoundSet>(),
         };
+
+    private static bool EndsBefore(RosterEntry entry, ulong clock) =>
+        entry is { IsRunning: false, State: < FileSetState.Released } && entry.LastSeen < clock;
 
     private static RosterEntry Essence(RosterEntry entry) => entry with { LastSeen = 0, AwayMilliseconds = 0 };
 

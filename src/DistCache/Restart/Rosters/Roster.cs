@@ -31,12 +31,18 @@ internal sealed class Roster
     /// <summary>No majority can have gone on without the knowledge of this roster. A node that knows of no files begins so.</summary>
     public bool IsComplete { get; private set; } = true;
 
+    /// <summary>See <see cref="RosterReport.Forgotten"/>.</summary>
+    public ShapeClocks Forgotten { get; private set; }
+
+    public void RaiseForgotten(ShapeClocks clocks) => Forgotten = ShapeClocks.Max(Forgotten, clocks);
+
     public void Complete() => IsComplete = true;
 
     public void RaiseHorizon(ulong clock) => Horizon = Math.Max(Horizon, clock);
 
-    /// <summary>Forgets the horizon, after the clock that it came from has proved wrong.</summary>
-    public void ResetHorizon() => Horizon = 0;
+    /// <summary>Resets the horizon and the forgotten clocks, if they came from a clock that has proved wrong.</summary>
+    public void ResetWrongClocks(Func<ulong, bool> isWrong) =>
+        (Horizon, Forgotten) = (isWrong(Horizon) ? 0 : Horizon, isWrong(Forgotten.Highest) ? default : Forgotten);
 
     /// <summary>Merges the roster of another member, or that of saved files, which is never complete.</summary>
     public void Merge(IReadOnlyList<RosterEntry> theirs, ulong horizon, bool isComplete)

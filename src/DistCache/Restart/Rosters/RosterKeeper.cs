@@ -41,6 +41,9 @@ internal sealed class RosterKeeper(
 
     /// <summary>The loaded sets whose import this node has been told to begin, and whether that import is in the routing by now.</summary>
     private readonly Dictionary<(NodeIdentity Loader, ulong Set), bool> _imports = [];
+
+    /// <summary>The earlier sets of this node that have entries for which it had no room.</summary>
+    private readonly HashSet<ulong> _keptSets = [];
     private volatile RosterView _view = RosterView.Empty;
     private RosterReport? _report;
     private ulong _set;
@@ -90,10 +93,12 @@ internal sealed class RosterKeeper(
         {
             (_ownState, _isKept) = (keepsFiles ? FileSetState.Covered : FileSetState.Released, keepsFiles);
             var loaded = _found.Where(static found => found.Stage >= LoadStage.Read).Select(static found => found.Set).ToHashSet();
-            _roster.Update(entry => loaded.Contains(entry.Set) ? entry with { State = _ownState, MustLoad = true } : entry);
+            _roster.Update(entry => loaded.Contains(entry.Set) ? entry with { State = StateOf(entry), MustLoad = true } : entry);
         }
 
         Refresh();
+
+        FileSetState StateOf(RosterEntry loaded) => _keptSets.Contains(loaded.Set) ? FileSetState.Covered : _ownState;
     }
 
     /// <summary>Continues the id that earlier runs gave the folder.</summary>
@@ -108,14 +113,25 @@ internal sealed class RosterKeeper(
     /// <summary>Merges what an earlier run of this node knew.</summary>
     public void Merge(SavedSet set) =>
         Change(() =>
-            _roster.Merge([.. set.Roster.Select(static entry => entry with { IsRunning = false })], set.Horizon, isComplete: false)
-        );
+        {
+            _roster.Merge([.. set.Roster.Select(static entry => entry with { IsRunning = false })], set.Horizon, isComplete: false);
+            _roster.RaiseForgotten(set.Forgotten);
+        });
+
+    /// <summary>An earlier set of this node did not fit, so the next start must load it again, after this run's set.</summary>
+    public void Keep(SavedSet set) =>
+        Change(() =>
+        {
+            _keptSets.Add(set.Id);
+            _roster.Update(entry => entry.Set == set.Id ? entry with { MustLoad = true } : entry);
+        });
 
     /// <summary>An earlier set of this node has nothing of its own any more.</summary>
     public void Release(SavedSet set)
     {
         lock (_lock)
         {
+            _keptSets.Remove(set.Id);
             if (set.Roster.FirstOrDefault(entry => entry.Set == set.Id) is { } own)
             {
                 _roster.Release(own);
@@ -185,6 +201,7 @@ internal sealed class RosterKeeper(
                 IsComplete = _roster.IsComplete,
                 IsChecking = _isChecking,
                 IsOpen = _isOpen,
+                Forgotten = _roster.Forgotten,
                 SettledMap = _isOpen ? CopyWatch.SettledMapOf(routing) : 0,
             };
             return _report = _report is not null && ReportChange.IsNone(_report, next) ? next : next with { Number = next.Number + 1 };
@@ -199,6 +216,7 @@ internal sealed class RosterKeeper(
             if (_reports.Add(report, answeredNumber))
             {
                 _roster.Merge(report.Entries, report.Horizon, report.IsComplete);
+                _roster.RaiseForgotten(report.Forgotten);
             }
         }
 
@@ -212,7 +230,7 @@ internal sealed class RosterKeeper(
         Refresh();
         lock (_lock)
         {
-            var heartbeat = new Heartbeat(now, _roster.Horizon, _view.HasOldMembers && alive is not null);
+            var heartbeat = new Heartbeat(now, _roster.Horizon, _view.HasOldMembers && alive is not null) { Forgotten = _roster.Forgotten };
             var entries = _isAnnounced ? _roster.Entries : [.. _roster.Entries, OwnEntryLocked(routingManager.Current)];
             return new RunState(Set, Folder, heartbeat, [.. entries.Select(entry => ForDisk(entry, now))], alive);
         }
@@ -241,7 +259,7 @@ internal sealed class RosterKeeper(
                 _copies.Follow(routing, view, routing.OtherServers.Select(_reports.Of));
             }
 
-            RosterRule.MarkUnloaded(_roster, view, _copies.IsClusterSettled);
+            RosterRule.MarkUnloaded(_roster, view, _copies.IsClusterSettled, _copies.HasLostNothing);
             var isTimeUp = _joinedAt is { } joinedAt && time.GetElapsedTime(joinedAt) >= settings.JoinTimeout;
             RosterRule.TryComplete(_roster, view, settings.LoadsAtOnce, isTimeUp, _isOpen);
             _view = ViewLocked(routing);
@@ -312,7 +330,7 @@ internal sealed class RosterKeeper(
             IsRunning = true,
             Copies = _copies.Copies,
             Votes = _roster.IsComplete && !_isChecking && _joinedAt is not null,
-            MustLoad = _isKept,
+            MustLoad = _isKept || _keptSets.Count > 0,
         };
 
     private void FollowMembersLocked(RoutingSnapshot routing)
@@ -352,11 +370,8 @@ internal sealed class RosterKeeper(
 
     private void RaiseHorizonLocked(RoutingSnapshot routing)
     {
-        if (clock.IsTooFarAhead(_roster.Horizon))
-        {
-            _roster.ResetHorizon();
-        }
-
+        _roster.ResetWrongClocks(clock.IsTooFarAhead);
+        _roster.RaiseForgotten(store.Forgotten is { } forgotten ? ShapeClocks.From(forgotten.HighestOf) : default);
         _roster.RaiseHorizon(store.HighestConfirmed);
         if (_runTime >= settings.LongestAbsence)
         {
@@ -388,6 +403,7 @@ internal sealed class RosterKeeper(
         return new RosterView([.. _roster.Entries], _roster.Horizon, _roster.IsComplete, found)
         {
             HasAllAnswers = _joinedAt is not null && !_isChecking && routing.OtherServers.All(HasAnswered),
+            Forgotten = _roster.Forgotten,
             HasOldMembers = routing.OtherServers.Any(IsOldLocked),
             IsAnyOpen = _isOpen || routing.OtherServers.Any(member => _reports.Of(member) is { IsOpen: true }),
         };

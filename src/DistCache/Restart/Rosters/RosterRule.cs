@@ -15,7 +15,8 @@ internal static class RosterRule
     /// <param name="roster">The roster to modify.</param>
     /// <param name="view">Its present picture.</param>
     /// <param name="isSettled">All live members have had all entries of their slots for a while.</param>
-    public static void MarkUnloaded(Roster roster, RosterView view, bool isSettled)
+    /// <param name="hasLostNothing">The runs of the unloaded sets were never the only owners of a slot.</param>
+    public static void MarkUnloaded(Roster roster, RosterView view, bool isSettled, bool hasLostNothing)
     {
         var unloaded = view.Unloaded.ToArray();
         var mayCover = view.IsComplete && isSettled;
@@ -26,7 +27,7 @@ internal static class RosterRule
         }
 
         Mark(roster, unloaded, static entry => entry with { MustLoad = true });
-        if (mayCover && unloaded.All(IsOverdue))
+        if (mayCover && (hasLostNothing || unloaded.All(IsOverdue)))
         {
             GoOnWithoutMissing(roster, view);
         }

@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Protocol;
 
 namespace DistCache.Restart;
@@ -19,6 +20,9 @@ internal sealed record RosterView(IReadOnlyList<RosterEntry> Entries, ulong Hori
 
     /// <summary>This node or another member answers reads.</summary>
     public bool IsAnyOpen { get; init; }
+
+    /// <summary>See <see cref="RosterReport.Forgotten"/>.</summary>
+    public ShapeClocks Forgotten { get; init; }
 
     /// <summary>The sets that may have the only copy of an entry, and whose entries are in no node's memory.</summary>
     public IEnumerable<RosterEntry> Unloaded =>

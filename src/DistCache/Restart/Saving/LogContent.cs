@@ -18,7 +18,8 @@ internal sealed class LogContent(RosterKeeper keeper, RoutingManager routingMana
     public RunState ReadState()
     {
         var state = keeper.ReadState(ReadAlive());
-        return state with { Heartbeat = state.Heartbeat with { HasMovingEntries = HasMovingEntries() } };
+        var room = new StoreRoom(store.SizeLimit, store.Tier?.Statistics is { MovedBytes: > 0 } tier ? tier.LimitBytes : 0);
+        return state with { Heartbeat = state.Heartbeat with { HasMovingEntries = HasMovingEntries(), Room = room } };
     }
 
     public IAsyncEnumerable<ReadOnlyMemory<byte>> ReadEntries() => StoreRecords.ReadEntries(store);

@@ -199,6 +199,7 @@ internal static class SampleMessages
         yield return new StartStateReply(Enum.GetValues<StartPhase>().Max(), Identity.Name, 1L << 40, [Identity.Name, Member.Accuser]);
         yield return new SaveReply(IsDone: true, "No space.");
         yield return new RosterReply(Report);
+        yield return new RosterReply(Report with { Forgotten = new(1, 2, 3, ulong.MaxValue) });
         yield return new StatusReply(Bytes("{}"));
     }
 

@@ -1,4 +1,6 @@
+using DistCache.Entries;
 using DistCache.Protocol;
+using MessagePack;
 
 namespace DistCache.Transport;
 
@@ -20,9 +22,12 @@ internal static class RosterFormats
         ),
     ];
 
-    private static ref BodyWriter Write(ref BodyWriter writer, RosterReport report) =>
-        ref writer
-            .Array(10)
+    private static ref BodyWriter Write(ref BodyWriter writer, RosterReport report)
+    {
+        // The last field is optional, and omitted if nothing was forgotten.
+        var forgotten = report.Forgotten;
+        writer
+            .Array(forgotten == default ? 10 : 11)
             .Write(report.Sender)
             .Write(report.Number)
             .Write(report.Set)
@@ -33,6 +38,13 @@ internal static class RosterFormats
             .Write(report.IsChecking)
             .Write(report.IsOpen)
             .Write(report.SettledMap);
+        if (forgotten != default)
+        {
+            writer.Array(4).Write(forgotten.Ordinary).Write(forgotten.EndsWithGuid).Write(forgotten.Guid).Write(forgotten.Named);
+        }
+
+        return ref writer;
+    }
 
     private static RosterReport ReadReport(ref BodyReader reader) =>
         new(
@@ -48,7 +60,11 @@ internal static class RosterFormats
             IsChecking = reader.ReadBoolean(),
             IsOpen = reader.ReadBoolean(),
             SettledMap = reader.ReadUInt64(),
+            Forgotten = reader.HasOptional(MessagePackType.Array) ? reader.ReadArray(ReadClocks) : default,
         };
+
+    private static ShapeClocks ReadClocks(ref BodyReader reader) =>
+        new(reader.ReadUInt64(), reader.ReadUInt64(), reader.ReadUInt64(), reader.ReadUInt64());
 
     private static void WriteEntry(ref BodyWriter writer, RosterEntry entry) =>
         writer
