@@ -46,6 +46,24 @@ internal sealed class DroppedTombstoneScenarios : DiskScenarios
         cluster.CheckErrors();
     }
 
+    [Test]
+    public void FullNodes_ThatEndTogetherWhileTheyDropTombstones_LoadAllTheirFiles([Values] bool haveCrashed, [Values(0, 10)] int apart)
+    {
+        using var cluster = new CacheCluster(3, sizeLimit: 1 << 20, disks: 3).Form();
+        Write(cluster, cluster.Nodes[0], Enumerable.Range(0, 15_000).Select(static i => $"key{i}"), value: 1);
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Store.Statistics.TombstonesDropped, Is.Positive);
+        (haveCrashed ? () => CrashAll(cluster) : (Action)(() => StopOneByOne(cluster, secondsApart: 0)))();
+
+        foreach (var node in cluster.Nodes)
+        {
+            node.Start();
+            cluster.Simulation.Run(TimeSpan.FromSeconds(apart));
+        }
+
+        WaitForLoads(cluster);
+        Assert.That(cluster.Nodes.SelectMany(static node => node.Disk.SetAside), Is.Empty);
+    }
+
     private static void Write(CacheCluster cluster, SimulatedNode node, IEnumerable<string> keys, int? value)
     {
         foreach (var key in keys)

@@ -152,6 +152,12 @@ internal sealed class LoadRuleTests
             Is.EqualTo(waits ? LoadAction.WaitForTurn : LoadAction.Load)
         );
 
+    [TestCase(99, 100)]
+    [TestCase(101, 101)]
+    [TestCase(110, 100)]
+    public void Set_IsTrustedUntilTheLastEndOfTheMembersThatEndedWithIt(int endOfB, int trusted) =>
+        Assert.That(LoadRule.TrustedUntil(Set, AllBack with { Entries = [Away('b', endOfB), Running('c', 102)] }), Is.EqualTo(At(trusted)));
+
     private static RosterView Returning(RosterEntry entry) =>
         AllBack with
         {
