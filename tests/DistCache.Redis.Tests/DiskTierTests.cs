@@ -54,7 +54,7 @@ internal sealed class DiskTierTests(int nodeCount)
             expected = await plain.ConnectAsync();
         EntryStore[] stores = [.. Enumerable.Range(0, nodeCount).Select(i => nodes.NodeOf(i).Engine.Store)];
         await CompareAsync(static row => row.Create);
-        await FloodAsync(nodes, stores);
+        await FloodAsync(nodes);
         Assert.That(
             stores.SelectMany(static store => Cases.Select((_, i) => Find(store, i).Outcome)),
             Is.All.EqualTo(LookupOutcome.OnDisk)
@@ -81,7 +81,6 @@ internal sealed class DiskTierTests(int nodeCount)
             foreach (var (i, row) in Cases.Index())
             {
                 string[] command = [.. pick(row).Split(' ').Select(word => word is "K" or "K2" ? $"{{{i}}}{word}" : word)];
-                await Task.WhenAll(stores.Select(static store => store.WaitForRoomAsync(Members.Length)));
                 var reply = await client.AskAsync(command);
                 Assert.That(
                     reply,
@@ -92,6 +91,21 @@ internal sealed class DiskTierTests(int nodeCount)
         }
     }
 
+    [Test]
+    public async Task Set_OfValuesAboveTheFreeMemory_WaitsForTheDisk()
+    {
+        await using var nodes = await RedisNodes.StartAsync(nodeCount, register: AddTier);
+        using var client = await nodes.ConnectAsync();
+        await FloodAsync(nodes);
+
+        for (var i = 0; i < 10; i++)
+        {
+            Assert.That(await client.AskAsync("SET", $"large:{i}", new string('v', MemoryBytes / 3)), Does.Contain("OK"));
+        }
+
+        Assert.That(Enumerable.Range(0, nodeCount).Select(i => nodes.NodeOf(i).Engine.Store.Tier!.Statistics.EvictedUnmoved), Is.All.Zero);
+    }
+
     private static (LookupOutcome Outcome, string Value) Find(EntryStore store, int index)
     {
         var buffer = new byte[2 * Members.Length];
@@ -99,13 +113,11 @@ internal sealed class DiskTierTests(int nodeCount)
         return (outcome, outcome == LookupOutcome.Hit ? Convert.ToHexString(buffer, 0, length) : "");
     }
 
-    /// <summary>Writes never wait for the disk, so the flood does.</summary>
-    private static async Task FloodAsync(RedisNodes nodes, EntryStore[] stores)
+    private static async Task FloodAsync(RedisNodes nodes)
     {
         var cache = nodes.Hosts[0].Services.GetRequiredService<IDistributedCache>();
         for (var i = 0; i < 2 * MemoryBytes / FillerBytes; i++)
         {
-            await Task.WhenAll(stores.Select(static store => store.WaitForRoomAsync(FillerBytes)));
             await cache.SetAsync($"flood:{i}", new byte[FillerBytes]);
         }
     }

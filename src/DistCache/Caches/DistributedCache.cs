@@ -93,7 +93,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
             BlockWrite(
                 value.Length > PeerLimits.InlineBytes
                     ? SetCopiedAsync(bytes.ToArray(), value, expiration)
-                    : SetRemoteAsync(bytes, value, expiration, giveUp.Token),
+                    : SetRemoteAsync(bytes, value, expiration, room: null, giveUp.Token),
                 (int)value.Length,
                 giveUp
             );
@@ -120,7 +120,9 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
             return ValueTask.FromCanceled(token);
         }
 
-        return IsDone(_loneWriter.Set(bytes, value, expiration), value.Length) ? default : SetRemoteAsync(bytes, value, expiration, token);
+        return _writes.Pressure.HasRoomHere(value.Length) && IsDone(_loneWriter.Set(bytes, value, expiration), value.Length)
+            ? default
+            : SetWithRoomAsync(bytes, value, expiration, token);
     }
 
     public void Refresh(string key)
@@ -275,10 +277,33 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         return reply;
     }
 
+    /// <summary>Synchronous callers do not wait for a disk tier: they would block the thread pool, on which the tier makes room.</summary>
+    private ValueTask SetWithRoomAsync(
+        ReadOnlySpan<byte> key,
+        in ReadOnlySequence<byte> value,
+        Expiration expiration,
+        CancellationToken token
+    )
+    {
+        var room = _writes.Pressure.Claim(key, (int)value.Length, token);
+        try
+        {
+            var write = SetRemoteAsync(key, value, expiration, room, token);
+            room?.KeepTurn(key);
+            return write;
+        }
+        catch
+        {
+            room?.Dispose();
+            throw;
+        }
+    }
+
     private ValueTask SetRemoteAsync(
         ReadOnlySpan<byte> key,
         in ReadOnlySequence<byte> value,
         Expiration expiration,
+        RoomClaim? room,
         CancellationToken token
     )
     {
@@ -286,7 +311,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         return AcknowledgedAsync(
             _writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, token),
             isRemoval: false,
-            value.Length
+            value.Length,
+            room
         );
     }
 
@@ -300,7 +326,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         try
         {
             value.CopyTo(rented);
-            await SetRemoteAsync(key, new ReadOnlySequence<byte>(rented, 0, (int)value.Length), expiration, default).ConfigureAwait(false);
+            await SetRemoteAsync(key, new ReadOnlySequence<byte>(rented, 0, (int)value.Length), expiration, room: null, default)
+                .ConfigureAwait(false);
         }
         finally
         {
@@ -317,8 +344,9 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
 
     /// <summary>Throws the exception for a write that was not acknowledged.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask AcknowledgedAsync(ValueTask<WriteReply> write, bool isRemoval, long valueLength)
+    private async ValueTask AcknowledgedAsync(ValueTask<WriteReply> write, bool isRemoval, long valueLength, RoomClaim? room = null)
     {
+        using var claim = room;
         var reply = await write.ConfigureAwait(false);
         var operation = isRemoval ? "remove" : "set";
         switch (reply.Outcome)

@@ -229,7 +229,8 @@ internal sealed class VersionedCache(
         return WriteManyAsync(
             entries,
             static entry => entry.Key,
-            entry => writer.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken)
+            entry => writer.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken),
+            engine.Writes.Pressure
         );
     }
 
@@ -383,16 +384,25 @@ internal sealed class VersionedCache(
             _ => ChangeFailures.Unavailable(operation, reply, engine.Changes),
         };
 
-    private static async ValueTask WriteManyAsync<T>(IEnumerable<T> entries, Func<T, string> keyOf, Func<T, ValueTask> write)
+    private static async ValueTask WriteManyAsync<T>(
+        IEnumerable<T> entries,
+        Func<T, string> keyOf,
+        Func<T, ValueTask> write,
+        BackPressure? pressure = null
+    )
     {
         var written = new ConcurrentBag<string>();
         try
         {
-            await ForEachAsync(entries, async entry =>
-                {
-                    await write(entry).ConfigureAwait(false);
-                    written.Add(keyOf(entry));
-                })
+            await ForEachAsync(
+                    entries,
+                    async entry =>
+                    {
+                        await write(entry).ConfigureAwait(false);
+                        written.Add(keyOf(entry));
+                    },
+                    pressure
+                )
                 .ConfigureAwait(false);
         }
         catch (DistCacheUnavailableException exception)
@@ -409,18 +419,18 @@ internal sealed class VersionedCache(
 
     /// <summary>
     /// Runs an action for each item, with limited concurrency. If the cache is unavailable for an item, the other items still run, and the
-    /// exception is thrown at the end.
+    /// exception is thrown at the end. The concurrency falls while many bytes wait for disk tiers.
     /// </summary>
-    private static async Task ForEachAsync<T>(IEnumerable<T> items, Func<T, ValueTask> act)
+    private static async Task ForEachAsync<T>(IEnumerable<T> items, Func<T, ValueTask> act, BackPressure? pressure = null)
     {
         using var source = items.GetEnumerator();
         var gate = new Lock();
-        await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(_ => RunAsync())).ConfigureAwait(false);
+        await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(RunAsync)).ConfigureAwait(false);
 
-        async Task RunAsync()
+        async Task RunAsync(int worker)
         {
             Exception? failure = null;
-            while (TryTake(out var item))
+            while ((worker == 0 || pressure is not { IsCrowded: true }) && TryTake(out var item))
             {
                 try
                 {

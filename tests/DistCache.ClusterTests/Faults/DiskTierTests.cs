@@ -9,9 +9,6 @@ internal sealed class DiskTierTests : SavedClusterTest
     private const int ValueBytes = 16_000;
     private const int Keys = 4_000;
 
-    /// <summary>A tier keeps a quarter of so small a memory free. One round of writes must fit into far less than that.</summary>
-    private const int KeysPerRound = 25;
-
     private string[] SettingsOf(int index) =>
         [
             "--DistCache:Near:Enabled=false",
@@ -71,19 +68,7 @@ internal sealed class DiskTierTests : SavedClusterTest
         var entries = Enumerable
             .Range(0, Keys)
             .ToDictionary(static i => $"key:{i}", static i => $"{i}".PadRight(ValueBytes, (char)('a' + (i % 26))));
-        foreach (var round in entries.Chunk(KeysPerRound))
-        {
-            await Task.WhenAll(round.Select(entry => cluster[0].SetAsync(entry.Key, entry.Value)));
-
-            // Writes do not wait for the disk, so the test does.
-            foreach (var index in cluster.Running)
-            {
-                await cluster.WaitUntilAsync("the tier has made room", async () =>
-                    await HeldBytesAsync(index) - FileBytes(index) < MemoryBytes * 0.7
-                );
-            }
-        }
-
+        await ForEachAsync(entries, (entry, _) => cluster[0].SetAsync(entry.Key, entry.Value));
         await cluster.WaitUntilSafeAsync();
         Assert.That(await Task.WhenAll(cluster.Running.Select(HeldBytesAsync)), Is.All.GreaterThan(2 * MemoryBytes));
         return entries;
@@ -92,9 +77,4 @@ internal sealed class DiskTierTests : SavedClusterTest
     }
 
     private string TierFolderOf(string node) => Path.Combine(Root, $"tier-{node}");
-
-    private long FileBytes(int index) =>
-        new DirectoryInfo(TierFolderOf(Cluster.NameOf(index))) is { Exists: true } folder
-            ? folder.GetFiles("*", SearchOption.AllDirectories).Sum(static file => file.Length)
-            : 0;
 }

@@ -11,30 +11,64 @@ namespace DistCache.Replication;
 /// </summary>
 internal sealed class InFlightWrites(TimeProvider time)
 {
-    /// <summary>The completion of the latest write, by hash of the key. A hash collision only makes a read wait unnecessarily.</summary>
+    /// <summary>
+    /// The completion of the latest write, by hash of the key. A hash collision only makes a read wait unnecessarily. The latest write that
+    /// had to wait for its turn is under the complement of the hash, so that an earlier write which begins meanwhile does not hide it.
+    /// </summary>
     private readonly ConcurrentDictionary<ulong, TaskCompletionSource> _ends = new();
     private int _count;
 
     /// <summary>Registers a write. Call <see cref="End"/> with the result when it has ended.</summary>
-    public TaskCompletionSource Begin(ReadOnlySpan<byte> key)
+    public TaskCompletionSource Begin(ReadOnlySpan<byte> key) => Add(StableHash.Compute(key));
+
+    public void End(ReadOnlySpan<byte> key, TaskCompletionSource end) => Remove(StableHash.Compute(key), end);
+
+    /// <summary>Makes reads wait for a write that has queued for its turn.</summary>
+    public async Task<T> TrackQueuedAsync<T>(ReadOnlyMemory<byte> key, Task<T> write)
     {
-        var end = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _ends[StableHash.Compute(key)] = end;
-        Interlocked.Increment(ref _count);
-        return end;
+        var hash = ~StableHash.Compute(key.Span);
+        var (previous, end) = (Find(hash), Add(hash));
+        try
+        {
+            return await write.ConfigureAwait(false);
+        }
+        finally
+        {
+            // If this write was cancelled or has changed nothing, reads must see the write before it.
+            await (previous ?? Task.CompletedTask).ConfigureAwait(false);
+            Remove(hash, end);
+        }
     }
 
-    public void End(ReadOnlySpan<byte> key, TaskCompletionSource end)
-    {
-        _ends.TryRemove(new(StableHash.Compute(key), end));
-        Interlocked.Decrement(ref _count);
-        end.SetResult();
-    }
+    /// <summary>Whether <see cref="TrackQueuedAsync"/> runs for this key.</summary>
+    public bool HasQueued(ReadOnlySpan<byte> key) => _ends.ContainsKey(~StableHash.Compute(key));
 
     /// <summary>
     /// Completes when the latest write of this key has ended, successfully or not. Null if no write of the key is in flight. While there
     /// are no such writes at all, this only reads a counter.
     /// </summary>
-    public Task? EndOf(ReadOnlySpan<byte> key) =>
-        Volatile.Read(ref _count) > 0 && _ends.TryGetValue(StableHash.Compute(key), out var end) ? time.Rejoin(end.Task) : null;
+    public Task? EndOf(ReadOnlySpan<byte> key) => Volatile.Read(ref _count) > 0 ? FindBoth(StableHash.Compute(key)) : null;
+
+    private Task? FindBoth(ulong hash)
+    {
+        var (queued, begun) = (Find(~hash), Find(hash));
+        return queued is null || begun is null ? queued ?? begun : Task.WhenAll(queued, begun);
+    }
+
+    private Task? Find(ulong hash) => _ends.TryGetValue(hash, out var end) ? time.Rejoin(end.Task) : null;
+
+    private TaskCompletionSource Add(ulong hash)
+    {
+        var end = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _ends[hash] = end;
+        Interlocked.Increment(ref _count);
+        return end;
+    }
+
+    private void Remove(ulong hash, TaskCompletionSource end)
+    {
+        _ends.TryRemove(new(hash, end));
+        Interlocked.Decrement(ref _count);
+        end.SetResult();
+    }
 }

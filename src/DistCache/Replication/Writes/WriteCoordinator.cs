@@ -27,6 +27,7 @@ internal sealed class WriteCoordinator(
     NearCopies nearCopies,
     NearCopyDirectory nearDirectory,
     StalledOwners stalled,
+    BackPressure pressure,
     RunningWrites runningWrites,
     HybridClock clock,
     TimeProvider time,
@@ -42,8 +43,11 @@ internal sealed class WriteCoordinator(
     /// <summary>The writes for which reads of the same key wait.</summary>
     public InFlightWrites InFlight { get; } = new(time);
 
-    /// <summary>The cancelled changes for which writes of the same key wait.</summary>
-    public WriteOrder Order { get; } = new();
+    /// <inheritdoc cref="BackPressure.Order"/>
+    public WriteOrder Order { get; } = pressure.Order;
+
+    /// <summary>Makes writes wait for the disk tiers of their owners.</summary>
+    public BackPressure Pressure => pressure;
 
     /// <summary>How long a tombstone is kept.</summary>
     public RemainingTime TombstoneTime => routingManager.Current.TombstoneTime(options);
@@ -60,7 +64,14 @@ internal sealed class WriteCoordinator(
             ? new(WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), cancellationToken).WaitAsync(cancellationToken))
             : WriteNowAsync(key, remove, remaining, value, cancellationToken);
 
-    private async Task<WriteReply> WriteInTurnAsync(
+    /// <summary>Shortens a lifetime by the time since a timestamp, so that a write that has waited does not expire late.</summary>
+    public RemainingTime LeftOf(RemainingTime remaining, long calledAt)
+    {
+        var now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        return remaining.ToExpiration(now - (long)time.GetElapsedTime(calledAt).TotalMilliseconds).ToRemaining(now, now);
+    }
+
+    private Task<WriteReply> WriteInTurnAsync(
         byte[] key,
         bool remove,
         RemainingTime remaining,
@@ -68,21 +79,13 @@ internal sealed class WriteCoordinator(
         CancellationToken cancellationToken
     )
     {
-        var end = InFlight.Begin(key);
-        try
-        {
-            return await Order
-                .BeginInTurnAsync(key, () =>
-                    cancellationToken.IsCancellationRequested
-                        ? Task.FromCanceled<WriteReply>(cancellationToken)
-                        : WriteNowAsync(key, remove, remaining, value, cancellationToken).AsTask()
-                )
-                .ConfigureAwait(false);
-        }
-        finally
-        {
-            InFlight.End(key, end);
-        }
+        var calledAt = time.GetTimestamp();
+        return InFlight.TrackQueuedAsync(key, Order.BeginInTurnAsync(key, Begin));
+
+        Task<WriteReply> Begin() =>
+            cancellationToken.IsCancellationRequested
+                ? Task.FromCanceled<WriteReply>(cancellationToken)
+                : WriteNowAsync(key, remove, remove ? remaining : LeftOf(remaining, calledAt), value, cancellationToken).AsTask();
     }
 
     private ValueTask<WriteReply> WriteNowAsync(

@@ -5,7 +5,8 @@ namespace DistCache.Replication;
 /// <summary>
 /// Orders the writes of this node's callers after a cancelled atomic operation (a change). A change gets its version only when the leader
 /// applies it, so a change that is still in flight would overwrite a later write. The next writes of the key therefore wait until the
-/// change is answered or is past its deadline, and then begin in the order of their calls.
+/// change is answered or is past its deadline, and then begin in the order of their calls. They wait in the same way behind a
+/// write that waits for a disk tier: see <see cref="BackPressure"/>.
 /// </summary>
 internal sealed class WriteOrder
 {
@@ -29,7 +30,7 @@ internal sealed class WriteOrder
         }
     }
 
-    /// <summary>Makes later writes of the key wait for a change whose caller has cancelled.</summary>
+    /// <summary>Makes later writes of the key wait for a change whose caller has cancelled, or for room.</summary>
     public void HoldUntil(ReadOnlySpan<byte> key, Task change) => _ = TakeTurnAsync(StableHash.Compute(key), () => change);
 
     /// <summary>
@@ -47,7 +48,9 @@ internal sealed class WriteOrder
         return await write!.ConfigureAwait(false);
     }
 
-    /// <summary>Completes when no change that was cancelled before this call, on any key, can get a version any more.</summary>
+    /// <summary>
+    /// Completes when the writes that wait now, on any key, have begun, and no change that was cancelled can get a version any more.
+    /// </summary>
     public Task WaitForAllAsync()
     {
         lock (_lock)

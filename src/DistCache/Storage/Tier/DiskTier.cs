@@ -7,11 +7,11 @@ namespace DistCache.Storage;
 /// <summary>
 /// Keeps a store's cold values on disk, and their keys and versions in memory, as memcached's extstore does. This class runs the one loop
 /// that modifies the files. The loop begins when writes have used up free memory, and once a second. It ends when nothing is left to do.
-/// While the disk fails or is too slow, writers evict entries as they do without a tier.
+/// Writers that cannot wait for it evict entries as they do without a tier. So do all writers while the disk fails.
 /// </summary>
 internal sealed class DiskTier : IDisposable
 {
-    /// <summary>A disk that completes nothing for this many ticks is reported, and imports no longer wait for it.</summary>
+    /// <summary>A disk that completes nothing for this many ticks is reported, and nothing waits for it any more.</summary>
     public const int HangingAfterTicks = 5;
 
     /// <summary>How often the folder is checked, and an unusable folder is tried again.</summary>
@@ -88,11 +88,12 @@ internal sealed class DiskTier : IDisposable
             _state.Shards.Sum(static shard => shard.Counters.EvictedUnmoved)
         );
 
+    /// <summary>The disk neither fails nor hangs.</summary>
+    public bool IsWorking => !_isDisposed && Ticks >= _pausedUntilTick && !IsHanging;
+
     private int Ticks => Volatile.Read(ref _tick);
 
     private bool IsHanging => !IsIdle && Ticks - _progressAtTick >= HangingAfterTicks;
-
-    private bool IsWorking => !_isDisposed && Ticks >= _pausedUntilTick && !IsHanging;
 
     /// <summary>Called after a write has added bytes to memory. It never waits.</summary>
     public void NoteWrite(long bytes)
@@ -119,22 +120,50 @@ internal sealed class DiskTier : IDisposable
     /// Completes when these bytes can be stored without an eviction, or when the disk cannot help. Imports and loads call it: they bring
     /// acknowledged entries, and may be faster than the disk.
     /// </summary>
-    public async Task WaitForRoomAsync(long bytes)
+    public Task WaitForRoomAsync(long bytes) => TryWaitForRoomAsync(bytes, patience: null);
+
+    /// <summary>Waits for room, and returns false when the patience is used up. Only background work has no limit.</summary>
+    public async Task<bool> TryWaitForRoomAsync(long bytes, TimeSpan? patience)
     {
-        _room.Expect(bytes);
-        while (!_room.HasRoomFor(bytes) && _room.IsShort && IsWorking)
+        Task? timeout = null;
+        while (MustWait(bytes) || (patience is null && _mover.Gaps.HoldUpImports && IsWorking))
         {
+            timeout ??= Task.Delay(patience ?? Timeout.InfiniteTimeSpan, _time);
+            if (timeout.IsCompleted)
+            {
+                return false;
+            }
+
             var created = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             var (progress, moved) = (Interlocked.CompareExchange(ref _progress, created, null) ?? created, _mover.MovedBytes);
             var isWoken = Wake();
-            await _time.Rejoin(_isDisposed ? Task.CompletedTask : progress.Task).ConfigureAwait(false);
+            await Task.WhenAny(_time.Rejoin(_isDisposed ? Task.CompletedTask : progress.Task), timeout).ConfigureAwait(false);
             if (isWoken && IsIdle && moved == _mover.MovedBytes)
             {
                 // The loop has found nothing to move.
-                return;
+                break;
             }
         }
+
+        return true;
     }
+
+    /// <summary>Whether memory is short for these bytes, and the disk can make room. Keeps room for a large value from now on.</summary>
+    public bool MustWait(long bytes)
+    {
+        _room.Expect(bytes);
+        return !_room.HasRoomFor(bytes) && _room.IsShort && IsWorking;
+    }
+
+    /// <summary>The <see cref="TierRoom.ReserveBytes"/>, and the free memory beyond them.</summary>
+    public (long SpareBytes, long ReserveBytes) MeasureRoom()
+    {
+        var reserve = _room.ReserveBytes;
+        return (_room.FreeBytes - reserve, reserve);
+    }
+
+    /// <summary>Called after this node has dropped a value because other nodes own it.</summary>
+    public void NoteHandedOff(int valueLength) => _mover.Gaps.Add(valueLength);
 
     /// <summary>Begins the loop. False if it runs already, or pauses after a failure.</summary>
     public bool Wake()

@@ -84,7 +84,8 @@ internal sealed class TierHealth(ITierDisk disk, TimeProvider time, ILogger logg
                 + "Keep clean-up jobs out of DiskTier.Folder.",
             TierProblem.ValueTooLarge => $"A value of {detail} bytes was evicted, because it exceeds half of the disk tier. "
                 + "Raise DiskTier.SizeLimit.",
-            TierProblem.Slow => $"The disk tier is too slow: {detail}. Use a faster disk, raise Memory.SizeLimit, or spread the load.",
+            TierProblem.Slow => $"The disk tier is too slow: {detail}. Use a faster disk, raise Memory.SizeLimit, or spread the load. "
+                + "A bulk load should use the asynchronous methods, and await them.",
             _ => throw new ArgumentOutOfRangeException(nameof(problem)),
         };
 }

@@ -6,7 +6,8 @@ namespace DistCache.Storage;
 /// | resident: keys of values on disk, small entries, tables | movable values | free |
 ///                    at most seven eighths
 /// </code>
-/// Writes use the free part while the tier moves values to disk, so no write waits for the disk. All numbers are read without locks.
+/// Writes use the free part while the tier moves values to disk. They wait only when half of it is used up.
+/// All numbers are read without locks.
 /// </summary>
 internal sealed class TierRoom(StoreState state, long tierBytes)
 {
@@ -38,6 +39,9 @@ internal sealed class TierRoom(StoreState state, long tierBytes)
     /// <summary>The last result of <see cref="MeasureResidentShare"/>.</summary>
     public double ResidentShare { get; private set; }
 
+    /// <summary>The free memory for writes that have their credit already, or cannot wait.</summary>
+    public long ReserveBytes => Math.Max(WantedBytes(largest: 0) / 2, _usualFreeBytes / PartForValues);
+
     private long LargestBytes => Math.Max(Volatile.Read(ref _largest), Volatile.Read(ref _largestBefore));
 
     /// <summary>The resident entries as a share of what they may take. Above 1, the oldest of them must be evicted.</summary>
@@ -51,7 +55,7 @@ internal sealed class TierRoom(StoreState state, long tierBytes)
             (double)(state.Shards.Sum(static shard => shard.Tier.ResidentBytes) + unused) / (open - (open / PartForValues));
     }
 
-    /// <summary>Whether work that can wait may take these bytes. It leaves half of the free part to the application's writes.</summary>
+    /// <summary>Whether work that can wait may take these bytes. It leaves half of the free part as a reserve.</summary>
     public bool HasRoomFor(long bytes) =>
         FreeBytes - bytes is var left && (left >= _usualFreeBytes / 2 || left >= WantedBytes(largest: 0) / 2);
 
@@ -74,7 +78,12 @@ internal sealed class TierRoom(StoreState state, long tierBytes)
 
     private long WantedBytes(long largest)
     {
-        var forValues = FreeBytes + state.Shards.Sum(static shard => shard.Store.MovableBytes);
+        var forValues = FreeBytes;
+        foreach (var shard in state.Shards)
+        {
+            forValues += shard.Store.MovableBytes;
+        }
+
         return Math.Min(Math.Min(_usualFreeBytes, forValues / 2) + largest, forValues - (forValues / 8));
     }
 }

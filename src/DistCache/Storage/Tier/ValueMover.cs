@@ -34,6 +34,8 @@ internal sealed class ValueMover(
     /// <summary>The bytes of the values that have left memory for the disk.</summary>
     public long MovedBytes => Volatile.Read(ref _movedBytes);
 
+    public HandOffGaps Gaps { get; } = new(ring);
+
     /// <summary>The ring will soon drop values, although over a third of it is taken by values that were replaced or removed.</summary>
     private bool NeedsCompaction =>
         ring.UsedBytes
@@ -59,6 +61,7 @@ internal sealed class ValueMover(
             {
                 await WriteBatchAsync(CopyFromMemory).ConfigureAwait(false);
                 ReplaceByPointers();
+                Gaps.BeginIfDue();
 
                 // Free chunks serve only their own shard and size class. Free pages serve every write.
                 shard.Compact();
@@ -75,7 +78,7 @@ internal sealed class ValueMover(
     /// </summary>
     public async Task<bool> TryCompactAsync()
     {
-        if (_credit <= 0 || !NeedsCompaction)
+        if (!Gaps.AreClosing && (_credit <= 0 || !NeedsCompaction))
         {
             return false;
         }
@@ -83,7 +86,13 @@ internal sealed class ValueMover(
         var oldest = await DeleteUnusedAsync().ConfigureAwait(false);
         _batch.Clear();
         Array.ForEach(state.Shards, shard => shard.Tier.ChooseBefore(oldest + _buffer.Length, _batch));
-        if (_batch.Count == 0 || _batch.ValueBytes > Math.Min(_credit, ring.Capacity - ring.UsedBytes) || !NeedsCompaction)
+        var canCopy = _batch.Count > 0 && _batch.ValueBytes <= ring.Capacity - ring.UsedBytes;
+        Gaps.EndIfDone(oldest, canCopy);
+        if (Gaps.AreClosing)
+        {
+            _credit += _batch.ValueBytes;
+        }
+        else if (!canCopy || _batch.ValueBytes > _credit || !NeedsCompaction)
         {
             return false;
         }
@@ -201,7 +210,15 @@ internal sealed class ValueMover(
             }
 
             _window = default;
-            if (await reads.ReadAsync(start, bytes.AsMemory(0, (int)(end - start))).ConfigureAwait(false) is { } failure)
+            var failure = await reads.ReadAsync(start, bytes.AsMemory(0, (int)(end - start))).ConfigureAwait(false);
+            if (failure is not (null or TierReads.NoResponse))
+            {
+                // The fault may have passed, or may lie in a later value.
+                end = start + destination.Length;
+                failure = await reads.ReadAsync(start, bytes.AsMemory(0, destination.Length)).ConfigureAwait(false);
+            }
+
+            if (failure is not null)
             {
                 // A disk that hangs ends the compaction, and evicts nothing.
                 return failure == TierReads.NoResponse ? throw new IOException(failure) : false;

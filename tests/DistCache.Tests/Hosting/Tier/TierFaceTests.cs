@@ -38,6 +38,38 @@ internal sealed class TierFaceTests(string caller) : TierTest
         Assert.That(TierOf(_holder).Hits, Is.EqualTo(4));
     }
 
+    /// <summary>Each value exceeds the memory that is usually free, so the result does not depend on the speed of the disk.</summary>
+    [Test]
+    public async Task AwaitedWrites_OfEachKind_EvictNothing([Values("plain", "versioned", "many", "object", "factory")] string kind)
+    {
+        var hybrid = await StartWithAsync<HybridCache>(static services =>
+            services.AddDistCacheHybridCache().Configure<HybridCacheOptions>(static options => options.MaximumPayloadBytes = MemoryBytes)
+        );
+        await FloodAsync(_application);
+        var large = ValueOf(0, MemoryBytes / 3);
+        var bytes = new ReadOnlyMemory<byte>(large);
+
+        foreach (var key in new[] { "a", "b", "c", "d" })
+        {
+            await (
+                kind switch
+                {
+                    "plain" => _application.Cache().SetAsync(key, large),
+                    "versioned" => Versioned.SetAsync(key, bytes).AsTask(),
+                    "many" => Versioned
+                        .SetManyAsync(Enumerable.Range(0, key == "a" ? 110 : 1).ToDictionary(i => key + i, _ => bytes))
+                        .AsTask(),
+                    "object" => hybrid.SetAsync(key, large).AsTask(),
+                    _ => hybrid.GetOrCreateAsync(key, _ => ValueTask.FromResult(large)).AsTask(),
+                }
+            );
+        }
+
+        Assert.That(TierOf(_holder).EvictedUnmoved, Is.Zero);
+        Assert.That(TierOf(_holder).ValueBytes, Is.GreaterThan((FloodCount * ValueBytes) + large.Length));
+        Assert.That(await CountHitsAsync(_holder), Is.EqualTo(FloodCount));
+    }
+
     [Test]
     public async Task RefreshAndGet_OfAValueOnDisk_RenewItsSlidingExpiration()
     {
@@ -152,7 +184,6 @@ internal sealed class TierFaceTests(string caller) : TierTest
         string[] ids = [.. Enumerable.Range(0, FloodCount).Select(static _ => Guid.NewGuid().ToString())];
         foreach (var (i, id) in ids.Index())
         {
-            await StoreOf(_holder).WaitForRoomAsync(ValueBytes);
             var session = await LoadAsync(id);
             session.Set("cart", ValueOf(i));
             await session.CommitAsync();

@@ -54,12 +54,10 @@ internal abstract class TierTest
     protected static bool IsOnDisk(IServiceProvider node, string key) =>
         StoreOf(node).Read(Encoding.UTF8.GetBytes(key), new byte[2 * ValueBytes], renew: false, out _, out _) == LookupOutcome.OnDisk;
 
-    /// <summary>Writes never wait for the disk, so the flood does. Otherwise a busy machine would evict entries.</summary>
     protected static async Task FloodAsync(IServiceProvider node, int first = 0, int count = FloodCount)
     {
         for (var i = first; i < first + count; i++)
         {
-            await StoreOf(node).WaitForRoomAsync(ValueBytes);
             await node.Cache().SetAsync($"flood:{i}", ValueOf(i));
         }
     }

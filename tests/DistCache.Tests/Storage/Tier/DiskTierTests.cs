@@ -193,6 +193,22 @@ internal sealed class DiskTierTests
     }
 
     [Test]
+    public void Compaction_WhoseReadFailsOnce_EvictsNothing()
+    {
+        using var tiered = new TieredStore();
+        tiered.Fill("unused", 1_000);
+        tiered.Disk.FailingReads = 1;
+
+        for (var round = 0; round < 20; round++)
+        {
+            tiered.Fill("a", 1_000);
+        }
+
+        Assert.That(tiered.Disk.FailingReads, Is.Zero);
+        Assert.That(tiered.Count("unused", 1_000), Is.EqualTo(1_000));
+    }
+
+    [Test]
     public void Overwrites_OfLargeValues_DoNotEvictUnusedValues()
     {
         using var tiered = new TieredStore();

@@ -17,6 +17,9 @@ internal sealed class FaultyTierDisk(TimeProvider time, int seed) : ITierDisk
     /// <summary>The share of the reads and writes in which one bit changes.</summary>
     public double FlipRate { get; set; }
 
+    /// <summary>This many of the next reads fail.</summary>
+    public int FailingReads { get; set; }
+
     public int LongestDelayMilliseconds { get; set; }
 
     /// <summary>Calls do not end until <see cref="Resume"/>.</summary>
@@ -59,6 +62,12 @@ internal sealed class FaultyTierDisk(TimeProvider time, int seed) : ITierDisk
     public Task ReadAsync(long segment, long offset, Memory<byte> buffer) =>
         RunAsync(() =>
         {
+            if (FailingReads > 0)
+            {
+                FailingReads--;
+                throw new IOException("Input/output error");
+            }
+
             var file = _segments.GetValueOrDefault(segment) ?? throw new FileNotFoundException();
             file.Position = offset;
             file.ReadExactly(buffer.Span);
