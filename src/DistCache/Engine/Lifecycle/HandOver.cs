@@ -30,6 +30,9 @@ internal sealed class HandOver(
     /// <summary>How often the node checks whether other members have all its entries.</summary>
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>The time for counting the lost entries. It is half of what the hand-over leaves of the host's shutdown timeout.</summary>
+    private static readonly TimeSpan LongestCount = TimeSpan.FromSeconds(1);
+
     private readonly long _startedAt = time.GetTimestamp();
 
     /// <summary>The members that were not leaving when the hand-over began.</summary>
@@ -73,11 +76,15 @@ internal sealed class HandOver(
 
     /// <summary>Logs the result. Call it when no more entries can leave this node.</summary>
     /// <param name="diskLog">Writes the entries to the persistence folder; null if this node has none.</param>
-    public void Report(DiskLog? diskLog)
+    /// <param name="limit">The time for the stop. A small part of it is used to ask the owners which entries they have.</param>
+    public async Task ReportAsync(DiskLog? diskLog, TimeSpan limit)
     {
         var routing = routingManager.Current;
-        LogStop(routing, diskLog);
-        var entries = store.Statistics.Entries;
+        var entries =
+            _hasPeers && routing.SelfIndex < 0
+                ? await handoff.SoleCopies.CountAsync(limit / 4 < LongestCount ? limit / 4 : LongestCount).ConfigureAwait(false)
+                : store.Statistics.Entries;
+        LogStop(routing, diskLog, areAllElsewhere: entries == 0);
         if (!_hasPeers || entries == 0)
         {
             return;
@@ -104,7 +111,7 @@ internal sealed class HandOver(
             return Elapsed < timeout;
         }
 
-        if (handoff.Released + rebalancer.Served is var progress && progress != _progress)
+        if (handoff.Released + handoff.SoleCopies.Progress + rebalancer.Served is var progress && progress != _progress)
         {
             (_progress, _progressAt) = (progress, time.GetTimestamp());
         }
@@ -118,7 +125,7 @@ internal sealed class HandOver(
     private static bool HasHeirs(RoutingSnapshot routing) =>
         routing.SelfIndex < 0 && routing.OtherServers.Any(static member => member.State != MemberState.Leaving);
 
-    private void LogStop(RoutingSnapshot routing, DiskLog? diskLog)
+    private void LogStop(RoutingSnapshot routing, DiskLog? diskLog, bool areAllElsewhere)
     {
         // The members that took the entries may have begun to leave since then.
         var hasHeirs = HasHeirs(routing);
@@ -126,17 +133,18 @@ internal sealed class HandOver(
         var milliseconds = (_doneAfter ?? Elapsed).TotalMilliseconds;
         var outcome = isHandedOver
             ? string.Create(CultureInfo.InvariantCulture, $"It handed its entries over to the other nodes in {milliseconds:F0} ms.")
-            : (hasHeirs ? "" : "No other node stays in the cluster. ") + DescribeRemaining(hasHeirs, diskLog);
+            : (hasHeirs ? "" : "No other node stays in the cluster. ") + DescribeRemaining(hasHeirs, diskLog, areAllElsewhere);
         Log.NodeLeaves(logger, routing.View.Self.Name, outcome, isHandedOver, milliseconds);
     }
 
-    private string DescribeRemaining(bool hasHeirs, DiskLog? diskLog)
+    private string DescribeRemaining(bool hasHeirs, DiskLog? diskLog, bool areAllElsewhere)
     {
         var statistics = store.Statistics;
         var count = statistics.Entries - statistics.Tombstones;
         var fate = diskLog switch
         {
             { Problem: null, Stall: null } => "stay in Persistence.Folder for the next start",
+            _ when hasHeirs && areAllElsewhere => "each have a copy on another node, from which the new owners fetch them",
             _ when hasHeirs => "were not handed over",
             null => "are lost, because Persistence.Folder is not set",
             _ => "may be lost, because Persistence.Folder cannot be written",

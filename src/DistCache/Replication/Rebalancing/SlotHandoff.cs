@@ -22,6 +22,7 @@ internal sealed class SlotHandoff(
     EntryStore store,
     SlotSync sync,
     OutdatedCopies outdated,
+    SoleCopies soleCopies,
     StableTimestamp stable,
     BackgroundTasks tasks,
     TimeProvider time,
@@ -58,6 +59,9 @@ internal sealed class SlotHandoff(
     /// <summary>How many entries this node has dropped since its start, because all their owners have them.</summary>
     public long Released => Volatile.Read(ref _released);
 
+    /// <summary>The entries that a leaving node sends first.</summary>
+    public SoleCopies SoleCopies => soleCopies;
+
     public void Start() => _ = tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync);
 
     /// <summary>
@@ -79,7 +83,11 @@ internal sealed class SlotHandoff(
 
         try
         {
-            await ReleaseAllAsync(routing).ConfigureAwait(false);
+            var isLeaving = routing.View.Self.State == MemberState.Leaving && routing.SelfIndex < 0;
+            if (!isLeaving || await soleCopies.TrySendAsync(Foreign(routing), routing).ConfigureAwait(false))
+            {
+                await ReleaseAllAsync(routing).ConfigureAwait(false);
+            }
         }
         finally
         {
@@ -111,7 +119,7 @@ internal sealed class SlotHandoff(
                 {
                     incomplete.Add(slot);
                 }
-                else if (mayForget.Contains(slot) && store.Forget(entry.Key.Span, entry.Version))
+                else if (mayForget.Contains(slot) && TryForget(entry))
                 {
                     Interlocked.Increment(ref _released);
                 }
@@ -125,6 +133,19 @@ internal sealed class SlotHandoff(
         {
             Log.EntriesReleased(logger, (int)(Released - releasedBefore));
         }
+    }
+
+    private bool TryForget(KeyVersion entry)
+    {
+        if (
+            store.Tier is { } tier
+            && store.Read(entry.Key.Span, stackalloc byte[1], renew: false, out _, out var length) == LookupOutcome.OnDisk
+        )
+        {
+            tier.NoteHandedOff(length);
+        }
+
+        return store.Forget(entry.Key.Span, entry.Version);
     }
 
     /// <summary>

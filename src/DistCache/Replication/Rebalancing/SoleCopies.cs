@@ -1,0 +1,220 @@
+using System.Collections.Concurrent;
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// The entries of a leaving node that no staying owner has, as when the node before it has stopped in the middle of its hand-over. Only
+/// these entries are lost when the node's time is up. So they are sent before all others, and each to just one owner.
+/// </summary>
+internal sealed class SoleCopies(
+    RoutingManager routingManager,
+    EntryStore store,
+    SlotSync sync,
+    PeerClient peerClient,
+    TimeProvider time,
+    ReplicationOptions options
+)
+{
+    /// <summary>
+    /// An offer has few values in flight, so small values fill the link only with several offers at once. Without a tier the imports do not
+    /// give way, and fill the link themselves.
+    /// </summary>
+    private const int MaximumOffers = 8;
+
+    /// <summary>Values of this size need only one offer at a time.</summary>
+    private const int LargeValueBytes = 32 << 10;
+
+    /// <summary>Each offer begins with a comparison, which is small beside this many values.</summary>
+    private const int EntriesPerOffer = 64;
+
+    private volatile Pass? _last;
+    private volatile Task _sending = Task.CompletedTask;
+    private long _progress;
+
+    /// <summary>Rises while entries are found at other owners or are sent to them.</summary>
+    public long Progress => Volatile.Read(ref _progress);
+
+    /// <summary>Sends the sole copies in these slots. False if that should be tried again before other entries are sent.</summary>
+    public async Task<bool> TrySendAsync(SlotSet slots, RoutingSnapshot routing)
+    {
+        if (AreAllSent(routing))
+        {
+            return true;
+        }
+
+        var (pass, end) = (new Pass(routing), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+        _sending = end.Task;
+        try
+        {
+            foreach (var (entries, _) in sync.Scan(slots, static (_, _) => true))
+            {
+                if (routingManager.Current.Epoch != routing.Epoch)
+                {
+                    return false;
+                }
+
+                await SendPageAsync(entries, pass).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            end.SetResult();
+        }
+
+        _last = pass;
+        return pass.Unsent == 0 || (pass.Sent == 0 && !pass.LacksAnswers);
+    }
+
+    /// <summary>
+    /// Delays a batch of another node's import while sole copies are sent. An import takes all entries, and would use the disk for those
+    /// that are safe already.
+    /// </summary>
+    public async ValueTask GiveWayAsync()
+    {
+        if (store.Tier is not null)
+        {
+            await time.Rejoin(_sending).WaitAsync(options.Timeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Counts the values on this node of which no staying owner confirms a copy within the time limit.</summary>
+    public async Task<long> CountAsync(TimeSpan limit)
+    {
+        var (pass, startedAt, statistics) = (new Pass(routingManager.Current), time.GetTimestamp(), store.Statistics);
+        if (AreAllSent(pass.Routing))
+        {
+            return 0;
+        }
+
+        var (count, unasked) = (0L, statistics.Entries - statistics.Tombstones);
+        foreach (var (entries, _) in sync.Scan(store.HeldSlots(), static (_, info) => !info.IsTombstone))
+        {
+            var left = limit - time.GetElapsedTime(startedAt);
+            if (left <= TimeSpan.Zero)
+            {
+                return count + Math.Max(0, unasked);
+            }
+
+            count += (await FindAsync(entries, pass, left).ConfigureAwait(false)).Sole.Count;
+            unasked -= entries.Count;
+        }
+
+        return count;
+    }
+
+    /// <summary>An owner that has died or begun to leave since the last pass may have had the other copy.</summary>
+    private bool AreAllSent(RoutingSnapshot routing) =>
+        _last is { Unsent: 0 } last && last.Routing.Epoch == routing.Epoch && !Staying(last.Routing).Except(Staying(routing)).Any();
+
+    private static IEnumerable<NodeIdentity> Staying(RoutingSnapshot routing) =>
+        routing.OtherServers.Where(Stays).Select(static member => member.Record.Identity);
+
+    private static bool Stays(Member member) => member is { IsLive: true, State: not MemberState.Leaving };
+
+    private async Task SendPageAsync(List<KeyVersion> entries, Pass pass)
+    {
+        var (sole, answers) = await FindAsync(entries, pass, options.Timeout).ConfigureAwait(false);
+
+        // The owners take entries from one pile, so that all their disks work, and a fast owner takes more.
+        var unsent = new ConcurrentDictionary<KeyVersion, bool>(sole.Select(static entry => KeyValuePair.Create(entry, true)));
+        var offers = store.Tier is null || sole.Count == 0 ? 1 : Math.Clamp(LargeValueBytes / (1 + sole.Max(LengthOf)), 1, MaximumOffers);
+        await Task.WhenAll(
+                answers
+                    .Select(static answer => (answer.Owner, Lacking: new ConcurrentQueue<KeyVersion>(answer.Lacking)))
+                    .SelectMany(answer => Enumerable.Range(0, offers).Select(_ => OfferAsync(answer.Owner, answer.Lacking, unsent, pass)))
+            )
+            .ConfigureAwait(false);
+        pass.Sent += sole.Count - unsent.Count;
+        pass.Unsent += unsent.Count;
+        if (_last?.Routing.Epoch != pass.Routing.Epoch)
+        {
+            // Finding the same entries again in a later pass is no progress.
+            Interlocked.Add(ref _progress, entries.Count - sole.Count);
+        }
+    }
+
+    /// <summary>Returns the entries that no owner has confirmed, and what each answering owner lacks.</summary>
+    private async Task<(HashSet<KeyVersion> Sole, List<(Member Owner, List<KeyVersion> Lacking)> Answers)> FindAsync(
+        List<KeyVersion> entries,
+        Pass pass,
+        TimeSpan timeout
+    )
+    {
+        var routing = pass.Routing;
+        var asked = routing
+            .ByHolder(entries, static entry => Slot.Of(entry.Key.Span))
+            .Where(share => Stays(share.Key) && !pass.Silent.Contains(share.Key))
+            .ToList();
+        var requests = asked.Select(share =>
+            peerClient.SendAsync(share.Key, new CompareRequest(share.Value, routing.SlotMap.Hash), routing, timeout, default).AsTask()
+        );
+        var (sole, answers) = (entries.ToHashSet(), new List<(Member, List<KeyVersion>)>());
+        foreach (var ((owner, share), reply) in asked.Zip(await Task.WhenAll(requests).ConfigureAwait(false)))
+        {
+            if (reply is CompareReply { IsOwner: true } compared)
+            {
+                var lacking = compared.Lacking.ToHashSet();
+                sole.ExceptWith(share.Where((_, position) => !lacking.Contains(position)));
+                answers.Add((owner, [.. share.Where((_, position) => lacking.Contains(position))]));
+            }
+            else if (reply is PeerFault && !IsUsable(owner))
+            {
+                pass.Silent.Add(owner);
+            }
+        }
+
+        pass.LacksAnswers |= answers.Count < asked.Count;
+        return (sole, answers);
+    }
+
+    /// <summary>Sends an owner the entries that it lacks and that no other offer has taken. Puts back those that it refuses.</summary>
+    private async Task OfferAsync(
+        Member owner,
+        ConcurrentQueue<KeyVersion> lacking,
+        ConcurrentDictionary<KeyVersion, bool> unsent,
+        Pass pass
+    )
+    {
+        while (!lacking.IsEmpty && routingManager.IsCurrent(pass.Routing) && IsUsable(owner))
+        {
+            List<KeyVersion> taken = [];
+            while (taken.Count < EntriesPerOffer && lacking.TryDequeue(out var entry))
+            {
+                if (unsent.TryRemove(entry, out _))
+                {
+                    taken.Add(entry);
+                }
+            }
+
+            var (refused, _) = await sync.OfferAsync(owner, taken, pass.Routing).ConfigureAwait(false);
+            Interlocked.Add(ref _progress, taken.Count - refused.Count);
+            foreach (var entry in refused)
+            {
+                unsent[entry] = true;
+            }
+        }
+    }
+
+    private bool IsUsable(Member owner) => routingManager.Current.View.Find(owner.Name) is { } now && peerClient.IsUsable(now);
+
+    private int LengthOf(KeyVersion entry) =>
+        store.Read(entry.Key.Span, [], renew: false, out _, out var length) == LookupOutcome.Miss ? 0 : length;
+
+    /// <summary>One scan of this node's entries.</summary>
+    private sealed record Pass(RoutingSnapshot Routing)
+    {
+        /// <summary>The owners that are not asked again, because each page would wait for them.</summary>
+        public List<Member> Silent { get; } = [];
+
+        public bool LacksAnswers { get; set; }
+
+        public long Sent { get; set; }
+
+        public long Unsent { get; set; }
+    }
+}
