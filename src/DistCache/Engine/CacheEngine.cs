@@ -92,6 +92,7 @@ internal sealed class CacheEngine : IDisposable
             NearCopies,
             NearDirectory,
             stalled,
+            new BackPressure(Routing, Store, PeerClient, stalled, Tasks, time, replication),
             RunningWrites,
             clock,
             time,
@@ -173,7 +174,8 @@ internal sealed class CacheEngine : IDisposable
             logger
         );
         OutdatedRemover = new OutdatedCopyRemover(Routing, Lagging, Outdated, Store, SlotSync, PeerClient, clock, Tasks, replication);
-        Handoff = new SlotHandoff(Routing, Store, SlotSync, Outdated, stable, Tasks, time, logger);
+        var soleCopies = new SoleCopies(Routing, Store, SlotSync, PeerClient, time, replication);
+        Handoff = new SlotHandoff(Routing, Store, SlotSync, Outdated, soleCopies, stable, Tasks, time, logger);
         SplitBrain = new SplitBrainResolver(Routing, Departed, Store, SlotSync, Membership.ResetAndRejoin, Tasks, logger);
         StaleServers = new StaleServerWatch(Routing, PeerClient, Tasks, replication.Timeouts);
         ClockCorrection = new ClockCorrection(Routing, SplitBrain, Store, clock, () => Membership.IsRejected, Tasks, logger);

@@ -44,6 +44,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
         router.Add<TouchRequest>((_, touch) => engine.Accesses.Handle(touch), SenderIsNotStale);
         router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), SenderIsNotStale);
         router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), SenderIsNotStale);
+        router.AddAwaited<RoomRequest>((_, room) => engine.Writes.Pressure.HandleAsync(room));
         router.AddAwaited<IncrementRequest>(LeadAsync, SenderIsNotStale);
         router.AddAwaited<CompareAndSetRequest>(LeadAsync, SenderIsNotStale);
         router.AddAwaited<PermitRequest>(LeadAsync, SenderIsNotStale);
@@ -64,12 +65,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
     private void AddRepair(RequestRouter router)
     {
         router.Add<SlotInventoryRequest>(ListSlots, WarmStartIsFinished);
-        router.AddAwaited<TransferRequest>(
-            (from, transfer) => engine.Rebalancer.HandleAsync(Sender(from), transfer),
-            SenderIsNotStale,
-            WarmStartIsFinished,
-            DataIsValid
-        );
+        router.AddAwaited<TransferRequest>(TransferAsync, SenderIsNotStale, WarmStartIsFinished, DataIsValid);
         router.Add<CompareRequest>((_, compare) => engine.SlotSync.Handle(compare), SenderIsNotStale, WarmStartIsFinished);
         router.Add<DigestRequest>((_, digest) => engine.SlotSync.Handle(digest), SenderIsNotStale, WarmStartIsFinished);
     }
@@ -163,6 +159,17 @@ internal sealed class RequestRoutes(CacheEngine engine)
         return mayCoordinate
             ? engine.ReplicaWrites.HandleAsync(write)
             : new(new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
+    }
+
+    private async ValueTask<PeerReply> TransferAsync(NodeIdentity from, TransferRequest transfer)
+    {
+        await (transfer.SkipsValues ? default : engine.Handoff.SoleCopies.GiveWayAsync()).ConfigureAwait(false);
+
+        // This node may have been paused during that wait.
+        engine.PauseDetector.CheckForPause();
+        return SenderIsNotStale(from)
+            ?? DataIsValid(from)
+            ?? await engine.Rebalancer.HandleAsync(Sender(from), transfer).ConfigureAwait(false);
     }
 
     private async ValueTask<PeerReply> ExchangeRosterAsync(RosterRequest request)

@@ -50,4 +50,7 @@ internal enum PeerFeatures : ulong
 
     /// <summary>The node answers alone only under a lease, and is an arbiter of others; see <see cref="OwnerLeaseRequest"/>.</summary>
     OwnerLeases = 8_192,
+
+    /// <summary>The node has a disk tier, and answers a <see cref="RoomRequest"/>.</summary>
+    DiskTier = 32_768,
 }

@@ -68,7 +68,8 @@ internal static partial class Log
     [LoggerMessage(
         108,
         LogLevel.Warning,
-        "Node {Node} could not hand over {Count} entries within {Seconds:F1} s. They are lost unless another node has a copy. "
+        "Node {Node} could not hand over {Count} entries within {Seconds:F1} s. No other owner has confirmed a copy of them, so they count "
+            + "as lost. Stop a node only while DistCacheCluster.IsSafeToStopAsync returns true. "
             + "Raise HostOptions.ShutdownTimeout, and Cluster.LeaveTimeout if it is set. Check that the other nodes respond and have room."
     )]
     public static partial void EntriesNotHandedOver(ILogger logger, NodeName node, long count, double seconds);

@@ -71,7 +71,10 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
     public bool HasSilentOwners(ReadOnlySpan<byte> key) => engine.Changes.HasSilentOwners(key);
 
     public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
-        _gate.IsOpen && engine.Routing.Current.Owners.Length == 1 && engine.LoneWriter.Set(key, value, expiration) == LoneWrite.Stored;
+        _gate.IsOpen
+        && engine.Routing.Current.Owners.Length == 1
+        && engine.Writes.Pressure.HasRoomHere(value.Length)
+        && engine.LoneWriter.Set(key, value, expiration) == LoneWrite.Stored;
 
     public async ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken)
     {

@@ -65,7 +65,10 @@ internal interface IEntries
     /// </summary>
     bool HasSilentOwners(ReadOnlySpan<byte> key);
 
-    /// <summary>Stores an entry at once if this node has started and is the only member. False if nothing was stored for certain.</summary>
+    /// <summary>
+    /// Stores an entry at once if this node has started, is the only member and need not wait for its disk tier. False if nothing was
+    /// stored for certain.
+    /// </summary>
     bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration);
 
     /// <summary>Makes an atomic operation at the node that leads the key. If the caller cancels, it may still be made.</summary>

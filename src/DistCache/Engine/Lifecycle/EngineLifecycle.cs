@@ -118,6 +118,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
     public async Task StopAsync(TimeSpan limit)
     {
         engine.Messages.Stop();
+        engine.Writes.Pressure.Close();
         var mayDeleteFiles = false;
         if (engine.Membership.Current is { } membership && !Interlocked.Exchange(ref _isStopping, true))
         {
@@ -135,7 +136,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
                 _isOpen
                 && _handOver is { IsComplete: true }
                 && engine.Routing.Current.OtherServers.Any(static member => member.State == MemberState.Alive);
-            _handOver?.Report(engine.DiskLog);
+            await (_handOver?.ReportAsync(engine.DiskLog, limit) ?? Task.CompletedTask).ConfigureAwait(false);
             mayDeleteFiles = await engine.RosterExchange.SayGoodbyeAsync(isHandedOver).ConfigureAwait(false);
             if (_hasAnnouncedLeave)
             {

@@ -282,6 +282,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
                 | PeerFeatures.Clients
                 | PeerFeatures.Patches
                 | PeerFeatures.OwnerLeases
+                | (Options.DiskTier.Folder is null ? PeerFeatures.None : PeerFeatures.DiskTier)
                 | (cluster.Role == ClusterRole.Client ? PeerFeatures.IsClient : PeerFeatures.None)
                 | Quorum.FeaturesOf(Options.Replication.WriteAck)
                 | persistence,

@@ -212,6 +212,23 @@ internal enum ReplicateOutcome : byte
 
 internal sealed record ReplicateReply(ReplicateOutcome Outcome, EntryVersion Held, ulong SlotMapHash) : PeerReply;
 
+/// <summary>Asks an owner with a disk tier how much the sender may write, and to make room for a write of these bytes.</summary>
+internal sealed record RoomRequest(int Bytes) : PeerRequest
+{
+    public override PeerChannel Channel => PeerChannel.Data;
+}
+
+/// <summary>The credit of a writer. It replaces earlier credit.</summary>
+/// <param name="Bytes">What the writer may send now, including its writes in flight; 0 if it must ask again.</param>
+/// <param name="LastingBytes">How much of that the writer may keep for later writes.</param>
+internal sealed record RoomReply(long Bytes, long LastingBytes) : PeerReply
+{
+    public static readonly RoomReply None = new(0, 0);
+
+    /// <summary>The tier does not work, so waiting is of no use. Little credit lasts, because the tier may recover.</summary>
+    public static readonly RoomReply Unlimited = new(long.MaxValue, 1 << 20);
+}
+
 /// <summary>An access to an entry with sliding expiration, which is reported to the entry's other owners.</summary>
 internal readonly record struct Renewal(ReadOnlyMemory<byte> Key, EntryVersion Version, long Idle);
 

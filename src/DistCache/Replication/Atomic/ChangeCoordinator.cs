@@ -55,14 +55,35 @@ internal sealed class ChangeCoordinator(
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
-        var change = writes.Order.MustWait(request.Key.Span)
-            ? RunInTurnAsync(request, cancellationToken)
+        var room = request is CompareAndSetRequest { Remove: false } set
+            ? writes.Pressure.Claim(set.Key.Span, set.Value.Length, cancellationToken)
+            : null;
+        var change =
+            room is not null ? RunWithRoomAsync((CompareAndSetRequest)request, room, cancellationToken)
+            : writes.Order.MustWait(request.Key.Span) ? RunInTurnAsync(request, cancellationToken)
             : RunAsync(request, cancellationToken);
         return change.IsCompleted || !cancellationToken.CanBeCanceled ? change : WaitAsync(request, change, cancellationToken);
     }
 
+    private async Task<ChangeReply> RunWithRoomAsync(CompareAndSetRequest set, RoomClaim room, CancellationToken cancellationToken)
+    {
+        using var claim = room;
+        var calledAt = time.GetTimestamp();
+        var change = writes.Order.MustWait(set.Key.Span)
+            ? QueueAsync(set.Key, () => RunAsync(set with { Remaining = writes.LeftOf(set.Remaining, calledAt) }, cancellationToken))
+            : RunAsync(set, cancellationToken);
+        room.KeepTurn(set.Key.Span);
+        return await change.ConfigureAwait(false);
+    }
+
     private Task<ChangeReply> RunInTurnAsync(ChangeRequest request, CancellationToken cancellationToken) =>
-        writes.Order.BeginInTurnAsync(request.Key, () => RunAsync(request, cancellationToken));
+        writes.InFlight.HasQueued(request.Key.Span)
+            ? QueueAsync(request.Key, () => RunAsync(request, cancellationToken))
+            : writes.Order.BeginInTurnAsync(request.Key, () => RunAsync(request, cancellationToken));
+
+    /// <summary>Begins a change in its turn. This node's reads of the key do not overtake it.</summary>
+    private Task<ChangeReply> QueueAsync(ReadOnlyMemory<byte> key, Func<Task<ChangeReply>> run) =>
+        writes.InFlight.TrackQueuedAsync(key, writes.Order.BeginInTurnAsync(key, run));
 
     private async Task<ChangeReply> WaitAsync(ChangeRequest request, Task<ChangeReply> change, CancellationToken cancellationToken)
     {

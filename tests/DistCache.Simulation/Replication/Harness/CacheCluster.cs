@@ -59,11 +59,12 @@ internal sealed class CacheCluster : IDisposable
                     hasObjects,
                     node.Number < disks ? node.Disk.Mount(node.Life) : null,
                     OnMissingMembers,
-                    hasTier ? new SimulatedTierDisk(node.Simulation, node.Life) : null,
+                    hasTier && !node.IsClient ? new SimulatedTierDisk(node.Simulation, node.Life) : null,
                     eviction
                 );
-                if (hasTier)
+                if (cache.TierDisk is not null)
                 {
+                    node.Features |= PeerFeatures.DiskTier;
                     _withTier.Add(cache);
                 }
 

@@ -159,6 +159,17 @@ internal static class EntryFormats
             write: (ref writer, request) => writer.List(request.Renewals, WriteRenewal),
             read: (ref reader) => new(Renewals: reader.ReadList(ReadRenewal))
         ),
+        MessageFormat.Request<RoomRequest>(
+            MessageKind.Room,
+            answeredBy: MessageKind.RoomReply,
+            write: (ref writer, request) => writer.Write(request.Bytes),
+            read: (ref reader) => new(Bytes: reader.ReadInt32())
+        ),
+        MessageFormat.Reply<RoomReply>(
+            MessageKind.RoomReply,
+            write: (ref writer, reply) => writer.Write(reply.Bytes).Write(reply.LastingBytes),
+            read: (ref reader) => new(Bytes: reader.ReadInt64(), LastingBytes: reader.ReadInt64())
+        ),
     ];
 
     private static void WriteRenewal(ref BodyWriter writer, Renewal renewal) =>
