@@ -9,17 +9,17 @@ namespace DistCache.Simulation.Tier;
 [Category("Slow")]
 internal sealed class RollingRestartScenarios
 {
-    /// <summary>All values together fill nine tenths of one tier.</summary>
-    private const int Keys = 1_000;
-
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(10);
 
     private TimeSpan _latency;
+    private int _keys;
 
-    [Test]
-    public void RollingRestart_ThatWaitsUntilItIsSafe_LosesNothing_AndDoesNotWarn([Values] bool isDownForLong)
+    /// <summary>While one node is down, the values fill nearly nine tenths of each other tier.</summary>
+    [TestCase(3, 1_000, false)]
+    [TestCase(4, 1_450, true)]
+    public void RollingRestart_ThatWaitsUntilItIsSafe_LosesNothing_AndDoesNotWarn(int nodes, int keys, bool isDownForLong)
     {
-        using var cluster = Fill(nodes: 3, latencyMilliseconds: 200);
+        using var cluster = Fill(nodes, latencyMilliseconds: 200, keys);
         foreach (var node in cluster.Nodes)
         {
             Stop(cluster, node);
@@ -71,10 +71,11 @@ internal sealed class RollingRestartScenarios
         Assert.That(int.Parse(warning.Groups[1].Value, CultureInfo.InvariantCulture), Is.InRange(lost, lost + 5));
     }
 
-    private CacheCluster Fill(int nodes, int latencyMilliseconds)
+    private CacheCluster Fill(int nodes, int latencyMilliseconds, int keys = 1_000)
     {
+        _keys = keys;
         var cluster = new CacheCluster(nodes, profile: ClusterProfile.Lan, hasTier: true).Form();
-        for (var i = 0; i < Keys; i++)
+        for (var i = 0; i < keys; i++)
         {
             cluster.Simulation.Observe(CacheOf(cluster.Nodes[0]).WriteAsync($"k{i}", i));
             cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
@@ -98,6 +99,6 @@ internal sealed class RollingRestartScenarios
         cluster.Simulation.RunUntil(() => CacheOf(node).HasStarted, Limit, "the node starts");
     }
 
-    private static int CountLost(CacheCluster cluster) =>
-        Enumerable.Range(0, Keys).Count(i => !cluster.Simulation.RunningNodes.Any(node => CacheOf(node).Held($"k{i}")?.Value == i));
+    private int CountLost(CacheCluster cluster) =>
+        Enumerable.Range(0, _keys).Count(i => !cluster.Simulation.RunningNodes.Any(node => CacheOf(node).Held($"k{i}")?.Value == i));
 }
