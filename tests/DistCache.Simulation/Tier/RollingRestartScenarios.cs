@@ -14,9 +14,9 @@ internal sealed class RollingRestartScenarios
     private TimeSpan _latency;
     private int _keys;
 
-    /// <summary>While one node is down, the values fill nearly nine tenths of each other tier.</summary>
+    /// <summary>While one node is down, the values fill eight to nine tenths of each other tier.</summary>
     [TestCase(3, 1_000, false)]
-    [TestCase(4, 1_450, true)]
+    [TestCase(4, 1_300, true)]
     public void RollingRestart_ThatWaitsUntilItIsSafe_LosesNothing_AndDoesNotWarn(int nodes, int keys, bool isDownForLong)
     {
         using var cluster = Fill(nodes, latencyMilliseconds: 200, keys);

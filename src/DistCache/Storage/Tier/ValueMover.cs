@@ -86,8 +86,14 @@ internal sealed class ValueMover(
         var oldest = await DeleteUnusedAsync().ConfigureAwait(false);
         _batch.Clear();
         Array.ForEach(state.Shards, shard => shard.Tier.ChooseBefore(oldest + _buffer.Length, _batch));
-        var canCopy = _batch.Count > 0 && _batch.ValueBytes <= ring.Capacity - ring.UsedBytes;
+        var canCopy = _batch.ValueBytes <= ring.Capacity - ring.UsedBytes;
         Gaps.EndIfDone(oldest, canCopy);
+        if (_batch.Count == 0)
+        {
+            // The oldest values may have been removed while the segments before them were deleted.
+            return Gaps.AreClosing;
+        }
+
         if (Gaps.AreClosing)
         {
             _credit += _batch.ValueBytes;
