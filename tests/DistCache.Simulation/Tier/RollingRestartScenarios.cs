@@ -57,6 +57,20 @@ internal sealed class RollingRestartScenarios
     }
 
     [Test]
+    public void Stop_BeforeTheRestartedNodeOwnsSlots_IsNotSafe()
+    {
+        using var cluster = Fill(nodes: 3, latencyMilliseconds: 1, keys: 10);
+        Stop(cluster, cluster.Nodes[0]);
+        cluster.Settle();
+        Start(cluster, cluster.Nodes[0]);
+        cluster.Simulation.Run(TimeSpan.FromSeconds(1));
+        Assert.That(cluster.IsSafeToStop(cluster.Nodes[1]), Is.False);
+
+        cluster.Simulation.Run(TimeSpan.FromSeconds(10));
+        Assert.That(cluster.IsSafeToStop(cluster.Nodes[1]), Is.True);
+    }
+
+    [Test]
     public void Stop_WithMoreSoleCopiesThanTime_CountsTheLostEntries()
     {
         using var cluster = Fill(nodes: 3, latencyMilliseconds: 400);

@@ -72,6 +72,12 @@ internal sealed class SafeShutdownCheck(
             return hints.AreNone;
         }
 
+        // Before a new member owns slots, a hand-over would go to the old members alone, and overfill their tiers.
+        if (store.Tier is not null && !routing.Waiting.IsEmpty)
+        {
+            return false;
+        }
+
         foreach (var slot in store.HeldSlots())
         {
             var owners = routing.SlotMap.Owners(slot);
