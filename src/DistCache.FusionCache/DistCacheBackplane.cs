@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 using ZiggyCreatures.Caching.Fusion;
 using ZiggyCreatures.Caching.Fusion.Backplane;
@@ -34,7 +35,7 @@ internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logge
         var subscription = cluster.Subscribe(
             options.ChannelName,
             received: bytes => Deliver(BackplaneMessage.FromByteArray(bytes.ToArray())),
-            missed: () => _ = ObserveAsync(() => _repair?.RunAsync() ?? default)
+            missed: () => ObserveAsync(() => _repair?.RunAsync() ?? default).Forget()
         );
         Interlocked.Exchange(ref _subscription, subscription)?.Dispose();
         options.ConnectHandler?.Invoke(new BackplaneConnectionInfo(isReconnection: false));
@@ -75,7 +76,7 @@ internal sealed class DistCacheBackplane(DistCacheCluster cluster, ILogger logge
     private void Deliver(BackplaneMessage message)
     {
         _repair?.Note(message);
-        _ = ObserveAsync(() => _subscriber?.IncomingMessageHandlerAsync?.Invoke(message) ?? default);
+        ObserveAsync(() => _subscriber?.IncomingMessageHandlerAsync?.Invoke(message) ?? default).Forget();
     }
 
     private async Task ObserveAsync(Func<ValueTask> handle)

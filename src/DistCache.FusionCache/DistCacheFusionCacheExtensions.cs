@@ -1,5 +1,6 @@
 using DistCache;
 using DistCache.FusionCache;
+using DistCache.Guarding;
 using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -39,7 +40,7 @@ public static class DistCacheFusionCacheExtensions
         return builder
             .WithBackplane(services => new DistCacheBackplane(
                 Require<DistCacheCluster>(services, nameof(WithDistCacheBackplane)),
-                CreateLogger(services),
+                ListenToFailures(services),
                 services.GetService<IHostApplicationLifetime>()?.ApplicationStopping ?? default
             ))
             .WithPostSetup((_, cache) => (cache.Backplane as DistCacheBackplane)?.RepairLossesOf(cache, options!, memory!));
@@ -56,8 +57,10 @@ public static class DistCacheFusionCacheExtensions
         DistCacheLocker? locker = null;
         return builder
             .WithDistributedLocker(services =>
-                locker = new DistCacheLocker(Require<IDistCache>(services, nameof(WithDistCacheDistributedLocker)))
-            )
+            {
+                ListenToFailures(services);
+                return locker = new DistCacheLocker(Require<IDistCache>(services, nameof(WithDistCacheDistributedLocker)));
+            })
             .WithPostSetup((_, cache) => locker?.WatchFactoriesOf(cache));
     }
 
@@ -80,4 +83,12 @@ public static class DistCacheFusionCacheExtensions
 
     private static ILogger CreateLogger(IServiceProvider services) =>
         services.GetService<ILoggerFactory>()?.CreateLogger("DistCache.FusionCache") ?? NullLogger.Instance;
+
+    // Returns the log that gets the failures of this package's background work.
+    private static ILogger ListenToFailures(IServiceProvider services)
+    {
+        var logger = CreateLogger(services);
+        FailureLog.Listen(services, new FailureLog((part, exception) => Log.BackgroundFailed(logger, part, exception)));
+        return logger;
+    }
 }

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 using ZiggyCreatures.Caching.Fusion;
 using ZiggyCreatures.Caching.Fusion.Events;
@@ -44,7 +45,7 @@ internal sealed class DistCacheLocker(IDistCache locks) : IFusionCacheDistribute
         if (held is not null)
         {
             var reference = _held[key] = new WeakReference<CacheLock>(held);
-            held.Lost.UnsafeRegister(_ => _held.TryRemove(new(key, reference)), state: null);
+            held.Lost.OnCancel(_ => _held.TryRemove(new(key, reference)), state: null);
         }
 
         return held;
@@ -107,7 +108,7 @@ internal sealed class DistCacheLocker(IDistCache locks) : IFusionCacheDistribute
     {
         if (_held.TryGetValue(factory.Key, out var reference) && reference.TryGetTarget(out var held))
         {
-            _ = ReleaseLaterAsync(factory.Key, held);
+            ReleaseLaterAsync(factory.Key, held).Forget();
         }
     }
 

@@ -11,4 +11,7 @@ internal static partial class Log
         "The FusionCache {CacheName} failed to handle a notification, and may serve a stale entry until the entry expires."
     )]
     public static partial void NotificationFailed(ILogger logger, string? cacheName, Exception exception);
+
+    [LoggerMessage(3, LogLevel.Error, "{Part} failed with an unexpected exception in the background.")]
+    public static partial void BackgroundFailed(ILogger logger, string part, Exception exception);
 }

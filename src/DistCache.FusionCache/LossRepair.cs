@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using DistCache.Guarding;
 using ZiggyCreatures.Caching.Fusion;
 using ZiggyCreatures.Caching.Fusion.Backplane;
 
@@ -76,7 +77,10 @@ internal sealed class LossRepair(
             if (isPass || entries.Count > 0)
             {
                 entries.RemoveAll(TryDrop);
-                _ = stopping.IsCancellationRequested ? null : observe(FindClearsAsync);
+                if (!stopping.IsCancellationRequested)
+                {
+                    observe(FindClearsAsync).Forget();
+                }
             }
 
             await Task.Delay(TimeSpan.FromSeconds(1)).ConfigureAwait(false);

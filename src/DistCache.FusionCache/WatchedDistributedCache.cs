@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using Microsoft.Extensions.Caching.Distributed;
 using ZiggyCreatures.Caching.Fusion;
 
@@ -39,7 +40,7 @@ internal sealed class WatchedDistributedCache(IDistributedCache inner, FusionCac
         }
         finally
         {
-            _ = EndAsync(key, delay);
+            EndAsync(key, delay).Forget();
         }
     }
 
@@ -54,7 +55,7 @@ internal sealed class WatchedDistributedCache(IDistributedCache inner, FusionCac
         }
         finally
         {
-            _ = EndAsync(key, delay);
+            EndAsync(key, delay).Forget();
         }
     }
 

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Diagnostics.CodeAnalysis;
+using DistCache.Guarding;
 using Microsoft.Extensions.Caching.Memory;
 
 namespace DistCache.FusionCache;
@@ -64,7 +64,7 @@ internal sealed class WatchedMemoryCache(IMemoryCache inner) : IMemoryCache
 
         if (mustPrune)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(static memory => memory.Prune(), this, preferLocal: false);
+            Guard.Queue(static memory => memory.Prune(), this);
         }
 
         return inner.CreateEntry(key);
@@ -91,11 +91,6 @@ internal sealed class WatchedMemoryCache(IMemoryCache inner) : IMemoryCache
     public void Dispose() { }
 
     /// <summary>Forgets the keys whose entries are gone. It runs whenever the number of keys has doubled.</summary>
-    [SuppressMessage(
-        "Design",
-        "CA1031:Do not catch general exception types",
-        Justification = "An exception would end the process. FusionCache reports the same fault of the memory cache to its callers."
-    )]
     private void Prune()
     {
         try
@@ -114,11 +109,12 @@ internal sealed class WatchedMemoryCache(IMemoryCache inner) : IMemoryCache
                 }
             }
         }
-        catch (Exception) { }
-
-        lock (_lock)
+        finally
         {
-            _additionsUntilPrune = Math.Max(FewestKeysToPrune, _storedAt.Count);
+            lock (_lock)
+            {
+                _additionsUntilPrune = Math.Max(FewestKeysToPrune, _storedAt.Count);
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ using System.Text;
 using DistCache.Caches;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Distributed;
@@ -48,7 +49,7 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
             bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any) ? node.Topology.Current.Self.Address.Host : bound.ToString();
         _address = advertised ?? string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
         _isLocal = advertised is null && IPAddress.IsLoopback(bound);
-        _loop = Task.Run(RunAsync);
+        _loop = Guard.KeepRunningAsync(() => Task.Run(RunAsync));
     }
 
     /// <summary>Another node that leads the slot, answers and has a Redis port; null if this node should serve the command.</summary>

@@ -4,6 +4,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using DistCache.Caches;
+using DistCache.Guarding;
 using DistCache.Transport;
 
 namespace DistCache.Redis;
@@ -101,7 +102,7 @@ internal sealed class RedisPort : IAsyncDisposable
                 port.Map.Start(settings.AdvertiseFor(port.Port), endPoint.Address, port.Port);
             }
 
-            port._accepting = Task.Run(port.AcceptAsync);
+            port._accepting = Guard.KeepRunningAsync(() => Task.Run(port.AcceptAsync));
             return port;
         }
         catch
@@ -140,7 +141,7 @@ internal sealed class RedisPort : IAsyncDisposable
         {
             try
             {
-                _ = ServeAsync(await _listener.AcceptAsync().ConfigureAwait(false));
+                ServeAsync(await _listener.AcceptAsync().ConfigureAwait(false)).Forget();
             }
             catch (Exception exception)
                 when (_isStopping

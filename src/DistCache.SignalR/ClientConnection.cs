@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+using DistCache.Guarding;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.SignalR;
 
@@ -124,13 +126,26 @@ internal sealed class ClientConnection(HubConnectionContext context, long maximu
         }
     }
 
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task WriteWhileWaitingAsync()
     {
         while (TakeNext() is { } message)
         {
-            // After a failure SignalR logs it and closes the connection. Without a token it throws nothing.
-            await Context.WriteAsync(message.Message).ConfigureAwait(false);
-            message.MarkWritten();
+            // After a failure SignalR logs it and closes the connection. Without a token it throws nothing else.
+            try
+            {
+                await Context.WriteAsync(message.Message).ConfigureAwait(false);
+            }
+            catch (OutOfMemoryException)
+            {
+                // The client must not see a gap without knowing of it.
+                Disconnect();
+                throw;
+            }
+            finally
+            {
+                message.MarkWritten();
+            }
         }
     }
 

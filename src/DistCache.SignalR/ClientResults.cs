@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using Microsoft.AspNetCore.SignalR.Protocol;
 
 namespace DistCache.SignalR;
@@ -21,8 +22,8 @@ internal sealed class ClientResults
         var pending = _pending[invocationId] = new Pending(connection.Id, resultType);
         try
         {
-            using var aborted = connection.Context.ConnectionAborted.Register(() => pending.TrySetResult(null));
-            using var closed = connection.Closed.Register(() => pending.TrySetResult(null));
+            using var aborted = connection.Context.ConnectionAborted.OnCancel(() => pending.TrySetResult(null));
+            using var closed = connection.Closed.OnCancel(() => pending.TrySetResult(null));
             connection.Send(invocation);
             return await pending.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
         }

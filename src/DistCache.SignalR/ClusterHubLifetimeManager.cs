@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using DistCache.Guarding;
 using Microsoft.AspNetCore.SignalR;
 using Microsoft.AspNetCore.SignalR.Protocol;
 using Microsoft.Extensions.DependencyInjection;
@@ -45,6 +46,7 @@ internal sealed class ClusterHubLifetimeManager<THub> : HubLifetimeManager<THub>
         _maximumQueuedBytes = options.Value.MaximumQueuedBytes;
         var cluster = services.GetRequiredService<DistCacheCluster>();
         _logger = loggers.CreateLogger("DistCache.SignalR");
+        FailureLog.Listen(loggers, new FailureLog((part, exception) => Log.BackgroundFailed(_logger, part, exception)));
         _protocols = new HubProtocols(resolver, hubOptions.Value.SupportedProtocols ?? globalHubOptions.Value.SupportedProtocols);
         _others = new OtherInstances(cluster, HubName, _maximumQueuedBytes / WindowsPerQueue, _logger);
 

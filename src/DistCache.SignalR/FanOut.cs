@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.SignalR;
 
 /// <summary>
@@ -5,7 +7,7 @@ namespace DistCache.SignalR;
 /// queue, and the application's requests and the next broadcast would wait behind them. A connection that gets further messages before
 /// its turn sends them together, which costs little more than sending one.
 /// </summary>
-internal sealed class FanOut : IThreadPoolWorkItem
+internal sealed class FanOut
 {
     /// <summary>A message with fewer receivers on this instance is written at once, by its sender.</summary>
     public const int SmallestAudience = 32;
@@ -14,7 +16,10 @@ internal sealed class FanOut : IThreadPoolWorkItem
 
     private readonly Lock _lock = new();
     private readonly Queue<ClientConnection> _due = new();
+    private readonly GuardedJob _job;
     private bool _isRunning;
+
+    public FanOut() => _job = new(TakeTurn);
 
     /// <summary>Has the queued messages of this connection written when its turn comes.</summary>
     public void Add(ClientConnection connection)
@@ -30,10 +35,10 @@ internal sealed class FanOut : IThreadPoolWorkItem
             _isRunning = true;
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+        _job.Queue();
     }
 
-    void IThreadPoolWorkItem.Execute()
+    private void TakeTurn()
     {
         for (var i = 0; i < ConnectionsPerTurn; i++)
         {
@@ -45,7 +50,7 @@ internal sealed class FanOut : IThreadPoolWorkItem
             connection.Flush();
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+        _job.Queue();
     }
 
     private ClientConnection? TakeNext()

@@ -34,4 +34,7 @@ internal static partial class Log
             + "instances, and publish nothing else on its channels. This is logged at most once a minute."
     )]
     public static partial void MessageUnreadable(ILogger logger, string member, string hub, Exception exception);
+
+    [LoggerMessage(5, LogLevel.Error, "{Part} failed with an unexpected exception in the background.")]
+    public static partial void BackgroundFailed(ILogger logger, string part, Exception exception);
 }

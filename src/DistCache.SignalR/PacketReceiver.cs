@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using Microsoft.AspNetCore.SignalR.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -28,7 +29,7 @@ internal sealed class PacketReceiver(ConnectionTable connections, ClientResults 
                 break;
             case { Kind: PacketKind.Search, Targets: [var connectionId] } packet when connections.Find(connectionId) is { } connection:
                 connection.Send(new QueuedMessage(packet.Serializations));
-                _ = others.AnnounceAsync(message.Sender, connectionId);
+                others.AnnounceAsync(message.Sender, connectionId).Forget();
                 break;
             case { Kind: PacketKind.Found, Targets: [var connectionId] }:
                 others.Routes.Add(connectionId, message.Sender);
@@ -79,7 +80,9 @@ internal sealed class PacketReceiver(ConnectionTable connections, ClientResults 
         }
         else
         {
-            _ = request.Kind == PacketKind.Invoke ? InvokeAsync(message, request, connection) : WriteAsync(message, request, connection);
+            (
+                request.Kind == PacketKind.Invoke ? InvokeAsync(message, request, connection) : WriteAsync(message, request, connection)
+            ).Forget();
         }
     }
 

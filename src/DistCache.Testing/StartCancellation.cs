@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -9,7 +10,7 @@ namespace DistCache.Testing;
 /// </summary>
 internal sealed class StartCancellation(IHostApplicationLifetime lifetime, CancellationToken token) : IHostedService, IDisposable
 {
-    private readonly CancellationTokenRegistration _registration = token.Register(lifetime.StopApplication);
+    private readonly CancellationTokenRegistration _registration = token.OnCancel(lifetime.StopApplication);
 
     public static void Add(IServiceCollection services, CancellationToken token) =>
         services.AddHostedService(provider => new StartCancellation(provider.GetRequiredService<IHostApplicationLifetime>(), token));

@@ -12,6 +12,7 @@
         or starts-with($name, 'DistCache.Diagnostics.')
         or starts-with($name, 'DistCache.Engine.')
         or starts-with($name, 'DistCache.Entries.')
+        or starts-with($name, 'DistCache.Guarding.')
         or starts-with($name, 'DistCache.Hosting.')
         or starts-with($name, 'DistCache.Hybrid.')
         or starts-with($name, 'DistCache.Membership.')

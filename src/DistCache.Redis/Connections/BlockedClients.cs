@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text;
 using DistCache.Caches;
+using DistCache.Guarding;
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
 
@@ -61,8 +62,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
 
         var waiter = new Waiter(pop);
         Enter(waiter);
-        using var over = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-        over.CancelAfter(timeout);
+        using var over = new TimeLimit(timeout, linked: _stopping.Token);
         try
         {
             await client.Loop.BlockAsync(waiter.Served.Task.WaitAsync(over.Token)).ConfigureAwait(false);
@@ -95,7 +95,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
             if (!_isWatching)
             {
                 _isWatching = true;
-                _ = WatchAsync();
+                new GuardedJob(WatchAsync).Run();
             }
 
             foreach (var key in waiter.Pop.Keys)
@@ -110,7 +110,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
                 waiter.Places.Add((line, line.Waiters.AddLast(waiter)));
 
                 // The key may have been written since the client's own attempt.
-                _ = WakeLocked(line);
+                WakeLocked(line).Forget();
             }
         }
     }
@@ -139,7 +139,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
 
     private async Task WatchAsync()
     {
-        using var watch = node.Cluster.Watch("", key => Wake(key), WakeAll);
+        using var watch = node.Cluster.Watch("", key => Wake(key).Forget(), WakeAll);
         for (var goesOn = true; goesOn; )
         {
             await Task.Delay(Linger, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -165,7 +165,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         {
             foreach (var line in _lines.Values.SelectMany(static alike => alike))
             {
-                _ = WakeLocked(line);
+                WakeLocked(line).Forget();
             }
         }
     }
@@ -224,7 +224,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         {
             if ((read.Failure is not null || read.IsInDoubt) && line.RetryPause.IsCompleted)
             {
-                _ = WakeAfterAsync(line, line.RetryPause = Task.Delay(RetryDelay));
+                WakeAfterAsync(line, line.RetryPause = Task.Delay(RetryDelay)).Forget();
             }
 
             return false;

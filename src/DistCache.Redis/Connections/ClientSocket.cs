@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using DistCache.Guarding;
 
 namespace DistCache.Redis;
 
@@ -59,7 +60,7 @@ internal sealed class ClientSocket(Socket socket, BufferBudget budget, PortLog l
 
     public async Task EncryptAsync(SslStreamCertificateContext certificate, TimeSpan timeout)
     {
-        using var deadline = new CancellationTokenSource(timeout);
+        using var deadline = new TimeLimit(timeout);
         var encrypted = new SslStream(Stream);
         Stream = encrypted;
         await encrypted.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, deadline.Token).ConfigureAwait(false);

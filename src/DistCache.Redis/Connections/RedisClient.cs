@@ -3,6 +3,7 @@ using System.Net;
 using System.Text;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
 
@@ -15,7 +16,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
     private const int MaximumAttempts = 10;
 
     /// <summary>Closes the connection if the client does not authenticate in time.</summary>
-    private readonly CancellationTokenSource _deadline = new();
+    private readonly TimeLimit _deadline = new(Timeout.InfiniteTimeSpan);
     private Subscriptions? _subscriptions;
     private int _wrongPasswords;
 
@@ -55,7 +56,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
             if (_subscriptions is null)
             {
                 _subscriptions = new Subscriptions(port.Channels, socket);
-                _ = Loop.PassOnAsync(_subscriptions);
+                Loop.PassOnAsync(_subscriptions).Forget();
             }
 
             return _subscriptions;
@@ -111,7 +112,7 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
     {
         if (!IsAuthenticated)
         {
-            _deadline.Token.Register(socket.Close);
+            _deadline.Token.OnCancel(socket.Close);
             _deadline.CancelAfter(port.Options.AuthenticationTimeout);
         }
 

@@ -2,6 +2,7 @@ using System.Text;
 using DistCache.Caches;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Redis.Protocol;
 using DistCache.Redis.Values;
@@ -45,7 +46,7 @@ internal sealed class KeyPages : IDisposable
     public KeyPages(NodeEntrance node)
     {
         _node = node;
-        _listener = node.Cluster.Listen(Channel, (_, question) => Task.Run(() => AnswerAsync(question)));
+        _listener = node.Cluster.Listen(Channel, (_, question) => Task.Run(() => AnswerAsync(question)).Forget());
     }
 
     /// <exception cref="RedisException">The owner does not answer.</exception>

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Redis.Protocol;
 
 namespace DistCache.Redis.Scripts;
@@ -48,7 +49,7 @@ internal static class ScriptThreads
         {
             if (Waiting.Count >= _idleThreads && _threads < MaximumThreads)
             {
-                new Thread(Serve, StackBytes) { IsBackground = true, Name = "DistCache Lua" }.UnsafeStart();
+                Guard.StartThread("DistCache Lua", Serve, StackBytes);
                 _threads++;
             }
 

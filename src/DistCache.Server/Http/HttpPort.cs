@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Server.Output;
 using DistCache.Server.Settings;
 using Microsoft.AspNetCore.Builder;
@@ -54,7 +55,7 @@ internal sealed class HttpPort(ListenAddress listen, HttpSettings settings)
     private static async Task AbortAtStopAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         var closing = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().ConnectionClosedRequested;
-        await using (closing.Register(connection.Abort))
+        await using (closing.OnCancel(connection.Abort))
         {
             await next(connection);
         }

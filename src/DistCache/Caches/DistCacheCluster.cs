@@ -1,6 +1,7 @@
 using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Restart;
 
@@ -15,12 +16,14 @@ public sealed class DistCacheCluster
     private readonly MessageCalls _messages;
 
     // The number of view updates whose event has not finished yet. The first update queues the work item that raises the events.
+    private readonly GuardedJob _raiseViewChanged;
     private int _viewUpdates;
 
     internal DistCacheCluster(CacheEngine engine)
     {
         _engine = engine;
         _messages = new MessageCalls(engine);
+        _raiseViewChanged = new GuardedJob(RaiseWhileStale);
         engine.Topology.Changed += QueueViewChanged;
     }
 
@@ -158,7 +161,7 @@ public sealed class DistCacheCluster
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
         var subscription = _engine.Messages.Subscribe(channel, received, missed);
-        _ = JoinAsync();
+        JoinAsync().Forget();
         return subscription;
     }
 
@@ -183,7 +186,7 @@ public sealed class DistCacheCluster
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
         var subscription = _engine.Messages.Subscribe(channel, received, missed);
-        _ = JoinAsync();
+        JoinAsync().Forget();
         return subscription;
     }
 
@@ -207,7 +210,7 @@ public sealed class DistCacheCluster
         ArgumentNullException.ThrowIfNull(changed);
         ArgumentNullException.ThrowIfNull(missed);
         var subscription = _engine.Messages.Watch(prefix, changed, missed);
-        _ = JoinAsync();
+        JoinAsync().Forget();
         return subscription;
     }
 
@@ -237,9 +240,8 @@ public sealed class DistCacheCluster
     {
         if (ViewChanged is not null && Interlocked.Increment(ref _viewUpdates) == 1)
         {
-#pragma warning disable RS0030 // Handlers may block. The simulation does not subscribe to this event.
-            ThreadPool.UnsafeQueueUserWorkItem(static cluster => cluster.RaiseWhileStale(), this, preferLocal: false);
-#pragma warning restore RS0030
+            // The simulation does not subscribe to this event.
+            _raiseViewChanged.Queue();
         }
     }
 

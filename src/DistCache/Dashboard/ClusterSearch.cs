@@ -2,6 +2,7 @@ using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 
 namespace DistCache.Dashboard;
@@ -41,7 +42,7 @@ internal sealed class ClusterSearch(NodeEntrance node, TimeProvider time)
         finally
         {
             await stop.CancelAsync().ConfigureAwait(false);
-            _ = EndAfterAsync(Task.WhenAll(searches));
+            EndAfterAsync(Task.WhenAll(searches)).Forget();
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using DistCache.Caches;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
@@ -55,7 +56,7 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
         // The work does not belong to the request: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
-            _ = Task.Run(RunAsync);
+            new GuardedJob(RunAsync).Queue();
         }
 
         return true;

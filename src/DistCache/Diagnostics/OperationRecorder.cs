@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Numerics;
 using System.Runtime.CompilerServices;
+using DistCache.Guarding;
 
 namespace DistCache.Diagnostics;
 
@@ -47,7 +48,7 @@ internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : ID
                 _listener.SetMeasurementEventCallback<long>((_, count, tags, _) => Count(count, tags));
                 _listener.SetMeasurementEventCallback<double>((_, seconds, tags, _) => Time(seconds, tags));
                 _listener.Start();
-                _end = time.CreateTimer(_ => EndIfIdle(), null, Lease, Lease);
+                _end = time.CreateGuardedTimer(_ => EndIfIdle(), null, Lease, Lease);
             }
         }
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Messaging;
@@ -16,6 +17,8 @@ internal sealed class CallbackQueue(TimeProvider time)
     private readonly ConcurrentQueue<Action> _waiting = new();
     private bool _isScheduled;
 
+    private GuardedJob Start => field ??= new(Hop);
+
     /// <summary>The callback must not throw.</summary>
     public void Add(Action callback)
     {
@@ -25,11 +28,17 @@ internal sealed class CallbackQueue(TimeProvider time)
 
     private void Schedule()
     {
+        var start = Start;
         if (_waiting.IsEmpty || Interlocked.Exchange(ref _isScheduled, true))
         {
             return;
         }
 
+        start.Run();
+    }
+
+    private void Hop()
+    {
         // The subscriber's code does not belong to the caller who publishes.
         using (ExecutionContext.SuppressFlow())
         {

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -59,7 +60,7 @@ internal sealed class CutOffMembers
     }
 
     /// <summary>Asks at the address of each such member whether its process has ended. Does not wait for the answers.</summary>
-    public void AskWhetherEnded() => Array.ForEach(Current(), absence => _ = AskAsync(absence));
+    public void AskWhetherEnded() => Array.ForEach(Current(), absence => AskAsync(absence).Forget());
 
     /// <summary>The node stops.</summary>
     public void Close() => _routingManager.RoutingChanged -= Follow;

@@ -1,4 +1,5 @@
 using System.Text;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Messaging;
@@ -40,7 +41,7 @@ internal sealed class EnvelopeReceiver(
                 return !isStopped() && Deliver(from, envelope, isBorrowed);
             case EnvelopeKind.Request when isStopped() || !Deliver(from, envelope, isBorrowed):
                 // The requester may have stopped waiting for the batch's confirmation, which says the same.
-                _ = sender.PostAsync(from, new Envelope(EnvelopeKind.Unheard, envelope.Number, default, default));
+                sender.PostAsync(from, new Envelope(EnvelopeKind.Unheard, envelope.Number, default, default)).Forget();
                 return false;
             case EnvelopeKind.Published when !isStopped() && (!channels.IsEmpty || listeners.Find(envelope.ChannelName.Span) is not null):
                 // A batch never arrives twice. A message that already counts as lost is delivered all the same.

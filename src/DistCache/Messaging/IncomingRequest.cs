@@ -1,4 +1,5 @@
 using System.Text;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Messaging;
@@ -30,7 +31,7 @@ internal sealed class IncomingRequest
     {
         (_requester, _number, _sender, _time, _forget) = (requester, number, sender, time, forget);
         _subscribers = subscribers;
-        _silence = time.CreateTimer(_ => Abandon(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _silence = time.CreateGuardedTimer(_ => Abandon(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     public CancellationToken Abandoned => _abandoned.Token;
@@ -63,7 +64,7 @@ internal sealed class IncomingRequest
             }
         }
 
-        _ = SendAnswerAsync();
+        SendAnswerAsync().Forget();
     }
 
     /// <summary>The requester waits no more.</summary>
@@ -72,7 +73,7 @@ internal sealed class IncomingRequest
         if (End())
         {
             // The token's callbacks are the application's code, which may block or throw.
-            _ = _time.CancelAsync(_abandoned);
+            _time.CancelAsync(_abandoned).Forget();
         }
     }
 
@@ -88,7 +89,7 @@ internal sealed class IncomingRequest
             _answer = new Envelope(kind, _number, default, data);
         }
 
-        _ = SendAnswerAsync();
+        SendAnswerAsync().Forget();
     }
 
     private async Task SendAnswerAsync()

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Messaging;
@@ -29,7 +30,7 @@ internal sealed class IncomingRequests(EnvelopeSender sender, TimeProvider time)
         }
         else
         {
-            _ = sender.PostAsync(requester, new Envelope(EnvelopeKind.Dropped, number, default, default));
+            sender.PostAsync(requester, new Envelope(EnvelopeKind.Dropped, number, default, default)).Forget();
         }
     }
 

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Protocol;
@@ -92,7 +93,7 @@ internal sealed class LossDetector(
             if (started is not null)
             {
                 _cutOff.AskWhetherEnded();
-                _ = started.RepeatAsync(nameof(LossDetector), Interval, AskAllAsync);
+                started.RepeatAsync(nameof(LossDetector), Interval, AskAllAsync).Forget();
             }
         }
     }
@@ -198,7 +199,7 @@ internal sealed class LossDetector(
             changesLost();
         }
 
-        asked.ForEach(one => _ = AskAsync(one.Member, one.Sender, routing.View.Self.Record.Identity));
+        asked.ForEach(one => AskAsync(one.Member, one.Sender, routing.View.Self.Record.Identity).Forget());
     }
 
     private bool HasOneGoneLocked(HashSet<NodeIdentity> members)

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Messaging;
@@ -35,6 +36,8 @@ internal sealed class Outbox(Func<IReadOnlyList<Envelope>, ValueTask<PeerReply>>
     /// <summary>Envelopes are on their way to a member that confirmed the last batch.</summary>
     public bool IsDelivering => _isSending && !_isFailing;
 
+    private GuardedJob Sending => field ??= new(SendWhileWaitingAsync);
+
     /// <summary>
     /// The number of the first published message that the member has not confirmed, while the batches flow. Such a message is not lost.
     /// </summary>
@@ -55,7 +58,7 @@ internal sealed class Outbox(Func<IReadOnlyList<Envelope>, ValueTask<PeerReply>>
     /// <summary>Queues an envelope, whose memory must not change any more. The task continues on the thread pool.</summary>
     public Task<Delivery> Post(Envelope envelope)
     {
-        var posted = new Posted(envelope);
+        var (posted, sending) = (new Posted(envelope), Sending);
         lock (_lock)
         {
             if (_waitingBytes + envelope.Bytes > MaximumWaitingBytes)
@@ -73,7 +76,7 @@ internal sealed class Outbox(Func<IReadOnlyList<Envelope>, ValueTask<PeerReply>>
             _isSending = true;
         }
 
-        _ = SendWhileWaitingAsync();
+        sending.Run();
         return posted.Task;
     }
 
@@ -101,6 +104,8 @@ internal sealed class Outbox(Func<IReadOnlyList<Envelope>, ValueTask<PeerReply>>
 
     private async Task SendWhileWaitingAsync()
     {
+        // A batch is in flight here only if the previous run has failed.
+        Complete(_inFlight, PeerFault.TimedOut);
         while (TakeBatch() is { } batch)
         {
             var reply = await send(batch.ConvertAll(static posted => posted.Envelope)).ConfigureAwait(false);

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Messaging;
@@ -42,13 +43,13 @@ internal sealed class OutgoingRequests(EnvelopeSender sender, TimeProvider time)
                 return new RequestResult(RequestOutcome.Stopped);
             }
 
-            _ = PostAsync(to, new Envelope(EnvelopeKind.Request, number, channelName, data), pending);
-            using var reminders = time.CreateTimer(_ => Remind(to, number, pending), null, ReminderInterval, ReminderInterval);
+            PostAsync(to, new Envelope(EnvelopeKind.Request, number, channelName, data), pending).Forget();
+            using var reminders = time.CreateGuardedTimer(_ => Remind(to, number, pending), null, ReminderInterval, ReminderInterval);
             return await time.Rejoin(pending.Task).WaitAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {
-            _ = sender.PostAsync(to, new Envelope(EnvelopeKind.Cancellation, number, default, default));
+            sender.PostAsync(to, new Envelope(EnvelopeKind.Cancellation, number, default, default)).Forget();
             throw;
         }
         finally
@@ -106,7 +107,7 @@ internal sealed class OutgoingRequests(EnvelopeSender sender, TimeProvider time)
         }
         else
         {
-            _ = PostAsync(to, new Envelope(EnvelopeKind.Reminder, number, default, default), pending);
+            PostAsync(to, new Envelope(EnvelopeKind.Reminder, number, default, default), pending).Forget();
         }
     }
 

@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -72,7 +74,7 @@ internal sealed class Subscription<T>(
         }
 
         Drop(dropped);
-        _ = time.CancelAsync(_ended);
+        time.CancelAsync(_ended).Forget();
     }
 
     private void Add(Item item)
@@ -112,7 +114,25 @@ internal sealed class Subscription<T>(
 
         if (starts)
         {
+            StartCalls();
+        }
+    }
+
+    private void StartCalls()
+    {
+        try
+        {
             callbacks.Add(() => _ = CallWhileWaitingAsync());
+        }
+        catch (OutOfMemoryException)
+        {
+            // Let the next item start the calls.
+            lock (_lock)
+            {
+                _isRunning = false;
+            }
+
+            throw;
         }
     }
 
@@ -135,6 +155,7 @@ internal sealed class Subscription<T>(
         }
     }
 
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task CallWhileWaitingAsync()
     {
         while (TryTake(out var item))
@@ -172,7 +193,7 @@ internal sealed class Subscription<T>(
             Report(exception);
         }
 
-        callbacks.Add(() => _ = CallWhileWaitingAsync());
+        StartCalls();
     }
 
     private void Report(Exception exception)

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -45,6 +46,8 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
     /// <summary>A member watches keys.</summary>
     public bool IsWatched => _isWatched;
 
+    private GuardedJob Sending => field ??= new(SendAllAsync);
+
     /// <summary>A key was written or removed, or all keys with a prefix were.</summary>
     public void Add(ReadOnlySpan<byte> key, bool isPrefix)
     {
@@ -59,6 +62,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
             return;
         }
 
+        var sending = Sending;
         lock (_lock)
         {
             _waiting.Enqueue((key.ToArray(), isPrefix));
@@ -78,7 +82,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
 
         using (ExecutionContext.SuppressFlow())
         {
-            _ = SendAllAsync();
+            sending.Run();
         }
     }
 
@@ -109,6 +113,20 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
 
     private async Task SendAllAsync()
     {
+        try
+        {
+            await SendWhileWaitingAsync().ConfigureAwait(false);
+        }
+        catch
+        {
+            // Keys may have left the queue, so the watchers must learn of a loss.
+            _hasUnreported = true;
+            throw;
+        }
+    }
+
+    private async Task SendWhileWaitingAsync()
+    {
         while (TakeNext() is var (request, watchers))
         {
             // Does not wait for the replies: a silent watcher must not delay the others. That watcher later detects the gap in the numbers.
@@ -116,7 +134,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
             {
                 if (watchers.Contains(member.Record.Identity))
                 {
-                    _ = peerClient.SendAsync(member.Address, request, SendTimeout, CancellationToken.None).AsTask();
+                    peerClient.SendAsync(member.Address, request, SendTimeout, CancellationToken.None).AsTask().Forget();
                 }
             }
 

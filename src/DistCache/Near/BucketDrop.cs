@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -37,7 +39,7 @@ internal sealed class BucketDrop(int bucket, TimeProvider time, Action<BucketDro
             }
             else
             {
-                _ = peerClient.SendAsync(call.Holder, call.Request, timeout, CancellationToken.None).AsTask();
+                peerClient.SendAsync(call.Holder, call.Request, timeout, CancellationToken.None).AsTask().Forget();
                 CountDown();
             }
         }
@@ -51,6 +53,7 @@ internal sealed class BucketDrop(int bucket, TimeProvider time, Action<BucketDro
         _ = CountDownAfterAsync(time.DelayUntilAsync(leaseEnd));
     }
 
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task CountDownAfterAsync(Task wait)
     {
         await wait.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -53,7 +54,7 @@ internal sealed class NearCopyRecall(
 
         foreach (var member in others)
         {
-            _ = TellAsync(member, announcement.Request, () => announcement == _announcement);
+            new GuardedJob(() => TellAsync(member, announcement.Request, () => announcement == _announcement)).Run();
         }
     }
 
@@ -77,9 +78,11 @@ internal sealed class NearCopyRecall(
         var startedAt = time.GetTimestamp();
         var recall = new RecallRequest(Number: 0, routing.SlotMap.Hash, identity);
         leases.Recall(routing.View.Self.Record.Identity, recall);
-        _ = EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () =>
-            time.GetElapsedTime(startedAt) < timeouts.LeaseBanRenewal
-        );
+        new GuardedJob(() =>
+            EndAsync(done, [.. routing.LiveMembers.Where(member => !routing.IsSelf(member) && member != primary)], recall, () =>
+                time.GetElapsedTime(startedAt) < timeouts.LeaseBanRenewal
+            )
+        ).Run();
         return done.Task;
     }
 
@@ -127,6 +130,12 @@ internal sealed class NearCopyRecall(
             return announcement;
         }
 
+        return Announce();
+    }
+
+    private Announcement Announce()
+    {
+        Announcement announcement;
         var done = new TaskCompletionSource();
         Member[] others;
         lock (_lock)
@@ -151,7 +160,7 @@ internal sealed class NearCopyRecall(
             );
         }
 
-        _ = EndAsync(done, others, announcement.Request, () => announcement == _announcement);
+        new GuardedJob(() => EndAsync(done, others, announcement.Request, () => announcement == _announcement)).Run();
         return announcement;
     }
 

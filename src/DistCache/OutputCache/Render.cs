@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Hybrid;
 using Microsoft.AspNetCore.OutputCaching;
 
@@ -76,7 +77,7 @@ internal sealed class Render(HybridStore hybrid, byte[] key, HybridEntry? held, 
     public void Begin(OutputCacheContext caching, Action ended)
     {
         var aborted = caching.HttpContext.RequestAborted;
-        _ = RunAsync(ended, aborted);
+        RunAsync(ended, aborted).Forget();
         caching.HttpContext.Response.OnCompleted(() =>
         {
             // The middleware sets the time of a response when the endpoint begins it or returns.

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Guarding;
 using DistCache.Hybrid;
 using DistCache.Protocol;
 
@@ -55,7 +56,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
         }
 
         var context = request.Caching!.HttpContext;
-        using var limit = new CancellationTokenSource(hybrid.Options.MaximumWait, hybrid.Time);
+        using var limit = new TimeLimit(hybrid.Options.MaximumWait, hybrid.Time);
         var (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
         for (var waits = 0; ; )
         {
@@ -102,7 +103,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
         var hasEnded = _running.TryRemove(name, out var render) && render.End(outcome);
         if (!hasEnded && outcome == RenderOutcome.Stored && !isAlone() && hybrid.TryEncode(ClaimNameOf(name)) is { } key)
         {
-            _ = Render.RemoveNoteAsync(hybrid, key);
+            Render.RemoveNoteAsync(hybrid, key).Forget();
         }
     }
 

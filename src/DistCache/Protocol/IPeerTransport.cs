@@ -1,4 +1,5 @@
 using System.Net;
+using DistCache.Guarding;
 
 namespace DistCache.Protocol;
 
@@ -42,7 +43,7 @@ internal interface IPeerTransport
 
     /// <summary>Sends the request of a call, and completes the call with the reply.</summary>
     void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken) =>
-        _ = CarryAsync(this, to, call, timeout, cancellationToken);
+        CarryAsync(this, to, call, timeout, cancellationToken).Forget();
 
     private static async Task CarryAsync(
         IPeerTransport transport,

@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Protocol;
 
 /// <summary>
@@ -5,7 +7,7 @@ namespace DistCache.Protocol;
 /// the transport may use the object. One object can serve as the request, its pending state and the task of the caller, which saves
 /// allocations.
 /// </summary>
-internal abstract class PeerCall
+internal abstract class PeerCall : ICancellable
 {
     private CancellationTokenRegistration _registration;
     private object? _result;
@@ -24,14 +26,16 @@ internal abstract class PeerCall
     public uint Id { get; set; }
 
     /// <summary>The part of the transport that currently holds the call, and that a cancellation must reach.</summary>
-    public object? Carrier { get; set; }
+    public ICallCarrier? Carrier { get; set; }
 
-    /// <summary>Registers a callback for the caller's cancellation. It gets this call as its state.</summary>
-    public void WatchToken(Action<object?> giveUp, CancellationToken cancellationToken)
+    /// <summary>Passes the caller's cancellation on to the <see cref="Carrier"/>.</summary>
+    public void WatchToken(CancellationToken cancellationToken)
     {
         CancellationToken = cancellationToken;
-        _registration = cancellationToken.UnsafeRegister(giveUp, this);
+        _registration = cancellationToken.OnCancel(this);
     }
+
+    void ICancellable.Cancel() => Carrier?.Cancel(this);
 
     /// <summary>The peer announced a reply with a large value, which takes more time.</summary>
     public virtual void OnFollows() { }
@@ -54,4 +58,11 @@ internal abstract class PeerCall
 
     /// <summary>Handles the result. Exactly one of the two arguments is set.</summary>
     protected abstract void OnEnded(PeerReply? reply, Exception? error);
+}
+
+/// <summary>Holds calls until they end.</summary>
+internal interface ICallCarrier
+{
+    /// <summary>Ends the call, if this carrier still holds it.</summary>
+    void Cancel(PeerCall call);
 }

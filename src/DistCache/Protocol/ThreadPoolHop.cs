@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Protocol;
 
 /// <summary>
@@ -11,13 +13,13 @@ internal static class ThreadPoolHop
 #pragma warning disable RS0030 // With the system's clock the timer would only be a detour through the timer thread.
         if (time == TimeProvider.System)
         {
-            ThreadPool.QueueUserWorkItem(static action => action(), action, preferLocal: false);
+            Guard.Queue(static action => action(), action, flowsContext: true);
             return;
         }
 #pragma warning restore RS0030
 
         ITimer? hop = null;
-        hop = time.CreateTimer(
+        hop = time.CreateGuardedTimer(
             _ =>
             {
                 hop?.Dispose();

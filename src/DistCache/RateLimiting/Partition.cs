@@ -1,5 +1,6 @@
 using System.Threading.RateLimiting;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.RateLimiting;
@@ -87,7 +88,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
 
         if (isFirst)
         {
-            _ = AskAsync();
+            new GuardedJob(AskAsync).Run();
         }
 
         return decision is { } decided ? new(Record(decided)) : WaitAsync(waiter!, cancellationToken);
@@ -167,7 +168,7 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
         if (!waiter.Task.IsCompleted)
         {
             Interlocked.Add(ref _queued, waiter.Count);
-            using (cancellationToken.UnsafeRegister(static (state, token) => ((Waiter)state!).TrySetCanceled(token), waiter))
+            using (cancellationToken.OnCancel(() => waiter.TrySetCanceled(cancellationToken)))
             {
                 await ((Task)waiter.Task).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
@@ -199,8 +200,22 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
                 || await source.TakeAsync(new(id.ToEntryKey(), id.Rate, id.Burst, Counts: [], Batch: 0, 0)).ConfigureAwait(false)
                     is not null;
             var (asking, request) = TakeRequest();
-            var amount = asking.Count == 0 || !hasStarted ? null : await source.TakeAsync(request).ConfigureAwait(false);
-            var hasMore = Decide(asking, request, amount);
+            bool hasMore;
+            try
+            {
+                var amount = asking.Count == 0 || !hasStarted ? null : await source.TakeAsync(request).ConfigureAwait(false);
+                hasMore = Decide(asking, request, amount);
+            }
+            catch (Exception exception)
+            {
+                foreach (var waiter in asking)
+                {
+                    waiter.TrySetException(exception);
+                }
+
+                throw;
+            }
+
             asking.ForEach(static waiter => waiter.TrySetResult(waiter.Decision));
             if (!hasMore)
             {

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -93,7 +94,7 @@ internal sealed class PermitSource : IDisposable
                 if (ImmutableInterlocked.TryAdd(ref _breakers, primary, breaker))
                 {
                     WarnOfFailure(primary, reply, failure);
-                    _ = ProbeAsync(primary, breaker, request with { Counts = [], Batch = 0 });
+                    ProbeAsync(primary, breaker, request with { Counts = [], Batch = 0 }).Forget();
                 }
 
                 return null;

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 
@@ -33,7 +34,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
 
         if (AnsweredWithin(routing, routing.LiveServers, _lease / 2) < routing.MinimumMembers(options))
         {
-            _ = AskAsync(routing);
+            AskAsync(routing).Forget();
         }
 
         return AnsweredWithin(routing, routing.LiveServers, _lease) >= routing.MinimumMembers(options);
@@ -88,7 +89,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
         {
             foreach (var member in routing.OtherServers)
             {
-                _ = AskOneAsync(member);
+                AskOneAsync(member).Forget();
             }
         }
 

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Routing;
@@ -10,7 +11,9 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stopping = new();
-    private string? _lastTickFailure;
+
+    /// <summary>Logs and counts the failures of background work for this node.</summary>
+    public FailureLog Failures { get; } = new((part, exception) => Log.BackgroundFailed(logger, part, exception), Metrics.BackgroundFailed);
 
     /// <summary>Cancelled when the node stops.</summary>
     public CancellationToken Stopping => _stopping.Token;
@@ -18,7 +21,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     public void Stop() => _stopping.Cancel();
 
     /// <summary>Repeats a synchronous round.</summary>
-    public void Repeat(string part, TimeSpan interval, Action round) => _ = RepeatAsync(part, interval, async () => round());
+    public void Repeat(string part, TimeSpan interval, Action round) => RepeatAsync(part, interval, async () => round()).Forget();
 
     /// <summary>
     /// Runs one round after each interval, never two at once. A failed round is logged, and the next one still runs. Ends when the node
@@ -45,34 +48,14 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt)
     {
         using var flow = ExecutionContext.SuppressFlow();
-        _ = RetryAsync(part, within, attempt);
+        RetryAsync(part, within, attempt).Forget();
     }
 
-    /// <summary>
-    /// Calls <paramref name="tick"/> on the timer's own thread, without waiting for the previous call to end. Ticks are frequent, so a
-    /// repeated failure is logged only once.
-    /// </summary>
+    /// <summary>Calls <paramref name="tick"/> on the timer's own thread, without waiting for the previous call to end.</summary>
     public void Tick(string part, TimeSpan interval, Action tick, TimeProvider timers)
     {
         using var flow = ExecutionContext.SuppressFlow();
-        Stopping.Register(timers.CreateTimer(Run, null, interval, interval).Dispose);
-
-        void Run(object? state)
-        {
-            try
-            {
-                tick();
-            }
-            catch (Exception exception)
-            {
-                var failure = $"{exception.GetType()}: {exception.Message}";
-                Metrics.BackgroundFailed(part);
-                if (Interlocked.Exchange(ref _lastTickFailure, failure) != failure)
-                {
-                    Log.BackgroundFailed(logger, part, exception);
-                }
-            }
-        }
+        Stopping.OnCancel(timers.CreateGuardedTimer(_ => tick(), null, interval, interval, part, Failures).Dispose);
     }
 
     private async Task RetryAsync(string part, TimeSpan within, Func<Task<bool>> attempt)
@@ -97,19 +80,23 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
         }
         catch (Exception exception)
         {
-            Metrics.BackgroundFailed(part);
-            Log.BackgroundFailed(logger, part, exception);
+            Failures.Report(part, exception);
         }
     }
 
     private async Task RunAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone)
     {
         using var timer = new PeriodicTimer(interval, time);
-        using var stop = Stopping.Register(timer.Dispose);
+        using var stop = Stopping.OnCancel(timer.Dispose);
 
         // The loop also ends if the garbage collector finalizes the timer, when nothing refers to its TimeProvider any more.
         for (var isOver = false; !isOver && await timer.WaitForNextTickAsync().ConfigureAwait(false); )
         {
+            if (HeapShortage.Lasts())
+            {
+                continue;
+            }
+
             try
             {
                 await round().ConfigureAwait(false);
@@ -121,8 +108,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
             }
             catch (Exception exception)
             {
-                Metrics.BackgroundFailed(part);
-                Log.BackgroundFailed(logger, part, exception);
+                Failures.Report(part, exception);
             }
         }
     }

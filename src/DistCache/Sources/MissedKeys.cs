@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Sources;
@@ -43,7 +44,7 @@ internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> re
         // The loads do not belong to the caller: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
-            _ = time.RunAsync(LoadWaitingAsync);
+            new GuardedJob(() => time.RunAsync(LoadWaitingAsync)).Run();
         }
     }
 
@@ -52,7 +53,7 @@ internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> re
         while (TakeNext() is var (key, digest))
         {
             // Failures are ignored: the next caller that needs the key runs the load itself, and gets the exception.
-            using var limit = new CancellationTokenSource(timeout, time);
+            using var limit = new TimeLimit(timeout, time);
             await read(key, digest, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Collections.Frozen;
 using System.Transactions;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Serialization;
 using DistCache.Sources;
@@ -406,7 +407,7 @@ public sealed class SourcedCache<TKey, TValue> : ISource
         // Clone the transaction, because the scope disposes the original object.
         var clone = transaction.Clone();
         writes = _transactions.GetOrAdd(clone, _makeWrites);
-        _ = writes.Ended.ContinueWith(_ => _transactions.TryRemove(clone, out var _), TaskScheduler.Default);
+        writes.Ended.ContinueWith(_ => _transactions.TryRemove(clone, out var _), TaskScheduler.Default).Forget();
         return writes;
     }
 

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Storage;
@@ -107,7 +108,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
         // Otherwise the timer would keep the async locals of the first writer.
         using var flow = ExecutionContext.SuppressFlow();
         ITimer? timer = null;
-        return timer = time.CreateTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
+        return timer = time.CreateGuardedTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
 
         void Tick(object? _)
         {

@@ -86,7 +86,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     public void Send(PeerAddress to, PeerCall call, TimeSpan timeout, CancellationToken cancellationToken)
     {
         call.Deadline = _context.DeadlineAfter(timeout, call.Request.ExtraTime);
-        call.WatchToken(static call => ((PendingRequests?)((PeerCall)call!).Carrier)?.Cancel((PeerCall)call), cancellationToken);
+        call.WatchToken(cancellationToken);
         ConnectionsTo(to)[(int)call.Request.Channel].Send(call);
     }
 

@@ -11,6 +11,9 @@ internal static class LayerMap
     /// <summary>Allows the public types of all lower layers.</summary>
     public const string PublicTypes = "public types";
 
+    /// <summary>Every layer may use the guard. The packages on the public API compile their own copy of it.</summary>
+    private const string Guarding = "Guarding";
+
     private const string Redis = "DistCache.Redis";
 
     private static readonly string[] Basics = ["Entries", "Protocol", "Diagnostics"];
@@ -42,6 +45,7 @@ internal static class LayerMap
     /// </summary>
     public static readonly OrderedDictionary<string, string[]> MayUse = new()
     {
+        [Guarding] = [],
         ["Entries"] = [],
         ["Protocol"] = ["Entries"],
         ["Diagnostics"] = ["Protocol"],
@@ -178,7 +182,7 @@ internal static class LayerMap
         }
 
         var user = LayerOf(use.Path);
-        if (used == user || !MayUse.TryGetValue(user, out var allowed))
+        if (used == user || used == Guarding || !MayUse.TryGetValue(user, out var allowed))
         {
             return true;
         }

@@ -94,7 +94,7 @@ internal sealed class SourceCode
         orderby path
         select (path, File.ReadAllText(file));
 
-    private static bool IsExecutable(SyntaxNode node) =>
+    public static bool IsExecutable(SyntaxNode node) =>
         node
             is BlockSyntax
                 or ArrowExpressionClauseSyntax

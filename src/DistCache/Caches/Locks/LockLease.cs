@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Replication;
 
@@ -107,7 +108,7 @@ internal sealed class LockLease : ILockLease
         lock (_lock)
         {
             _duration = ReliedOn * Period;
-            _renewal = CreateTimer(() => _ = RenewAsync(weakHandle));
+            _renewal = CreateTimer(new GuardedJob(() => RenewAsync(weakHandle)).Run);
             Set(_end, Left);
             Set(_renewal, (RenewedAfter * Period) - _start.AgeBy(_time));
         }
@@ -172,7 +173,7 @@ internal sealed class LockLease : ILockLease
                 return true;
             }
 
-            _ = _quorum.WithdrawAsync(claim);
+            _quorum.WithdrawAsync(claim).Forget();
             var isUnanswered = confirmation == Confirmation.TooFewAnswers;
             if (WaitLeft <= TimeSpan.Zero || (isUnanswered && _quorum.LacksUpgradedMembers))
             {
@@ -355,7 +356,7 @@ internal sealed class LockLease : ILockLease
             _calls.CountEnd();
         }
 
-        _ = CancelLostAsync();
+        CancelLostAsync().Forget();
         if (wasHeld && _renewal is not null && reason is not null)
         {
             Log.LockLost(logger, Token, reason);
@@ -400,7 +401,7 @@ internal sealed class LockLease : ILockLease
     private ITimer CreateTimer(Action tick)
     {
         using var flow = ExecutionContext.SuppressFlow();
-        return _time.CreateTimer(static tick => ((Action)tick!)(), tick, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        return _time.CreateGuardedTimer(static tick => ((Action)tick!)(), tick, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     private static void Set(ITimer timer, TimeSpan due) =>

@@ -1,6 +1,7 @@
 using System.Globalization;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Guarding;
 using DistCache.Routing;
 using DistCache.Storage;
 using Microsoft.Extensions.Logging;
@@ -39,7 +40,7 @@ internal sealed class ImbalanceDetector(ITopology topology, EntryStore store, Ti
     /// <summary>Describes the lasting imbalance of this node; null if there is none.</summary>
     public string? Problem { get; private set; }
 
-    public void Start() => _ = _tasks.RepeatAsync("ImbalanceDetector", Interval, CompareAsync);
+    public void Start() => _tasks.RepeatAsync("ImbalanceDetector", Interval, CompareAsync).Forget();
 
     public void Stop() => _tasks.Stop();
 

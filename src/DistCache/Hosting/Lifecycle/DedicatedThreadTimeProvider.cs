@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Hosting;
 
 /// <summary>
@@ -6,9 +8,7 @@ namespace DistCache.Hosting;
 /// </summary>
 internal sealed class DedicatedThreadTimeProvider : TimeProvider
 {
-    /// <summary>
-    /// The callback must not block, because it delays the next one, and must not throw, because that would end the process.
-    /// </summary>
+    /// <summary>The callback must not block, because it delays the next one.</summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
         new ThreadTimer(() => callback(state), dueTime, period);
 
@@ -17,7 +17,7 @@ internal sealed class DedicatedThreadTimeProvider : TimeProvider
         private readonly ManualResetEventSlim _disposed = new(initialState: false, spinCount: 0);
 
         public ThreadTimer(Action callback, TimeSpan dueTime, TimeSpan period) =>
-            new Thread(() => Run(callback, dueTime, period)) { IsBackground = true, Name = "DistCache timer" }.UnsafeStart();
+            Guard.StartThread("DistCache timer", () => Run(callback, dueTime, period));
 
         public bool Change(TimeSpan dueTime, TimeSpan period) =>
             throw new NotSupportedException("This timer keeps the period with which it was created.");

@@ -1,8 +1,10 @@
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Text;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Persistence;
 using DistCache.Protocol;
@@ -78,6 +80,10 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             Application = settings.Application,
         };
         Engine = new CacheEngine(Options, seams);
+        FailureLog.Listen(this, Engine.Tasks.Failures);
+
+        // If the first line were logged while the heap is full, this initializer would fail, and with it every later line.
+        RuntimeHelpers.RunClassConstructor(typeof(Log).TypeHandle);
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Store, time, Logger);
 
@@ -210,6 +216,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         await StopAsync(TimeSpan.MaxValue).ConfigureAwait(false);
         Caches.EndSources();
         Engine.Dispose();
+        FailureLog.StopListening(this);
     }
 
     /// <summary>A host stops before its provider is disposed synchronously, so this normally does not block.</summary>

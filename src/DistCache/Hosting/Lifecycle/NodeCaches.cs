@@ -3,6 +3,7 @@ using System.Collections.Frozen;
 using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Guarding;
 using DistCache.Hybrid;
 using DistCache.Protocol;
 using DistCache.Serialization;
@@ -134,7 +135,7 @@ internal sealed class NodeCaches
 
         foreach (var key in writes.Keys)
         {
-            _ = unfinished.FinishAsync(key);
+            unfinished.FinishAsync(key).Forget();
         }
 
         return Ack.Instance;

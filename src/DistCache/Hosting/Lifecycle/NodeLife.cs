@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 
 namespace DistCache.Hosting;
 
@@ -296,7 +297,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
 
         Log.PortTaken(_node.Logger, exception.Message);
-        _ = TryAgainAsync();
+        new GuardedJob(TryAgainAsync).Run();
     }
 
     private async Task TryAgainAsync()
@@ -371,7 +372,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
         }
 
         // Marks an exception as observed, because no caller may be waiting any more.
-        _ = EndOf(_step);
+        EndOf(_step).Forget();
         return _step;
     }
 

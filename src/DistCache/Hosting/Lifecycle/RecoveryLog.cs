@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -33,7 +34,7 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
     public void Start()
     {
         engine.Routing.RoutingChanged += NoteFailures;
-        _ = engine.Tasks.RepeatAsync(nameof(RecoveryLog), Interval, CheckAsync);
+        engine.Tasks.RepeatAsync(nameof(RecoveryLog), Interval, CheckAsync).Forget();
     }
 
     private void NoteFailures()

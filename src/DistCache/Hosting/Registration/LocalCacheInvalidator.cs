@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.Hosting;
 
@@ -29,7 +30,7 @@ internal sealed class LocalCacheInvalidator(DistCacheCluster cluster, IMemoryCac
 
     public Task StartAsync(CancellationToken cancellationToken)
     {
-        _timer = time.CreateTimer(static self => ((LocalCacheInvalidator)self!).RemoveAgain(), this, Interval, Interval);
+        _timer = time.CreateGuardedTimer(static self => ((LocalCacheInvalidator)self!).RemoveAgain(), this, Interval, Interval);
         _watch = cluster.Watch("", Remove, RemoveAll);
         return Task.CompletedTask;
     }
@@ -67,13 +68,27 @@ internal sealed class LocalCacheInvalidator(DistCacheCluster cluster, IMemoryCac
 
     private void RemoveAgain()
     {
+        try
+        {
+            RemoveEarlier();
+        }
+        catch (ObjectDisposedException)
+        {
+            // The memory cache is gone, and its entries with it.
+            Dispose();
+        }
+    }
+
+    private void RemoveEarlier()
+    {
+        HashSet<string> empty = [];
         HashSet<string> keys;
         bool isAll;
         lock (_lock)
         {
             (keys, isAll) = (_earlier, _isAllEarlier);
             (_earlier, _isAllEarlier) = (_recent, _isAllRecent);
-            (_recent, _isAllRecent) = ([], false);
+            (_recent, _isAllRecent) = (empty, false);
         }
 
         if (isAll)

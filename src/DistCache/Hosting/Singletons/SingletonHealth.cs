@@ -1,6 +1,7 @@
 using System.Text;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Guarding;
 
 namespace DistCache.Hosting;
 
@@ -22,8 +23,7 @@ internal static class SingletonHealth
         CancellationToken cancellationToken
     )
     {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(Limit);
+        using var limit = new TimeLimit(Limit, linked: cancellationToken);
         var places = await Task.WhenAll(runners.Select(runner => FindAsync(runner, entries, topology, limit.Token))).ConfigureAwait(false);
         var (text, nodes) = (new StringBuilder(), new Dictionary<string, string>());
         foreach (var (runner, (node, sentence)) in runners.Zip(places))

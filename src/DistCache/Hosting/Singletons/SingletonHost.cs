@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 
@@ -44,7 +45,9 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
         // The runners do not belong to the caller that starts the host: do not pass on its execution context.
         using var flow = ExecutionContext.SuppressFlow();
         _running = Task.WhenAll(
-            _runners.Select(runner => Task.Run(() => runner.RunAsync(_stopping.Token), CancellationToken.None)).ToArray()
+            _runners
+                .Select(runner => Guard.KeepRunningAsync(() => Task.Run(() => runner.RunAsync(_stopping.Token), CancellationToken.None)))
+                .ToArray()
         );
         return Task.CompletedTask;
     }
@@ -70,11 +73,11 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
     }
 
     /// <summary>Only a provider without a host is disposed synchronously.</summary>
-    public void Dispose() => _ = _stopping.CancelAsync();
+    public void Dispose() => _stopping.CancelAsync().Forget();
 
     private async Task StopRunnersAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
-        _ = _stopping.CancelAsync();
+        _stopping.CancelAsync().Forget();
         await _running.WaitAsync(limit, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 

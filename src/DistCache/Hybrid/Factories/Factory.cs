@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Hybrid;
@@ -24,12 +25,7 @@ internal sealed record Factory<T>(Func<CancellationToken, ValueTask<T>> Make, Fu
         }
         catch (Exception exception) when (!running.IsCompleted)
         {
-            _ = running.ContinueWith(
-                static failed => failed.Exception,
-                CancellationToken.None,
-                TaskContinuationOptions.OnlyOnFaulted,
-                TaskScheduler.Default
-            );
+            running.IgnoreFailure();
             await store.Time.CancelAsync(late).ConfigureAwait(false);
             throw exception is TimeoutException
                 ? new TimeoutException($"The factory has not returned within {timeout} (Hybrid.FactoryTimeout).")

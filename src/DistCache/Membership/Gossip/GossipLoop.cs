@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
+using System.Runtime.CompilerServices;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -56,7 +58,12 @@ internal sealed class GossipLoop : IMembership
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
         using (ExecutionContext.SuppressFlow())
         {
-            _timer = time.CreateTimer(static loop => ((GossipLoop)loop!).Tick(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _timer = time.CreateGuardedTimer(
+                static loop => ((GossipLoop)loop!).Tick(),
+                this,
+                Timeout.InfiniteTimeSpan,
+                Timeout.InfiniteTimeSpan
+            );
         }
 
         transport.Broken += Broke;
@@ -196,11 +203,6 @@ internal sealed class GossipLoop : IMembership
         return default;
     }
 
-    [SuppressMessage(
-        "Design",
-        "CA1031:Do not catch general exception types",
-        Justification = "An exception on the timer's thread would end the process."
-    )]
     private void Tick()
     {
         try
@@ -219,10 +221,10 @@ internal sealed class GossipLoop : IMembership
             });
             if (_seedConnector.HasChanged)
             {
-                Forget(DialSeedsAsync(_stopping.Token));
+                _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
             }
         }
-        catch (Exception exception)
+        catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             _log.LoopFailed(exception);
 
@@ -289,7 +291,7 @@ internal sealed class GossipLoop : IMembership
         _views.Raise();
         foreach (var send in actions.Sends)
         {
-            Forget(SendAsync(send));
+            _ = LogFailureAsync(SendAsync(send));
         }
 
         if (hasMet)
@@ -304,7 +306,7 @@ internal sealed class GossipLoop : IMembership
 
         if (actions.IsRedialDue)
         {
-            Forget(DialSeedsAsync(_stopping.Token));
+            _ = LogFailureAsync(DialSeedsAsync(_stopping.Token));
         }
     }
 
@@ -450,9 +452,10 @@ internal sealed class GossipLoop : IMembership
     /// <summary>A delay without cancellation, because a cancelled delay would continue on another thread.</summary>
     private Task Delay(TimeSpan time) => Task.Delay(time, _time, CancellationToken.None);
 
-    /// <summary>Runs the task in the background and logs unexpected exceptions.</summary>
+    /// <summary>Logs an unexpected exception as an event of the membership.</summary>
     [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = "No caller awaits this task.")]
-    private async void Forget(Task task)
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
+    private async Task LogFailureAsync(Task task)
     {
         try
         {

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Security.Authentication;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -130,20 +131,13 @@ internal sealed class PolledSeedSource(
     )]
     private async Task<(ISeedSource Seeds, string? Problem)> TryReadAsync(CancellationToken cancellationToken)
     {
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-#pragma warning disable RS0030 // This limits real I/O, such as a DNS lookup. The simulation does not poll for seeds.
-        timeout.CancelAfter(Timeout);
-#pragma warning restore RS0030
+        // This limits real I/O, such as a DNS lookup, so it uses the real clock.
+        using var timeout = new TimeLimit(Timeout, linked: cancellationToken);
         try
         {
             // On Linux a running DNS lookup ignores cancellation, and may fail after the timeout. The continuation observes that exception.
             var reading = read(timeout.Token);
-            _ = reading.ContinueWith(
-                static ended => ended.Exception,
-                CancellationToken.None,
-                TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously,
-                TaskScheduler.Default
-            );
+            reading.IgnoreFailure();
             var (seeds, problem) = await reading.WaitAsync(timeout.Token).ConfigureAwait(false);
             _last = seeds;
             return (seeds, problem);

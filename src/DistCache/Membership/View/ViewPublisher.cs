@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Membership;
@@ -14,6 +15,8 @@ internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
     private readonly ConcurrentQueue<MembershipView> _waiting = [];
     private volatile MembershipView _current = initial;
     private bool _isRaising;
+    private volatile bool _isRepeatDue;
+    private MembershipView? _raised;
 
     public event Action<MembershipView>? Changed;
 
@@ -39,15 +42,23 @@ internal sealed class ViewPublisher(MembershipView initial, ILogger logger)
     )]
     public void Raise()
     {
-        while (!_waiting.IsEmpty && !Interlocked.Exchange(ref _isRaising, true))
+        for (var repeats = _isRepeatDue; (repeats || !_waiting.IsEmpty) && !Interlocked.Exchange(ref _isRaising, true); repeats = false)
         {
             // Another thread may have taken the view since the check.
-            var subscribers = _waiting.TryDequeue(out var view) ? Changed : null;
+            var subscribers = _waiting.TryDequeue(out var next) || _isRepeatDue ? Changed : null;
+            var view = _raised = next ?? _raised;
+            _isRepeatDue = false;
             foreach (var subscriber in Delegate.EnumerateInvocationList(subscribers))
             {
                 try
                 {
                     subscriber(view!);
+                }
+                catch (OutOfMemoryException exception)
+                {
+                    // The next view may be a long time away, and the routing must not stay behind until then.
+                    FailureLog.Shared.Report(nameof(ViewPublisher), exception);
+                    _isRepeatDue = true;
                 }
                 catch (Exception exception)
                 {

@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using System.Text;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -99,29 +101,42 @@ internal sealed class ChangeLeader(
         return change.Task;
     }
 
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task RunAllAsync(string key, List<PendingChange> batch)
     {
         runningWrites.Begin();
         while (batch.Count > 0)
         {
-            var round = roundOf(batch).RunAsync();
-            await round.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Exception? failure = null;
+            try
+            {
+                await roundOf(batch).RunAsync().ConfigureAwait(false);
+            }
+            catch (Exception exception)
+            {
+                failure = exception;
+            }
+
             var done = batch;
             lock (_lock)
             {
-                (batch, _waiting[key]) = (_waiting[key], []);
+                batch = _waiting[key];
                 if (batch.Count == 0)
                 {
                     _waiting.Remove(key);
                     runningWrites.End();
+                }
+                else
+                {
+                    _waiting[key] = [];
                 }
             }
 
             foreach (var change in done)
             {
                 _ =
-                    round.Exception is { } failure ? change.TrySetException(failure.InnerExceptions)
-                    : round.IsCanceled ? change.TrySetCanceled()
+                    failure is OperationCanceledException ? change.TrySetCanceled()
+                    : failure is not null ? change.TrySetException(failure)
                     : change.TrySetResult(change.Reply!);
             }
         }

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 using Microsoft.Extensions.Logging;
@@ -29,7 +30,7 @@ internal sealed class SilentOwnerProbe(
 
     public void Start()
     {
-        _ = tasks.RepeatAsync(nameof(SilentOwnerProbe), Interval, () => Task.WhenAll(_silent.Report().Select(ProbeAsync)));
+        tasks.RepeatAsync(nameof(SilentOwnerProbe), Interval, () => Task.WhenAll(_silent.Report().Select(ProbeAsync))).Forget();
         if (options.MinimumMembers > 1)
         {
             routingManager.ImportBegins += AskAll;

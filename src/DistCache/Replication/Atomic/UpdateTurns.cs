@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Routing;
 
 namespace DistCache.Replication;
@@ -35,7 +36,7 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
             else if (line.Watch is null)
             {
                 using var flow = ExecutionContext.SuppressFlow();
-                line.Watch = time.CreateTimer(_ => SkipIfStalled(line), null, LongestAttempt, LongestAttempt);
+                line.Watch = time.CreateGuardedTimer(_ => SkipIfStalled(line), null, LongestAttempt, LongestAttempt);
             }
 
             return turn;

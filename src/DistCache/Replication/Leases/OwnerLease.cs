@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -85,7 +86,7 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
 
         using (ExecutionContext.SuppressFlow())
         {
-            _ = RenewAsync(term, arbiters, answered);
+            RenewAsync(term, arbiters, answered).Forget();
         }
 
         return term;
@@ -97,9 +98,14 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
     private async Task RenewAsync(Term term, Member[] arbiters, TaskCompletionSource answered)
     {
         var sentAt = time.GetTimestamp();
-        using var patience = time.CreateTimer(_ => answered.TrySetResult(), null, timeouts.ReplicaReply, Timeout.InfiniteTimeSpan);
         try
         {
+            using var patience = time.CreateGuardedTimer(
+                _ => answered.TrySetResult(),
+                null,
+                timeouts.ReplicaReply,
+                Timeout.InfiniteTimeSpan
+            );
             await Task.WhenAll(AskAsync(arbiters[0]), AskAsync(arbiters[1])).ConfigureAwait(false);
             if (Volatile.Read(ref term.HeardAt) < sentAt)
             {

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Replication;
@@ -64,7 +65,7 @@ internal sealed class OwnerWatch(TimeProvider time, Action onWait)
         Volatile.Write(ref _passedOverUntil, until);
         if (IsPassedOver)
         {
-            _ = time.CancelAsync(Interlocked.Exchange(ref _waits, new CancellationTokenSource()));
+            time.CancelAsync(Interlocked.Exchange(ref _waits, new CancellationTokenSource())).Forget();
         }
     }
 }

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Partitioning;
@@ -98,7 +99,7 @@ internal sealed class StalledOwners(
     {
         if (!Volatile.Read(ref _isChecking) && !Interlocked.Exchange(ref _isChecking, true))
         {
-            _ = tasks.RepeatAsync(nameof(StalledOwners), CheckInterval, async () => Check(), TryEndChecks);
+            tasks.RepeatAsync(nameof(StalledOwners), CheckInterval, async () => Check(), TryEndChecks).Forget();
         }
     }
 

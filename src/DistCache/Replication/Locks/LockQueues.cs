@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 using DistCache.Storage;
@@ -217,7 +218,7 @@ internal sealed class LockQueues(
             queue.WakeUp = new TaskCompletionSource();
         }
 
-        _ = WakeAsync(first, before);
+        WakeAsync(first, before).Forget();
     }
 
     private bool HasLapsed(Place place) =>
@@ -255,7 +256,7 @@ internal sealed class LockQueues(
         if (queue.Timer is null)
         {
             using var flow = ExecutionContext.SuppressFlow();
-            queue.Timer = time.CreateTimer(_ => Advance(queue.Name), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            queue.Timer = time.CreateGuardedTimer(_ => Advance(queue.Name), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
 
         var milliseconds = Math.Clamp(Math.Ceiling(delay.TotalMilliseconds), 1, LockWaiters.Poll.TotalMilliseconds);

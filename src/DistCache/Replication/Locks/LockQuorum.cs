@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -147,7 +148,7 @@ internal sealed class LockQuorum(
         Count(routing.IsClient ? null : own);
         foreach (var member in routing.OtherServers)
         {
-            _ = AskAsync(member);
+            AskAsync(member).Forget();
         }
 
         return done.Task;

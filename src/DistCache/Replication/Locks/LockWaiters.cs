@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Replication;
@@ -218,13 +219,13 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     private async ValueTask<bool> SleepAsync(TaskCompletionSource<bool> signal, TimeSpan sleep, CancellationToken cancellationToken)
     {
         // Round up: a timer of less than a millisecond would end at once, and the caller would spin.
-        using var timer = time.CreateTimer(
+        using var timer = time.CreateGuardedTimer(
             End,
             signal,
             TimeSpan.FromMilliseconds(Math.Ceiling(sleep.TotalMilliseconds)),
             Timeout.InfiniteTimeSpan
         );
-        using var cancellation = cancellationToken.UnsafeRegister(End, signal);
+        using var cancellation = cancellationToken.OnCancel(End, signal);
         return await signal.Task.ConfigureAwait(false);
 
         static void End(object? signal) => ((TaskCompletionSource<bool>)signal!).TrySetResult(false);

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -70,7 +71,7 @@ internal sealed class LockWitness(
 
         if (options.MinimumMembers > 1)
         {
-            _ = tasks.RepeatAsync(nameof(LockWitness), CopyInterval, CopyAsync, isDone: IsCopyingOver);
+            tasks.RepeatAsync(nameof(LockWitness), CopyInterval, CopyAsync, isDone: IsCopyingOver).Forget();
         }
     }
 

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 using DistCache.Storage;
@@ -31,7 +32,7 @@ internal sealed class SplitBrainResolver(
 
     private bool _isPartitioned;
 
-    public void Start() => _ = tasks.RepeatAsync(nameof(SplitBrainResolver), Interval, LookAsync);
+    public void Start() => tasks.RepeatAsync(nameof(SplitBrainResolver), Interval, LookAsync).Forget();
 
     /// <summary>Clears this node's data. The node then rejoins as if it had just started.</summary>
     /// <param name="told">The members that are stale to the side that it joins.</param>

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
@@ -15,7 +16,7 @@ internal sealed class StaleServerWatch(RoutingManager routingManager, PeerClient
 
     private RoutingEpoch? _askedIn;
 
-    public void Start() => _ = tasks.RepeatAsync(nameof(StaleServerWatch), Interval, AskAsync);
+    public void Start() => tasks.RepeatAsync(nameof(StaleServerWatch), Interval, AskAsync).Forget();
 
     private async Task AskAsync()
     {

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
+using DistCache.Guarding;
 
 namespace DistCache.Sources;
 
@@ -45,7 +46,7 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
         }
         finally
         {
-            _ = EndAsync(key, recordKey, ended);
+            EndAsync(key, recordKey, ended).Forget();
         }
     }
 
@@ -72,12 +73,12 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
     private async Task EndAsync(string key, string recordKey, Task ended)
     {
         await ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _ = unfinished.FinishAsync(key, mustForget: true);
+        unfinished.FinishAsync(key, mustForget: true).Forget();
         _open.TryRemove(recordKey, out _);
 
         // Finishing the record forgets the key before it removes the record. Neither task is awaited: they continue on the thread pool,
         // which a simulation cannot replay.
-        _ = unfinished.FinishAsync(recordKey);
+        unfinished.FinishAsync(recordKey).Forget();
     }
 
     private async Task RemoveAsync(string recordKey, Task<CacheVersion> stored)
@@ -89,7 +90,7 @@ internal sealed class OpenWrites(IDistCache records, UnfinishedWrites unfinished
         catch (Exception exception) when (exception is DistCacheUnavailableException or OperationCanceledException)
         {
             // The record may be there all the same.
-            _ = unfinished.FinishAsync(recordKey);
+            unfinished.FinishAsync(recordKey).Forget();
         }
         catch (Exception exception) when (exception is ArgumentException or ObjectDisposedException)
         {

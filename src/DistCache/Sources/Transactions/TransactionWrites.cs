@@ -1,6 +1,7 @@
 using System.Transactions;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
@@ -125,7 +126,7 @@ internal sealed class TransactionWrites(
             if (Volatile.Read(ref _hasEnded))
             {
                 // The transaction has timed out meanwhile, and its end may have come before this write's record.
-                _ = writer.Unfinished.FinishAsync(key, mustForget: true);
+                writer.Unfinished.FinishAsync(key, mustForget: true).Forget();
             }
         }
 
@@ -216,7 +217,7 @@ internal sealed class TransactionWrites(
         var status = end.Transaction!.TransactionInformation.Status;
         if (status != TransactionStatus.Aborted && _changed.Count + _deferred.Count > 0)
         {
-            using var limit = new CancellationTokenSource(timeout, time);
+            using var limit = new TimeLimit(timeout, time);
             CommitWait.Wait(
                 TellClusterAsync(isCommitted: status == TransactionStatus.Committed, limit.Token),
                 timeout + BlockingWait.Grace
@@ -229,7 +230,7 @@ internal sealed class TransactionWrites(
 
         if (status == TransactionStatus.InDoubt)
         {
-            _ = EndAfterDoubtAsync();
+            EndAfterDoubtAsync().Forget();
         }
         else
         {

@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Sources;
 
 /// <summary>Repeats a call for a key at doubling intervals, for a limited time. No caller waits for it.</summary>
@@ -27,7 +29,9 @@ internal sealed class KeyReminders(Func<string, Task<bool>> remind, TimeSpan fir
 
                 // The calls do not belong to the caller: do not pass on its execution context.
                 using var flow = ExecutionContext.SuppressFlow();
-                _reminders[key] = reminder = new(time.CreateTimer(_ => _ = RemindAsync(key), null, firstDelay, Timeout.InfiniteTimeSpan));
+                _reminders[key] = reminder = new(
+                    time.CreateGuardedTimer(_ => RemindAsync(key).Forget(), null, firstDelay, Timeout.InfiniteTimeSpan)
+                );
             }
             else if (reminder.IsInLongDelay)
             {
@@ -56,7 +60,16 @@ internal sealed class KeyReminders(Func<string, Task<bool>> remind, TimeSpan fir
             (reminder.IsCalling, reminder.IsInLongDelay, calledAt) = (true, false, time.GetTimestamp());
         }
 
-        var isWanted = await remind(key).ConfigureAwait(false);
+        bool isWanted;
+        try
+        {
+            isWanted = await remind(key).ConfigureAwait(false);
+        }
+        catch (Exception exception)
+        {
+            isWanted = FailureLog.Shared.ReportUnlessEnded(nameof(KeyReminders), exception);
+        }
+
         lock (_lock)
         {
             var passed = time.GetElapsedTime(reminder.BeganAt, calledAt);

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
@@ -23,7 +24,7 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
     private readonly CancellationTokenSource _stopping = new();
     private Task _loop = Task.CompletedTask;
 
-    public void Start() => _loop = time.RunAsync(RunAsync);
+    public void Start() => _loop = Guard.KeepRunningAsync(() => time.RunAsync(RunAsync));
 
     /// <summary>Waits until the databases have what this node holds for them. From now on each caller waits for its database too.</summary>
     /// <param name="shutdownTimeout">The host's time for the whole stop, of which this takes a part.</param>
@@ -85,7 +86,7 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
         {
             if (_sources.TryGetValue(name, out var source))
             {
-                _ = source.Writer.Unfinished.FinishAsync(key);
+                source.Writer.Unfinished.FinishAsync(key).Forget();
             }
             else
             {

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Sources;
@@ -113,7 +114,7 @@ internal sealed class SourceWriter(
         catch (Exception exception) when (exception is DistCacheUnavailableException or OperationCanceledException)
         {
             // The record may have been stored all the same.
-            _ = Unfinished.FinishAsync(key, mustForget: true);
+            Unfinished.FinishAsync(key, mustForget: true).Forget();
             LateRecords.TryBegin(key);
             throw;
         }
@@ -147,7 +148,7 @@ internal sealed class SourceWriter(
             catch (Exception)
             {
                 // The database may have the value all the same, so the cache must not keep the old one.
-                _ = Unfinished.FinishAsync(key, mustForget: true);
+                Unfinished.FinishAsync(key, mustForget: true).Forget();
                 throw;
             }
         }
@@ -236,7 +237,7 @@ internal sealed class SourceWriter(
         }
         finally
         {
-            _ = Unfinished.FinishAsync(key, mustForget: true);
+            Unfinished.FinishAsync(key, mustForget: true).Forget();
         }
     }
 
@@ -290,7 +291,7 @@ internal sealed class SourceWriter(
                 && record.Writer == self()
             )
             {
-                _ = Unfinished.FinishAsync(key);
+                Unfinished.FinishAsync(key).Forget();
             }
 
             return !Unfinished.IsStopping;
@@ -432,7 +433,7 @@ internal sealed class SourceWriter(
         CancellationToken cancellationToken
     )
     {
-        using var unlocked = held is null ? new CancellationTokenSource(options.SaveTimeout, time) : null;
+        using var unlocked = held is null ? new TimeLimit(options.SaveTimeout, time) : null;
         var timeout = held?.Lost ?? unlocked!.Token;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(timeout, cancellationToken);
         var saving = write(end.Token);

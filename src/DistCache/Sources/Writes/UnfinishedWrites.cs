@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -73,7 +74,7 @@ internal sealed class UnfinishedWrites(
         // The work does not belong to the caller: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
-            _ = RunAsync(key, finish);
+            new GuardedJob(() => RunAsync(key, finish)).Run();
         }
 
         return time.Rejoin(finished);
@@ -176,7 +177,7 @@ internal sealed class UnfinishedWrites(
         var woken = new TaskCompletionSource();
         lock (_lock)
         {
-            finish.Sleep = time.CreateTimer(_ => woken.TrySetResult(), null, finish.Delay, Timeout.InfiniteTimeSpan);
+            finish.Sleep = time.CreateGuardedTimer(_ => woken.TrySetResult(), null, finish.Delay, Timeout.InfiniteTimeSpan);
             var longest = _isStopping ? LongestDelayAtStop : LongestDelay;
             finish.Delay = 2 * finish.Delay < longest ? 2 * finish.Delay : longest;
         }

@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Storage;
 
 /// <summary>
@@ -240,14 +242,17 @@ internal sealed class PagePool : IDisposable
             _charged += _geometry.PageBytes;
         }
 
+        // Page faults take real time, so another thread commits the memory before it is used.
         _isPreparing = true;
-#pragma warning disable RS0030 // Page faults take real time, so another thread commits the memory before it is used.
-        ThreadPool.UnsafeQueueUserWorkItem(
-            static work => work.Pool.CommitHugeBlocks(work.First, work.End),
-            (Pool: this, First: first, End: end),
-            preferLocal: false
-        );
-#pragma warning restore RS0030
+        try
+        {
+            Guard.Queue(static work => work.Pool.CommitHugeBlocks(work.First, work.End), (Pool: this, First: first, End: end));
+        }
+        catch (OutOfMemoryException)
+        {
+            // The heap has no room for the work item, and the reserved pages must not be lost.
+            CommitHugeBlocks(first, end);
+        }
     }
 
     private void CommitHugeBlocks(int first, int end)

@@ -19,7 +19,7 @@ internal sealed class ThreadStripe
     /// <summary>The count of numbers, from <see cref="OwnCount"/> on, that several threads share.</summary>
     public static readonly int SharedCount = Math.Min(Environment.ProcessorCount, LargestSharedCount);
 
-    private static readonly Lock Guard = new();
+    private static readonly Lock Numbers = new();
     private static readonly Stack<int> Free = new(Enumerable.Range(0, OwnCount).Reverse());
     private static int _sharers;
     private static volatile int _usedCount;
@@ -41,9 +41,17 @@ internal sealed class ThreadStripe
     {
         if (!IsShared(_number))
         {
-            lock (Guard)
+            try
             {
-                Free.Push(_number);
+                lock (Numbers)
+                {
+                    Free.Push(_number);
+                }
+            }
+            catch (OutOfMemoryException)
+            {
+                // Waiting for the lock needs memory. Try again after the next collection.
+                GC.ReRegisterForFinalize(this);
             }
         }
     }
@@ -60,7 +68,7 @@ internal sealed class ThreadStripe
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static int Assign()
     {
-        lock (Guard)
+        lock (Numbers)
         {
             if (!Free.TryPop(out var number))
             {

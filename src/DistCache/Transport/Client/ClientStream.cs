@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Grpc.Core;
 
@@ -17,6 +19,9 @@ internal sealed class ClientStream(
 {
     private readonly TaskCompletionSource<PeerFault> _end = new();
 
+    /// <summary>Created in advance, because it is needed when nothing can be created.</summary>
+    private readonly PeerFault _outOfMemory = new(FaultKind.Unreachable, "This process is out of memory.");
+
     public BatchWriter Writer { get; } = new(peer.Channel, context.Clock, peer.Features, context.Throttle);
 
     public PeerFeatures Features => peer.Features;
@@ -29,11 +34,10 @@ internal sealed class ClientStream(
     {
         var silence = peer.Channel == PeerChannel.Control ? TransportLimits.LongestControlSilence : TransportLimits.LongestSilence;
         using var stall = Stall = new StallDetector(context.Time, silence, () => Writer.SentBytes, GiveUp);
-        using var closing = context.Closing.Token.Register(() => _end.TrySetResult(PeerConnection.Closing));
+        using var closing = context.Closing.Token.OnCancel(() => _end.TrySetResult(PeerConnection.Closing));
 
-        // The writer's exception is ignored: the reader sees the same failure, and also gets the peer's status.
-        _ = Task.Run(async () => await Writer.RunAsync(connector.SendAsync).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
-        _ = Task.Run(() => ReadLoopAsync(new MessageReceiver(context, peer, OnReply), connector.WaitForBytesAsync()));
+        Task.Run(WriteLoopAsync).Forget();
+        Task.Run(() => ReadLoopAsync(new MessageReceiver(context, peer, OnReply), connector.WaitForBytesAsync())).Forget();
         var fault = await _end.Task.ConfigureAwait(false);
         Writer.Close(finishLong: false);
         return fault;
@@ -43,10 +47,27 @@ internal sealed class ClientStream(
 
     public void GiveUp() => End(new PeerFault(FaultKind.Unreachable, $"{address} has not been heard since a request ran out of time."));
 
+    private async Task WriteLoopAsync()
+    {
+        try
+        {
+            await Writer.RunAsync(connector.SendAsync).ConfigureAwait(false);
+        }
+        catch (OutOfMemoryException)
+        {
+            _end.TrySetResult(_outOfMemory);
+        }
+        catch (Exception)
+        {
+            // The reader sees the same failure, and also gets the peer's status.
+        }
+    }
+
     /// <summary>
     /// Reads the available replies, starts the next read, and then runs the continuations of the completed calls. The continuations may
     /// block, so this must run on a thread-pool thread that nothing waits for.
     /// </summary>
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task ReadLoopAsync(MessageReceiver receiver, ValueTask<int> arrival)
     {
         try
@@ -79,6 +100,11 @@ internal sealed class ClientStream(
             Metrics.ChannelRefused(violation.Cause);
             Log.PeerMisbehaved(context.Logger, address, peer.Channel, violation.Message);
             _end.TrySetResult(new PeerFault(FaultKind.Refused, $"{address}: {violation.Message}"));
+        }
+        catch (OutOfMemoryException exception)
+        {
+            FailureLog.Shared.Report(nameof(ClientStream), exception);
+            _end.TrySetResult(_outOfMemory);
         }
         catch (Exception exception)
         {

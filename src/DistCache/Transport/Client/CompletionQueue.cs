@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Transport;
@@ -11,11 +12,14 @@ namespace DistCache.Transport;
 /// A continuation that blocks delays no other call: while more calls wait, a helper work item is queued or running in the thread pool.
 /// </para>
 /// </summary>
-internal sealed class CompletionQueue : IThreadPoolWorkItem
+internal sealed class CompletionQueue
 {
     private readonly ConcurrentQueue<PeerCall> _ended = new();
+    private readonly GuardedJob _job;
     private int _count;
     private int _helper;
+
+    public CompletionQueue() => _job = new(Help);
 
     /// <summary>The number of completed calls whose continuations have not begun.</summary>
     public int Count => Volatile.Read(ref _count);
@@ -40,11 +44,11 @@ internal sealed class CompletionQueue : IThreadPoolWorkItem
     {
         if (!_ended.IsEmpty && Interlocked.Exchange(ref _helper, 1) == 0)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            _job.Queue();
         }
     }
 
-    void IThreadPoolWorkItem.Execute()
+    private void Help()
     {
         Interlocked.Exchange(ref _helper, 0);
         Drain();

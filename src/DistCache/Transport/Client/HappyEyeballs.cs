@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Guarding;
 
 namespace DistCache.Transport;
 
@@ -42,7 +43,7 @@ internal sealed class HappyEyeballs(Func<IPAddress[], CancellationToken, Task<So
         finally
         {
             await stop.CancelAsync().ConfigureAwait(false);
-            attempts.ForEach(static attempt => _ = CloseAsync(attempt));
+            attempts.ForEach(static attempt => CloseAsync(attempt).Forget());
         }
     }
 

@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -19,6 +20,7 @@ internal sealed class PeerConnection(
 {
     public static readonly PeerFault Closing = new(FaultKind.Unreachable, "This node is closing.");
 
+    private static readonly PeerFault Interrupted = new(FaultKind.Unreachable, "The connection failed in this process.");
     private static readonly TimeSpan SmallestBackOff = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan LargestBackOff = TimeSpan.FromSeconds(1);
@@ -58,6 +60,8 @@ internal sealed class PeerConnection(
             () => _stream?.Stall?.RanOutOfTime(),
             channel == PeerChannel.Bulk ? null : channels[(int)PeerChannel.Bulk].Send
         );
+
+    private GuardedJob Dial => field ??= new(RunAsync);
 
     /// <summary>Why the peer keeps refusing this channel; null if it does not.</summary>
     public string? FindRefusal()
@@ -163,14 +167,22 @@ internal sealed class PeerConnection(
 
     private void DialLocked(bool isWoken)
     {
+        var dial = Dial;
         (IsIdle, _fault, _wasWoken, _wakeAgain) = (false, null, isWoken, false);
         _latecomers.Clear();
-        ThreadPool.UnsafeQueueUserWorkItem(static connection => _ = connection.RunAsync(), this, preferLocal: false);
+        dial.Queue();
     }
 
-    /// <summary>Runs one connection, from its dial to its end.</summary>
+    /// <summary>Runs one connection, from its dial to its end. After an exception the guard runs it again.</summary>
     private async Task RunAsync()
     {
+        if (_stream is { } abandoned)
+        {
+            abandoned.End(Interrupted);
+            End(Interrupted, TimeSpan.Zero);
+            return;
+        }
+
         using var connector = new PeerConnector(context, address, channel);
         var (peer, fault) = await connector.DialAsync().ConfigureAwait(false);
         if (peer is null)
@@ -198,12 +210,13 @@ internal sealed class PeerConnection(
                 Log.Connected(context.Logger, address, channel, peer.Identity);
             }
         }
-        finally
+        catch (Exception exception)
         {
-            // This must run even if a logger throws.
-            Pending.Flush();
-            End(await running.ConfigureAwait(false), context.Time.GetElapsedTime(since));
+            FailureLog.Shared.Report(nameof(PeerConnection), exception);
         }
+
+        Pending.Flush();
+        End(await running.ConfigureAwait(false), context.Time.GetElapsedTime(since));
     }
 
     /// <param name="fault">The fault for the pending calls.</param>
@@ -223,8 +236,8 @@ internal sealed class PeerConnection(
 
             // A stream that lasted at least 1 s may be dialled again at once. A stream that broke sooner counts as a failed dial.
             var wasSound = stood >= LargestBackOff;
-            (_stream, IsIdle, _failures) = (null, true, wasSound ? 0 : _failures);
             calls = Pending.Close(id => wasSound || _latecomers.Contains(id), out var isEmpty);
+            (_stream, IsIdle, _failures) = (null, true, wasSound ? 0 : _failures);
             if (!isEmpty)
             {
                 DialLocked(isWoken: false);
@@ -235,13 +248,24 @@ internal sealed class PeerConnection(
             }
         }
 
+        // The connection has ended, and the next one may have begun. So no exception may make the guard run this one again.
         try
         {
-            Report(fault, hasStood: stood is not null);
+            try
+            {
+                Report(fault, hasStood: stood is not null);
+            }
+            finally
+            {
+                foreach (var call in calls)
+                {
+                    context.Completions.Fail(call, call.Weight is null ? unsent : fault);
+                }
+            }
         }
-        finally
+        catch (Exception exception)
         {
-            calls.ForEach(call => context.Completions.Fail(call, call.Weight is null ? unsent : fault));
+            FailureLog.Shared.Report(nameof(PeerConnection), exception);
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -16,7 +17,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     private static readonly HttpRequestOptionsKey<PeerConnector> Key = new(nameof(PeerConnector));
 
     private readonly byte[] _nonce = RandomNumberGenerator.GetBytes(Hello.NonceBytes);
-    private readonly CancellationTokenSource _lifetime = new(TransportLimits.HandshakeTimeout, context.Time);
+    private readonly TimeLimit _lifetime = new(TransportLimits.HandshakeTimeout, context.Time);
     private AsyncDuplexStreamingCall<Batch, Batch>? _call;
     private BufferedSocketStream? _socket;
     private DialledTlsStream? _tls;
@@ -55,7 +56,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
     /// <summary>Returns either the peer's Hello or a fault.</summary>
     public async Task<(Hello? Peer, PeerFault? Fault)> DialAsync()
     {
-        using var closing = context.Closing.Token.Register(_lifetime.Cancel);
+        using var closing = context.Closing.Token.OnCancel(_lifetime.Cancel);
         context.Dials[new Guid(_nonce)] = this;
         try
         {
@@ -238,7 +239,7 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         _socket = new BufferedSocketStream(socket);
 
         // Close the socket explicitly, or the HTTP client would keep it in its pool.
-        _lifetime.Token.UnsafeRegister(static stream => ((Stream)stream!).Dispose(), _socket);
+        _lifetime.Token.OnCancel(static stream => ((Stream)stream!).Dispose(), _socket);
         context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
         return context.Settings.Tls is { } tls
             ? _tls = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false)

@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Transport;
@@ -16,7 +17,7 @@ namespace DistCache.Transport;
 /// <param name="sends">Wakes the writer, and runs the continuations of completed calls.</param>
 /// <param name="onTimeout">Called when a request that was sent has timed out.</param>
 /// <param name="sendOnBulk">Takes over a call that is too long for this channel; null if this is the bulk channel.</param>
-internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Action onTimeout, Action<PeerCall>? sendOnBulk)
+internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Action onTimeout, Action<PeerCall>? sendOnBulk) : ICallCarrier
 {
     /// <summary>The shortest interval at which the timer repeats, so a call may time out up to this much late.</summary>
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(10);
@@ -112,8 +113,15 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
         lock (_lock)
         {
             _writer = null;
-            var ended = _calls.Values.Where(call => call.Weight is not null || !stays(call.Id)).ToList().ConvertAll(RemoveLocked);
-            _unsent = new(_unsent.Where(_calls.ContainsKey));
+
+            // Allocate first, so that a full heap loses no call.
+            var ended = _calls.Values.Where(call => call.Weight is not null || !stays(call.Id)).ToList();
+            _unsent = new(_unsent.Where(id => _calls.TryGetValue(id, out var call) && call.Weight is null && stays(id)));
+            foreach (var call in ended)
+            {
+                RemoveLocked(call);
+            }
+
             isEmpty = _calls.Count == 0;
             if (isEmpty)
             {
@@ -169,7 +177,7 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
             long.MaxValue - call.Deadline
         );
         call.OnFollows();
-        ThreadPool.UnsafeQueueUserWorkItem(sendOnBulk, call, preferLocal: false);
+        Guard.Queue(sendOnBulk, call);
     }
 
     /// <summary>
@@ -252,30 +260,42 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
     private void OnTimer()
     {
         List<PeerCall> late;
+        bool wasSent;
         lock (_lock)
         {
             var now = time.GetTimestamp();
-            late = _calls.Values.Where(call => call.Deadline <= now).ToList().ConvertAll(RemoveLocked);
-            _ringsAt = long.MaxValue;
-            if (_calls.Count > 0)
+            late = [.. _calls.Values.Where(call => call.Deadline <= now)];
+            var next = _calls.Values.Min(call => call.Deadline > now ? call.Deadline : (long?)null);
+            wasSent = late.Exists(static call => call.Weight is not null);
+
+            // Nothing is allocated from here on, so that a full heap loses no call.
+            foreach (var call in late)
             {
-                RingAtLocked(
-                    Math.Max(
-                        _calls.Values.Min(static call => call.Deadline),
-                        now + (long)(Resolution.TotalSeconds * time.TimestampFrequency)
-                    )
-                );
+                RemoveLocked(call);
+            }
+
+            _ringsAt = long.MaxValue;
+            if (next is { } deadline)
+            {
+                RingAtLocked(Math.Max(deadline, now + (long)(Resolution.TotalSeconds * time.TimestampFrequency)));
             }
         }
 
-        if (late.Exists(static call => call.Weight is not null))
+        try
         {
-            onTimeout();
+            if (wasSent)
+            {
+                onTimeout();
+            }
+        }
+        finally
+        {
+            foreach (var call in late)
+            {
+                sends.Completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut);
+            }
         }
 
-        late.ForEach(call =>
-            sends.Completions.Fail(call, sendOnBulk is null && call.Weight is not null ? PeerFault.LargeTimedOut : PeerFault.TimedOut)
-        );
         Flush();
     }
 
@@ -284,7 +304,7 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
         if (_timer is null)
         {
             using var detached = ExecutionContext.SuppressFlow();
-            _timer = time.CreateTimer(_ => OnTimer(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _timer = time.CreateGuardedTimer(_ => OnTimer(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
 
         _ringsAt = timestamp;

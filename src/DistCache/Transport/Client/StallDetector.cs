@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Transport;
 
 /// <summary>
@@ -102,7 +104,7 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
         _lookingSince = now;
         using (ExecutionContext.SuppressFlow())
         {
-            _timer ??= time.CreateTimer(
+            _timer ??= time.CreateGuardedTimer(
                 static silence => ((StallDetector)silence!).Look(),
                 this,
                 Timeout.InfiniteTimeSpan,

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 
 namespace DistCache.Transport;
 
@@ -12,7 +13,7 @@ namespace DistCache.Transport;
 /// next request. It never sleeps, so on a machine with an idle core all its turns take a few microseconds.</item>
 /// </list>
 /// </summary>
-internal sealed class SendScheduler(TimeProvider time) : IThreadPoolWorkItem
+internal sealed class SendScheduler
 {
     /// <summary>One caller can have this many calls open: the copies of a write, and requests for leases.</summary>
     public const int LoneCalls = 4;
@@ -26,11 +27,15 @@ internal sealed class SendScheduler(TimeProvider time) : IThreadPoolWorkItem
     private static readonly TimeSpan LongestWait = TimeSpan.FromMilliseconds(4);
 
     private readonly ConcurrentQueue<BatchWriter> _waiting = new();
+    private readonly TimeProvider _time;
+    private readonly GuardedJob _job;
     private int _unanswered;
     private int _gathered;
     private int _turns;
     private long _scheduledAt;
     private bool _isScheduled;
+
+    public SendScheduler(TimeProvider time) => (_time, _job) = (time, new GuardedJob(TakeTurn));
 
     /// <summary>The calls that have their replies. They count as open until their callers have continued.</summary>
     public CompletionQueue Completions { get; } = new();
@@ -60,15 +65,15 @@ internal sealed class SendScheduler(TimeProvider time) : IThreadPoolWorkItem
         _waiting.Enqueue(writer);
         if (!Interlocked.Exchange(ref _isScheduled, true))
         {
-            (_turns, _scheduledAt) = (0, time.GetTimestamp());
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            (_turns, _scheduledAt) = (0, _time.GetTimestamp());
+            _job.Queue();
         }
     }
 
-    void IThreadPoolWorkItem.Execute()
+    private void TakeTurn()
     {
         var expectsMore = 100L * Volatile.Read(ref _gathered) < (long)EnoughPercent * OpenCalls;
-        if (expectsMore && _turns < MostTurns && time.GetElapsedTime(_scheduledAt) < LongestWait)
+        if (expectsMore && _turns < MostTurns && _time.GetElapsedTime(_scheduledAt) < LongestWait)
         {
             TakeAnotherTurn();
             return;
@@ -91,6 +96,6 @@ internal sealed class SendScheduler(TimeProvider time) : IThreadPoolWorkItem
             Thread.Yield();
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+        _job.Queue();
     }
 }

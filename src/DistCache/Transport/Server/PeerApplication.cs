@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Grpc.Core;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting.Server;
@@ -50,7 +51,7 @@ internal sealed class PeerApplication(TransportContext context, WebApplication a
 
         // A health check never authenticates itself, so its limits apply until its end.
         var isCheck = http.Request.Path == PeerService.Check.FullName;
-        using var timeout = isCheck ? stream.Patience.Register(http.Abort) : default;
+        using var timeout = isCheck ? stream.Patience.OnCancel(http.Abort) : default;
         if (isCheck)
         {
             http.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = TransportLimits.HandshakeMessageBytes;

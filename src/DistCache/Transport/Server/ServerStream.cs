@@ -1,5 +1,7 @@
+using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
@@ -28,7 +30,7 @@ internal sealed class ServerStream
     private readonly MessageReceiver _receiver;
     private readonly BatchWriter _writer;
     private readonly Channel<bool> _progress = Channel.CreateBounded<bool>(1);
-    private readonly CancellationTokenSource _lifetime;
+    private readonly TimeLimit _lifetime;
     private Batch? _pinned;
     private long _pinnedBytes;
     private int _inFlight;
@@ -51,7 +53,7 @@ internal sealed class ServerStream
         _writer = new BatchWriter(dialler.Channel, context.Clock, dialler.Features, context.Throttle, () =>
             _progress.Writer.TryWrite(true)
         );
-        _lifetime = new CancellationTokenSource(Timeout.InfiniteTimeSpan, context.Time);
+        _lifetime = new TimeLimit(Timeout.InfiniteTimeSpan, context.Time);
     }
 
     /// <summary>
@@ -66,12 +68,9 @@ internal sealed class ServerStream
     public async Task RunAsync()
     {
         Metrics.ServedChannels(1);
-        using var aborted = _http.RequestAborted.UnsafeRegister(
-            static lifetime => ((CancellationTokenSource)lifetime!).Cancel(),
-            _lifetime
-        );
-        using var ended = _lifetime.Token.UnsafeRegister(static state => ((ServerStream)state!).OnEnd(), this);
-        using var closing = _context.Closing.Token.UnsafeRegister(static stream => ((ServerStream)stream!).EndSoon(), this);
+        using var aborted = _http.RequestAborted.OnCancel(static lifetime => ((CancellationTokenSource)lifetime!).Cancel(), _lifetime);
+        using var ended = _lifetime.Token.OnCancel(static state => ((ServerStream)state!).OnEnd(), this);
+        using var closing = _context.Closing.Token.OnCancel(static stream => ((ServerStream)stream!).EndSoon(), this);
         var writing = WriteLoopAsync();
         try
         {
@@ -198,6 +197,7 @@ internal sealed class ServerStream
         }
     }
 
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task AnswerAsync(MessageHead head, PeerRequest request, Batch memory)
     {
         int? pinnedBytes = null;

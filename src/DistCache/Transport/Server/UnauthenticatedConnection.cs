@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
+using DistCache.Guarding;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
@@ -38,7 +39,7 @@ internal sealed class UnauthenticatedConnection : IDisposable
         Place = new LinkedListNode<UnauthenticatedConnection>(this);
         Input = new CountedInput(this, connection.Transport.Input);
         connection.Transport = new CountedTransport(Input, connection.Transport.Output);
-        _timer = time.CreateTimer(
+        _timer = time.CreateGuardedTimer(
             static state => ((UnauthenticatedConnection)state!).OnTimer(),
             this,
             TransportLimits.HandshakeTimeout,

@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Transport;
 
 /// <summary>
@@ -8,14 +10,14 @@ internal sealed class UnauthenticatedStream : IDisposable
 {
     private readonly UnauthenticatedConnection _connection;
     private readonly UnauthenticatedStreamLimit _limit;
-    private readonly CancellationTokenSource _patience;
+    private readonly TimeLimit _patience;
     private readonly LinkedListNode<CancellationTokenSource>? _place;
     private bool _isOver;
 
     public UnauthenticatedStream(UnauthenticatedConnection connection, UnauthenticatedStreamLimit limit, TimeProvider time)
     {
         (_connection, _limit) = (connection, limit);
-        _patience = new CancellationTokenSource(TransportLimits.HandshakeTimeout, time);
+        _patience = new TimeLimit(TransportLimits.HandshakeTimeout, time);
 
         // The limits of connections cover the first stream of each, so a flood of streams cannot displace a member that connects directly.
         _place = connection.AddStream() == 1 ? null : limit.Add(_patience);
@@ -55,7 +57,7 @@ internal sealed class UnauthenticatedStreamLimit
             if (_streams.Count == TransportLimits.UnauthenticatedStreams)
             {
                 // The callbacks run on another thread, outside of this lock.
-                _ = _streams.First!.Value.CancelAsync();
+                _streams.First!.Value.CancelAsync().Forget();
                 _streams.RemoveFirst();
             }
 

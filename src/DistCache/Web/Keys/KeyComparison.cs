@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Web;
@@ -33,7 +34,7 @@ internal sealed class KeyComparison(
     {
         _subscription = cluster.Subscribe(Channel, Receive, static () => { });
         cluster.ViewChanged += GreetNewMembers;
-        _ = AnnounceAsync(wantsAnswers: true);
+        AnnounceAsync(wantsAnswers: true).Forget();
     }
 
     public void Dispose()
@@ -53,7 +54,7 @@ internal sealed class KeyComparison(
         ];
         if (!_members.IsSubsetOf(before))
         {
-            _ = AnnounceAsync(wantsAnswers: false);
+            AnnounceAsync(wantsAnswers: false).Forget();
         }
     }
 
@@ -66,7 +67,7 @@ internal sealed class KeyComparison(
 
         if (other.WantsAnswers)
         {
-            _ = AnnounceAsync(wantsAnswers: false);
+            AnnounceAsync(wantsAnswers: false).Forget();
         }
 
         if (_reported.Count >= MaximumReported)

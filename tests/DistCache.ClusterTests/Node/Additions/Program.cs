@@ -13,6 +13,11 @@ internal static class Program
 {
     public static async Task<int> Main(string[] args)
     {
+        if (args is [FullHeapNode.Role, ..])
+        {
+            return FullHeapNode.Run(args[1..]);
+        }
+
         if (args is not [NodeHost.ConsoleRole or NodeHost.WebRole or FarmNode.Role, ..])
         {
             await Console.Error.WriteLineAsync(

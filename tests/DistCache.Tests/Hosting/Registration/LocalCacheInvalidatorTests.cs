@@ -31,6 +31,18 @@ internal sealed class LocalCacheInvalidatorTests : IDisposable
     }
 
     [Test]
+    public async Task Timer_AfterTheMemoryCacheIsDisposed_EndsWithoutAnException(CancellationToken token)
+    {
+        await _copies.StartAsync(token);
+        _copies.Remove("changed");
+        _memory.Dispose();
+
+        _time.Advance(TimeSpan.FromSeconds(3));
+
+        Assert.That(_time.ActiveTimers, Is.Zero);
+    }
+
+    [Test]
     public async Task ChangedKey_IsRemoved(CancellationToken token)
     {
         await _copies.StartAsync(token);

@@ -163,7 +163,7 @@ internal sealed class PendingRequestsTests
     public void Request_CancelledBeforeItIsAdded_IsNotSent()
     {
         var call = new PendingRequest(TestNode.Read("key"));
-        call.WatchToken(static _ => { }, new CancellationToken(canceled: true));
+        call.WatchToken(new CancellationToken(canceled: true));
 
         Send(call);
 

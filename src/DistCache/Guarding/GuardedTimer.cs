@@ -1,0 +1,97 @@
+namespace DistCache.Guarding;
+
+/// <summary>
+/// The timer of <see cref="Guard.CreateGuardedTimer"/>. A callback without a period usually sets its timer again itself, so a failure
+/// would stop the timer for good.
+/// </summary>
+internal sealed class GuardedTimer : ITimer
+{
+    private readonly TimerCallback _callback;
+    private readonly object? _state;
+    private readonly string _part;
+    private readonly FailureLog _log;
+    private readonly ITimer _timer;
+    private volatile bool _hasPeriod;
+    private volatile bool _isDisposed;
+
+    public GuardedTimer(
+        TimeProvider time,
+        TimerCallback callback,
+        object? state,
+        TimeSpan dueTime,
+        TimeSpan period,
+        string part,
+        FailureLog log
+    )
+    {
+        (_callback, _state, _part, _log, _hasPeriod) = (callback, state, part, log, period > TimeSpan.Zero);
+
+        // A timer that fires once is set only after the field, which its retry needs.
+        _timer = time.CreateTimer(
+            static timer => ((GuardedTimer)timer!).Fire(),
+            this,
+            _hasPeriod ? dueTime : Timeout.InfiniteTimeSpan,
+            period
+        );
+        if (!_hasPeriod && dueTime != Timeout.InfiniteTimeSpan)
+        {
+            _timer.Change(dueTime, period);
+        }
+    }
+
+    public bool Change(TimeSpan dueTime, TimeSpan period)
+    {
+        _hasPeriod = period > TimeSpan.Zero;
+        return _timer.Change(dueTime, period);
+    }
+
+    public void Dispose()
+    {
+        _isDisposed = true;
+        _timer.Dispose();
+    }
+
+    public ValueTask DisposeAsync()
+    {
+        _isDisposed = true;
+        return _timer.DisposeAsync();
+    }
+
+    private void Fire()
+    {
+        if (HeapShortage.Lasts())
+        {
+            FireAgain();
+            return;
+        }
+
+        try
+        {
+            _callback(_state);
+        }
+        catch (Exception exception)
+        {
+            if (_log.ReportUnlessEnded(_part, exception))
+            {
+                FireAgain();
+            }
+        }
+    }
+
+    private void FireAgain()
+    {
+        if (_hasPeriod || _isDisposed)
+        {
+            return;
+        }
+
+        try
+        {
+            _timer.Change(Guard.RetryDelay, Timeout.InfiniteTimeSpan);
+        }
+        catch (Exception exception)
+        {
+            _log.ReportUnlessEnded(_part, exception);
+        }
+    }
+}

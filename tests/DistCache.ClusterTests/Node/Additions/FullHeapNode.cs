@@ -1,0 +1,72 @@
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.ClusterTests;
+
+/// <summary>
+/// An application that exhausts its heap for 6 s, and then uses its cache. It must run under <c>DOTNET_GCHeapHardLimit</c>. The host is
+/// empty, because the default host's file watcher does not survive a full heap.
+/// </summary>
+internal static class FullHeapNode
+{
+    public const string Role = "full-heap";
+
+    public static int Run(string[] args)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(new() { Args = args });
+        builder.Logging.AddSimpleConsole().SetMinimumLevel(LogLevel.Error);
+        builder.AddDistCache();
+        using var host = builder.Build();
+        host.Start();
+        var cache = host.Services.GetRequiredService<IDistributedCache>();
+        cache.SetString("before", "kept");
+        Console.WriteLine("ready");
+        Console.ReadLine();
+
+        // The runtime ends the process if it must start a thread while the heap is full, so the pool gets its threads now.
+        using var barrier = new Barrier(Environment.ProcessorCount);
+        Task.WaitAll(Enumerable.Range(0, Environment.ProcessorCount).Select(_ => Task.Run(barrier.SignalAndWait)));
+        Task.Delay(500).Wait();
+        Exhaust(builder.Configuration.GetValue<int>("SmallestArray"));
+
+        cache.SetString("after", cache.GetString("before")!);
+        Console.WriteLine($"read {cache.GetString("after")}");
+        Console.ReadLine();
+        host.StopAsync().Wait();
+        return 0;
+    }
+
+    private static void Exhaust(int smallestBytes)
+    {
+        var (held, count) = (new byte[100_000][], 0);
+        Thread.Sleep(0);
+        Array.Clear(held);
+        GC.Collect();
+        for (var bytes = 64 << 10; bytes >= smallestBytes; bytes /= 4)
+        {
+            Fill(held, ref count, bytes);
+        }
+
+        Thread.Sleep(6_000);
+        Array.Clear(held);
+        GC.Collect();
+    }
+
+    private static void Fill(byte[][] held, ref int count, int bytes)
+    {
+        try
+        {
+            for (; count < held.Length; count++)
+            {
+                held[count] = new byte[bytes];
+            }
+        }
+        catch (OutOfMemoryException)
+        {
+            // Smaller arrays may still fit.
+        }
+    }
+}
