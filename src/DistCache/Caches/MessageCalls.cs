@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Engine;
+using DistCache.Guarding;
 using DistCache.Messaging;
 using DistCache.Protocol;
 
@@ -77,7 +78,7 @@ internal sealed class MessageCalls(CacheEngine engine)
             );
         }
 
-        using var expired = new CancellationTokenSource(timeout, engine.Seams.Time);
+        using var expired = new TimeLimit(timeout, engine.Seams.Time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(expired.Token, cancellationToken);
         try
         {
@@ -108,13 +109,23 @@ internal sealed class MessageCalls(CacheEngine engine)
         }
     }
 
-    /// <summary>A request of a started node. Null if no reply comes within <c>Replication.Timeout</c>, for whatever reason.</summary>
+    /// <summary>A request of a started node. Null if no reply comes within <c>Replication.Timeout</c>, or a client hangs.</summary>
     public async Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message)
     {
-        using var expired = new CancellationTokenSource(engine.Options.Replication.Timeout, engine.Seams.Time);
+        using var expired = new TimeLimit(engine.Options.Replication.Timeout, engine.Seams.Time);
         try
         {
-            var result = await engine.Messages.RequestAsync(to, channel, message, expired.Token).ConfigureAwait(false);
+            var request = engine.Messages.RequestAsync(to, channel, message, expired.Token);
+            if (engine.Routing.Current.Others.FirstOrDefault(member => member.Record.Identity == to) is { IsClient: true } client)
+            {
+                await engine.SilentClients.WaitAsync(client, request).ConfigureAwait(false);
+                if (!request.IsCompleted)
+                {
+                    await engine.Seams.Time.CancelAsync(expired).ConfigureAwait(false);
+                }
+            }
+
+            var result = await request.ConfigureAwait(false);
             return result.Outcome == RequestOutcome.Replied ? result.Data : null;
         }
         catch (OperationCanceledException)
@@ -195,7 +206,7 @@ internal sealed class MessageCalls(CacheEngine engine)
         }
         catch
         {
-            _ = EndAfterAsync(before, ended);
+            EndAfterAsync(before, ended).Forget();
             throw;
         }
 

@@ -99,7 +99,20 @@ internal sealed class CacheEngine : IDisposable
             replication
         );
         LoneWriter = new LoneWriter(Routing, Store, Writes, hints, NearCopies, clock, time, replication);
-        Cleaner = new PrefixCleaner(Routing, Store, NearCopies, PeerClient, Writes.Order, clock, Tasks, replication);
+        SilentClients = new SilentClients(Routing, PeerClient, Tasks, time, replication.Timeouts);
+        Cleaner = new PrefixCleaner(
+            Routing,
+            Store,
+            NearCopies,
+            leases.Clears,
+            SilentClients,
+            PeerClient,
+            Writes.Order,
+            clock,
+            Tasks,
+            time,
+            replication
+        );
 
         // Reads.
         var repair = new ReadRepair(Routing, ReplicaWrites, PeerClient, stable, replication);
@@ -223,7 +236,7 @@ internal sealed class CacheEngine : IDisposable
 
         Save = OwnSave is not null || Routing.Current.IsClient ? new ClusterSave(Routing, PeerClient, OwnSave, clock, seams.Time) : null;
 
-        Messages = new MessageBus(Routing, PeerClient, Writes, Cleaner, seams.Time, replication.Timeout, logger);
+        Messages = new MessageBus(Routing, PeerClient, SilentClients, Writes, Cleaner, seams.Time, replication.Timeout, logger);
 
         // The ways in. They come last, because they use the parts above.
         ReadFailures = new ReadFailurePolicy(replication);
@@ -309,6 +322,8 @@ internal sealed class CacheEngine : IDisposable
     public LoneWriter LoneWriter { get; }
 
     public PrefixCleaner Cleaner { get; }
+
+    public SilentClients SilentClients { get; }
 
     public AccessSync Accesses { get; }
 

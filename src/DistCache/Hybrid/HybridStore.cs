@@ -151,6 +151,12 @@ internal sealed class HybridStore(
     /// <summary>A counter that changes with each removal of a tag.</summary>
     public int TagRemovals => entries.TagRemovals;
 
+    /// <inheritdoc cref="IEntries.KnowsRemovals"/>
+    public bool KnowsRemovals(long now) => entries.KnowsRemovals(now);
+
+    /// <inheritdoc cref="IEntries.LearnRemovalsAsync"/>
+    public Task LearnRemovalsAsync(CancellationToken cancellationToken) => entries.LearnRemovalsAsync(cancellationToken);
+
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
     public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything)
     {

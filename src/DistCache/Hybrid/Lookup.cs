@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.Extensions.Caching.Hybrid;
 
 namespace DistCache.Hybrid;
@@ -62,6 +63,11 @@ internal sealed class Lookup<T>(
                 {
                     _store.Objects.Remove(kept);
                     (kept, before) = (null, null);
+                }
+
+                if (!reads && kept is not null)
+                {
+                    await _store.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
                 }
 
                 var isHit = TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found);
@@ -141,7 +147,7 @@ internal sealed class Lookup<T>(
         var flight = new Flight<T>(Request, factory, CancellationToken.None) { IsRefresh = true };
         if (scope.Flights.TryAdd(flight))
         {
-            _ = flight.RunAsync(held, isKnown: true);
+            flight.RunAsync(held, isKnown: true).Forget();
         }
     }
 
@@ -193,7 +199,7 @@ internal sealed class Lookup<T>(
                 return default;
             }
 
-            _ = first.RunAsync(held, isKnown);
+            first.RunAsync(held, isKnown).Forget();
             try
             {
                 return (true, (await first.WaitAsync(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false))!.Value);

@@ -1,6 +1,7 @@
 using System.Text;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -27,6 +28,7 @@ internal sealed class MessageBus
     private readonly ChannelListeners _listeners;
     private readonly RoutingManager _routingManager;
     private readonly PeerClient _peerClient;
+    private readonly SilentClients _silentClients;
     private readonly LossDetector _losses;
     private readonly CallbackQueue _callbacks;
     private readonly EnvelopeSender _sender;
@@ -45,6 +47,7 @@ internal sealed class MessageBus
     public MessageBus(
         RoutingManager routingManager,
         PeerClient peerClient,
+        SilentClients silentClients,
         WriteCoordinator writes,
         PrefixCleaner cleaner,
         TimeProvider time,
@@ -53,6 +56,7 @@ internal sealed class MessageBus
     )
     {
         (_routingManager, _peerClient, _time, _timeout, _logger) = (routingManager, peerClient, time, timeout, logger);
+        _silentClients = silentClients;
         _callbacks = new CallbackQueue(time);
         _overflowLog = new LogThrottle(TimeSpan.FromMinutes(1), time);
         _sender = new EnvelopeSender(
@@ -138,7 +142,7 @@ internal sealed class MessageBus
 
             if (isUsable)
             {
-                awaited.Add(sending);
+                awaited.Add(_silentClients.WaitAsync(member, sending));
             }
         }
 
@@ -337,7 +341,7 @@ internal sealed class MessageBus
         _feed.Add(key, isPrefix: false);
         if (!hasEnded && (_feed.IsWatched || !_watches.IsEmpty))
         {
-            _ = ReportLaterAsync(key.ToArray());
+            ReportLaterAsync(key.ToArray()).Forget();
         }
     }
 

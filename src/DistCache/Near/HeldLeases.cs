@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -27,6 +28,9 @@ internal sealed class HeldLeases(
     private volatile Leases? _leases;
     private uint _lastGeneration;
 
+    /// <summary>A client needs this lease too, because a clear sends no drops.</summary>
+    public ClearLease Clears { get; } = new(routingManager, peerClient, time, options.Timeouts);
+
     /// <summary>The generation of the tickets for entries that this node leads.</summary>
     public uint OwnGeneration(RoutingSnapshot routing) => LeasesOf(routing).Generation;
 
@@ -43,7 +47,7 @@ internal sealed class HeldLeases(
             Renew(lease, routing[primary], routing, now);
         }
 
-        return term;
+        return !routing.IsClient || Clears.Use(now) ? term : null;
     }
 
     /// <summary>The running term, for a caller that is no reason to renew the lease.</summary>
@@ -61,6 +65,10 @@ internal sealed class HeldLeases(
         if (lease.IsPopular(now, _lease) && term is null)
         {
             Renew(lease, routing[primary], routing, now);
+            if (routing.IsClient)
+            {
+                Clears.Use(now);
+            }
         }
 
         return term;
@@ -144,7 +152,7 @@ internal sealed class HeldLeases(
         // The request does not belong to the caller: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
-            _ = RenewAsync(lease, primary, routing);
+            RenewAsync(lease, primary, routing).Forget();
         }
     }
 

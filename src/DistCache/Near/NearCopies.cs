@@ -158,14 +158,16 @@ internal sealed class NearCopies(
     /// </summary>
     public bool IsCurrent(in EntryTicket ticket, long now)
     {
-        if (_isClosed || buckets.StampOf(ticket.Bucket) != ticket.BucketStamp || Volatile.Read(ref _clears) != ticket.Clears)
+        if (_isClosed || buckets.StampOf(ticket.Bucket) != ticket.BucketStamp)
         {
             return false;
         }
 
+        // The clears come last: the renewal of a client's lease may just have brought one.
         var routing = routingManager.Current;
-        return ticket.Generation
-            == (ticket.Primary == EntryTicket.Here ? leases.OwnGeneration(routing) : leases.Use(routing, ticket.Primary, now)?.Generation);
+        var generation =
+            ticket.Primary == EntryTicket.Here ? leases.OwnGeneration(routing) : leases.Use(routing, ticket.Primary, now)?.Generation;
+        return ticket.Generation == generation && Volatile.Read(ref _clears) == ticket.Clears;
     }
 
     /// <summary>Invalidates the key's near copy and tickets: this node has stored another version, or begins to write one.</summary>

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Protocol;
@@ -17,15 +18,19 @@ namespace DistCache.Replication;
 /// <item>Every member that knows of the clear resends it every second to a member that has not confirmed it. A joining node first asks the
 /// members for their clears.</item>
 /// </list>
+/// A silent client is awaited only until its <see cref="ClearLease"/> has ended.
 /// </summary>
 internal sealed class PrefixCleaner(
     RoutingManager routingManager,
     EntryStore store,
     NearCopies nearCopies,
+    ClearLease lease,
+    SilentClients silentClients,
     PeerClient peerClient,
     WriteOrder order,
     HybridClock clock,
     BackgroundTasks tasks,
+    TimeProvider time,
     ReplicationOptions options
 )
 {
@@ -37,6 +42,11 @@ internal sealed class PrefixCleaner(
     /// <summary>The maximum size of a clear, without its prefix.</summary>
     private const int ClearBytes = 24;
 
+    private static readonly PeerFault NoLease = new(FaultKind.Failed, "This server is starting, or is not the one that was asked.");
+
+    private readonly GrantedClearLeases _granted = new(routingManager, time);
+    private volatile bool _hasLearned;
+
     /// <summary>For each member, the number up to which it has confirmed all clears.</summary>
     private Dictionary<NodeIdentity, long> _confirmed = [];
 
@@ -46,7 +56,14 @@ internal sealed class PrefixCleaner(
     /// <summary>Raised for each prefix that this node has cleared, for a caller or because another member said so.</summary>
     public event Action<ReadOnlySpan<byte>>? Cleared;
 
-    public void Start() => _ = tasks.RepeatAsync(nameof(PrefixCleaner), Interval, TellAllAsync);
+    /// <summary>The lease of this node, if it is a client.</summary>
+    public ClearLease Lease => lease;
+
+    public void Start()
+    {
+        lease.Learned += clears => Handle(new ClearRequest(clears));
+        tasks.RepeatAsync(nameof(PrefixCleaner), Interval, TellAllAsync).Forget();
+    }
 
     /// <summary>Removes what was acknowledged before the call. Returns the members that have not confirmed it in time.</summary>
     public Task<IReadOnlyList<Member>> ClearAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
@@ -91,11 +108,14 @@ internal sealed class PrefixCleaner(
     }
 
     /// <summary>Asks the other servers what was cleared, before this node answers its first caller.</summary>
-    public Task LearnAsync(CancellationToken cancellationToken)
+    public async Task LearnAsync(CancellationToken cancellationToken)
     {
         routingManager.RoutingChanged += NoteLackOfServers;
         NoteLackOfServers();
-        return LearnFromServersAsync(cancellationToken);
+        await LearnFromServersAsync(cancellationToken).ConfigureAwait(false);
+        _hasLearned = true;
+        routingManager.RoutingChanged += lease.FollowServers;
+        lease.FollowServers();
     }
 
     /// <summary>Fetches the clears that a client has missed while it had no server. Null if there is nothing to wait for.</summary>
@@ -109,15 +129,28 @@ internal sealed class PrefixCleaner(
             Apply(clear);
         }
 
-        return ClearReply.Instance;
+        return request.LeaseOf is { } client ? new ClearReply { LeaseMilliseconds = _granted.RemainingOf(client) } : ClearReply.Instance;
     }
 
-    public ClearedReply Handle(ClearedRequest request)
+    public PeerReply Handle(ClearedRequest request)
     {
-        var next = InBatches(store.Cleared.Since(request.After), static clear => clear.Clear.Prefix).FirstOrDefault();
+        if (request.Lease is { } terms)
+        {
+            _granted.Grant(terms);
+            if (!_hasLearned || terms.Server != routingManager.Current.View.Self.Record.Identity)
+            {
+                return NoLease;
+            }
+        }
+
+        var all = store.Cleared.Since(request.After);
+        var next = InBatches(all, static clear => clear.Clear.Prefix).FirstOrDefault();
         return next is null
             ? new ClearedReply([], request.After)
-            : new ClearedReply([.. next.Select(static clear => clear.Clear)], next[^1].Number);
+            : new ClearedReply([.. next.Select(static clear => clear.Clear)], next[^1].Number)
+            {
+                IsLast = request.Lease is not null && next.Count == all.Count,
+            };
     }
 
     private static IEnumerable<List<T>> InBatches<T>(IEnumerable<T> clears, Func<T, ReadOnlyMemory<byte>> prefixOf)
@@ -185,12 +218,62 @@ internal sealed class PrefixCleaner(
         reply.Release();
     }
 
-    /// <summary>Returns the members that have not answered.</summary>
+    /// <summary>Returns the members that may still serve what the request clears.</summary>
     private async Task<IEnumerable<Member>> AskAllAsync(ClearRequest request, CancellationToken cancellationToken)
     {
         var others = routingManager.Current.Others;
-        var replies = await Task.WhenAll(others.Select(member => SendAsync(member, request, cancellationToken))).ConfigureAwait(false);
-        return others.Where((member, i) => replies[i] is not ClearReply && !IsEndedClient(member, replies[i]));
+        var replies = others.Select(member => SendAsync(member, request, cancellationToken)).ToArray();
+        await Task.WhenAll(others.Select((member, i) => silentClients.WaitAsync(member, replies[i]))).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+        if (request.Clears.Count == 0)
+        {
+            return [];
+        }
+
+        var areCleared = await Task.WhenAll(others.Select((member, i) => IsClearedAsync(member, replies[i], cancellationToken)))
+            .ConfigureAwait(false);
+        return others.Where((_, i) => !areCleared[i]);
+    }
+
+    /// <summary>Called when the servers have answered, so that each lease that they grant from now on includes the clear.</summary>
+    private async Task<bool> IsClearedAsync(Member member, Task<PeerReply> reply, CancellationToken cancellationToken)
+    {
+        if (reply.IsCompleted && await HasConfirmedAsync().ConfigureAwait(false))
+        {
+            return true;
+        }
+
+        if (member.IsClient && await FindRestOfLeaseAsync(member, cancellationToken).ConfigureAwait(false) is { } rest)
+        {
+            await time.DelayUntilAsync(time.After(rest)).WaitAsync(cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+
+        return await HasConfirmedAsync().ConfigureAwait(false);
+
+        async Task<bool> HasConfirmedAsync()
+        {
+            var answer = await time.Rejoin(reply).ConfigureAwait(false);
+            return answer is ClearReply || IsEndedClient(member, answer);
+        }
+    }
+
+    /// <summary>Null if no server knows that the client takes leases. A client of release 0.3 takes none.</summary>
+    private async Task<TimeSpan?> FindRestOfLeaseAsync(Member client, CancellationToken cancellationToken)
+    {
+        var (routing, question) = (routingManager.Current, new ClearRequest([]) { LeaseOf = client.Record.Identity });
+        var answers = await Task.WhenAll(routing.LiveServers.Select(AskAsync)).ConfigureAwait(false);
+
+        // A server that is silent or runs release 0.3 may just have granted a whole lease.
+        return Array.TrueForAll(answers, static left => left is null)
+            ? null
+            : answers.Max(left => left is { } known ? TimeSpan.FromMilliseconds(known) : options.Timeouts.LeaseAtPrimary);
+
+        async Task<int?> AskAsync(Member server) =>
+            routing.IsSelf(server) ? Handle(question).LeaseMilliseconds
+            : peerClient.IsUsable(server) && await SendAsync(server, question, cancellationToken).ConfigureAwait(false) is ClearReply reply
+                ? reply.LeaseMilliseconds
+            : null;
     }
 
     /// <summary>A client whose process has ended shows no entry any more, and brings none back.</summary>

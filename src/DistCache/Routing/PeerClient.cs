@@ -168,29 +168,32 @@ internal sealed class PeerClient(
 
     /// <summary>
     /// Connects to members that are new or have a new incarnation, so that the first read or write does not pay for the connection, nor for
-    /// failures of the earlier incarnation. Forgets earlier incarnations. Completes when each member has answered or failed.
+    /// failures of the earlier incarnation. Forgets earlier incarnations. Completes when each member has answered or failed,
+    /// unless <paramref name="waitFor"/> gives a member up earlier.
     /// </summary>
-    public Task GreetAsync(RoutingSnapshot routing, TimeSpan timeout)
+    public Task GreetAsync(RoutingSnapshot routing, TimeSpan timeout, Func<Member, Task, Task>? waitFor = null)
     {
         ForgetAllBut([.. routing.LiveMembers.Select(member => member.Record.Identity)]);
         return Task.WhenAll(
             routing
                 .LiveMembers.Where(member => !routing.IsSelf(member) && _greeted.TryAdd(member.Record.Identity, 0))
-                .Select(async member =>
-                {
-                    var reply = await PingAsync(member.Address, timeout, CancellationToken.None, isGreeting: true).ConfigureAwait(false);
-                    if (reply is PeerFault)
-                    {
-                        _greeted.TryRemove(member.Record.Identity, out _);
-                    }
-                    else
-                    {
-                        // A request before this connection existed may have got a refusal that was meant for the earlier incarnation.
-                        Close(member.Record.Identity);
-                        _common = null;
-                    }
-                })
+                .Select(member => waitFor is null ? GreetOneAsync(member) : waitFor(member, GreetOneAsync(member)))
         );
+
+        async Task GreetOneAsync(Member member)
+        {
+            var reply = await PingAsync(member.Address, timeout, CancellationToken.None, isGreeting: true).ConfigureAwait(false);
+            if (reply is PeerFault)
+            {
+                _greeted.TryRemove(member.Record.Identity, out _);
+            }
+            else
+            {
+                // A request before this connection existed may have got a refusal that was meant for the earlier incarnation.
+                Close(member.Record.Identity);
+                _common = null;
+            }
+        }
     }
 
     /// <summary>

@@ -49,15 +49,35 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
             await write.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
 
+        // A client renews its lease while the owners answer.
+        var startedAt = engine.Routing.Current.IsClient ? _time.GetTimestamp() : 0;
+        var knowsRemovals = KnowsRemovals(startedAt);
         if (_reader.TryReadHere(key, mode, out var slot, out var read))
         {
             return read;
         }
 
         var reply = await engine.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
-        return reply is null
+        read = reply is null
             ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(engine.Reads.WhyUnanswered) }
             : _reader.FromReply(key, slot, mode, reply);
+        if (!knowsRemovals && reply is not null)
+        {
+            await engine.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
+        }
+
+        return read;
+    }
+
+    public bool KnowsRemovals(long now) =>
+        engine.Routing.Current is not { IsClient: true, LacksServers: false } || engine.Cleaner.Lease.Use(now);
+
+    public Task LearnRemovalsAsync(CancellationToken cancellationToken)
+    {
+        var now = _time.GetTimestamp();
+        return KnowsRemovals(now) || !engine.Routing.Current.OtherServers.Any(engine.PeerClient.IsUsable)
+            ? Task.CompletedTask
+            : engine.Cleaner.Lease.CoverAsync(now, cancellationToken);
     }
 
     public bool TryCopyHere(ReadOnlySpan<byte> key, Span<byte> destination, out int? length)

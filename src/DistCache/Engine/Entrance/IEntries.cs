@@ -86,6 +86,12 @@ internal interface IEntries
     /// <summary>Whether the tag was removed after a value of <see cref="Clock"/>.</summary>
     bool IsTagRemovedSince(ulong tag, ulong moment);
 
+    /// <summary>False on a client that may have missed the removal of a tag before this timestamp.</summary>
+    bool KnowsRemovals(long now);
+
+    /// <summary>Fetches the removals that a client has missed. <see cref="ReadAsync"/> does that too.</summary>
+    Task LearnRemovalsAsync(CancellationToken cancellationToken);
+
     /// <summary>Visits a page of the entries of which a member is the primary. Null if that member does not answer.</summary>
     /// <param name="topology">The slot map by which the member is the primary.</param>
     /// <param name="primary">The member.</param>

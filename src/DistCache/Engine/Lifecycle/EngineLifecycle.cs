@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Membership;
 
 namespace DistCache.Engine;
@@ -209,7 +210,7 @@ internal sealed class EngineLifecycle(CacheEngine engine)
         engine.OutdatedRemover.Start();
         engine.Rebalancer.Start();
         engine.Handoff.Start();
-        _ = engine.AntiEntropy.RunAsync();
+        new GuardedJob(engine.AntiEntropy.RunAsync).Run();
         engine.SplitBrain.Start();
         engine.SilentOwnerProbe.Start();
         engine.LockWitness.Start();
@@ -220,10 +221,11 @@ internal sealed class EngineLifecycle(CacheEngine engine)
         engine.Accesses.Follow(engine.Routing.Current.View);
         engine.NearRecall.FollowMembers();
         engine.LockWaiters.FollowMembers();
-        _ = GreetAsync();
+        GreetAsync().Forget();
     }
 
-    private Task GreetAsync() => engine.PeerClient.GreetAsync(engine.Routing.Current, engine.Options.Replication.Timeouts.Greeting);
+    private Task GreetAsync() =>
+        engine.PeerClient.GreetAsync(engine.Routing.Current, engine.Options.Replication.Timeouts.Greeting, engine.SilentClients.WaitAsync);
 
     /// <summary>
     /// Waits for running operations and queued messages, and for the last reports of uses. Each ends within its own time limit, if its

@@ -42,7 +42,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         // One reading of the clock serves expiration and lease.
         var now = store.Time.GetTimestamp();
         return IsBefore(kept.TrustEnd, now)
-            && (kept.IsLocalOnly ? !readsCluster : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound))
+            && (kept.IsLocalOnly ? !readsCluster && store.KnowsRemovals(now) : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound))
             && HasItsTags(kept)
             && MarkUsed(kept);
     }

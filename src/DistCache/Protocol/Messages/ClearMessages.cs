@@ -8,6 +8,9 @@ namespace DistCache.Protocol;
 /// <param name="Clears">The clears.</param>
 internal sealed record ClearRequest(IReadOnlyList<PrefixClear> Clears) : PeerRequest
 {
+    /// <summary>Asks a server how long the lease of this client still runs.</summary>
+    public NodeIdentity? LeaseOf { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
@@ -15,16 +18,32 @@ internal sealed record ClearRequest(IReadOnlyList<PrefixClear> Clears) : PeerReq
 internal sealed record ClearReply : PeerReply
 {
     public static readonly ClearReply Instance = new();
+
+    /// <summary>The answer to <see cref="ClearRequest.LeaseOf"/>; null if that client has taken no lease from the server.</summary>
+    public int? LeaseMilliseconds { get; init; }
 }
 
 /// <summary>Asks a member for the next page of the clears that it remembers, oldest first.</summary>
 /// <param name="After">The number of the last clear that the sender has received; 0 for the first page.</param>
 internal sealed record ClearedRequest(long After) : PeerRequest
 {
+    /// <summary>Set if the sender is a client that takes the answer as a lease.</summary>
+    public ClearLeaseTerms? Lease { get; init; }
+
     public override PeerChannel Channel => PeerChannel.Data;
 }
 
 /// <summary>A page of clears. An empty page marks the end.</summary>
 /// <param name="Clears">The clears.</param>
 /// <param name="Last">The number of the last clear in the page, for the next request.</param>
-internal sealed record ClearedReply(IReadOnlyList<PrefixClear> Clears, long Last) : PeerReply;
+internal sealed record ClearedReply(IReadOnlyList<PrefixClear> Clears, long Last) : PeerReply
+{
+    /// <summary>No further clear follows. Only the answer to a request for a lease says so.</summary>
+    public bool IsLast { get; init; }
+}
+
+/// <summary>A client relies on knowing all clears for a while.</summary>
+/// <param name="Client">The client.</param>
+/// <param name="Server">The server whose numbers the request uses. A server that has restarted counts anew, and refuses.</param>
+/// <param name="Milliseconds">How long the lease runs at most, from the arrival of the request.</param>
+internal sealed record ClearLeaseTerms(NodeIdentity Client, NodeIdentity Server, int Milliseconds);

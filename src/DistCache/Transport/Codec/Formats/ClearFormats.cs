@@ -1,4 +1,5 @@
 using DistCache.Protocol;
+using MessagePack;
 
 namespace DistCache.Transport;
 
@@ -10,20 +11,52 @@ internal static class ClearFormats
         MessageFormat.Request<ClearRequest>(
             MessageKind.Clear,
             answeredBy: MessageKind.ClearReply,
-            write: (ref writer, request) => writer.Write(request.Clears),
-            read: (ref reader) => new(Clears: reader.ReadClears())
+            write: (ref writer, request) =>
+            {
+                writer.Write(request.Clears);
+                if (request.LeaseOf is { } client)
+                {
+                    writer.Write(client);
+                }
+            },
+            read: (ref reader) =>
+                new(Clears: reader.ReadClears()) { LeaseOf = reader.HasOptional(MessagePackType.Array) ? reader.ReadIdentity() : null }
         ),
-        MessageFormat.Reply<ClearReply>(MessageKind.ClearReply, write: (ref _, _) => { }, read: (ref _) => ClearReply.Instance),
+        MessageFormat.Reply<ClearReply>(
+            MessageKind.ClearReply,
+            write: (ref writer, reply) =>
+            {
+                if (reply.LeaseMilliseconds is { } left)
+                {
+                    writer.Write(left);
+                }
+            },
+            read: (ref reader) =>
+                reader.HasOptional(MessagePackType.Integer) ? new() { LeaseMilliseconds = reader.ReadInt32() } : ClearReply.Instance
+        ),
         MessageFormat.Request<ClearedRequest>(
             MessageKind.Cleared,
             answeredBy: MessageKind.ClearedReply,
-            write: (ref writer, request) => writer.Write(request.After),
-            read: (ref reader) => new(After: reader.ReadInt64())
+            write: (ref writer, request) =>
+            {
+                writer.Write(request.After);
+                if (request.Lease is { } lease)
+                {
+                    writer.Write(lease.Milliseconds).Write(lease.Client).Write(lease.Server);
+                }
+            },
+            read: (ref reader) =>
+                new(After: reader.ReadInt64())
+                {
+                    Lease = reader.HasOptional(MessagePackType.Integer)
+                        ? new(Milliseconds: reader.ReadInt32(), Client: reader.ReadIdentity(), Server: reader.ReadIdentity())
+                        : null,
+                }
         ),
         MessageFormat.Reply<ClearedReply>(
             MessageKind.ClearedReply,
-            write: (ref writer, reply) => writer.Write(reply.Clears).Write(reply.Last),
-            read: (ref reader) => new(Clears: reader.ReadClears(), Last: reader.ReadInt64())
+            write: (ref writer, reply) => writer.Write(reply.Clears).Write(reply.Last).Flag(reply.IsLast),
+            read: (ref reader) => new(Clears: reader.ReadClears(), Last: reader.ReadInt64()) { IsLast = reader.ReadFlag() }
         ),
     ];
 }

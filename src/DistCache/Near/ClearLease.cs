@@ -1,0 +1,133 @@
+using System.Collections.Concurrent;
+using DistCache.Entries;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Near;
+
+/// <summary>
+/// A client's certainty that it knows every clear and tag removal that has returned to its caller.
+/// <list type="number">
+/// <item>The client asks the servers for the clears since its last request. One complete answer is enough, because each clear goes to
+/// all servers. The lease runs from the time of the request.</item>
+/// <item>A clear returns when the client has confirmed it, or when the leases from before the clear have ended.</item>
+/// <item>Without a lease the client uses no near copy, and it renews the lease before it judges the tags of an entry.</item>
+/// </list>
+/// The lease is renewed only while it is used.
+/// </summary>
+internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerClient, TimeProvider time, Timeouts timeouts)
+{
+    private readonly Lock _lock = new();
+
+    /// <summary>For each server that was asked, the number of its last clear that this client has applied.</summary>
+    private readonly ConcurrentDictionary<NodeIdentity, long> _applied = new();
+
+    private Task _renewal = Task.CompletedTask;
+    private long _renewAt = long.MinValue;
+    private long _end = long.MinValue;
+    private RoutingEpoch? _epoch;
+
+    /// <summary>Raised with each page of clears, before the lease is extended.</summary>
+    public event Action<IReadOnlyList<PrefixClear>>? Learned;
+
+    /// <summary>Whether the lease runs at this timestamp. Renews it in time.</summary>
+    public bool Use(long now)
+    {
+        if (now >= Volatile.Read(ref _renewAt))
+        {
+            Renew(isForced: false);
+        }
+
+        return now < Volatile.Read(ref _end);
+    }
+
+    /// <summary>Completes when this client knows the clears from before a timestamp, or when no server can say.</summary>
+    public async Task CoverAsync(long timestamp, CancellationToken cancellationToken)
+    {
+        // After a pause the first attempt may fail on connections that the servers have closed.
+        for (var attempt = 0; attempt < 2 && timestamp >= Volatile.Read(ref _end); attempt++)
+        {
+            Renew(isForced: attempt > 0 && Volatile.Read(ref _renewal).IsCompleted);
+            await time.Rejoin(Volatile.Read(ref _renewal)).WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Tells new servers that this client takes leases, even while it is idle. Otherwise a clear would have to wait for it.
+    /// </summary>
+    public void FollowServers()
+    {
+        if (routingManager.Current is { IsClient: true } routing && Interlocked.Exchange(ref _epoch, routing.Epoch) != routing.Epoch)
+        {
+            foreach (var gone in _applied.Keys.Where(server => !routing.Knows(server)))
+            {
+                _applied.TryRemove(gone, out _);
+            }
+
+            Renew(isForced: true);
+        }
+    }
+
+    private void Renew(bool isForced)
+    {
+        var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        lock (_lock)
+        {
+            if (!isForced && time.GetTimestamp() < _renewAt)
+            {
+                return;
+            }
+
+            _renewal = done.Task;
+            Volatile.Write(ref _renewAt, time.After(timeouts.Lease / 2));
+        }
+
+        using var flow = ExecutionContext.SuppressFlow();
+        AskAllAsync(done).Forget();
+    }
+
+    private async Task AskAllAsync(TaskCompletionSource done)
+    {
+        try
+        {
+            // A server outside the slot map may be unknown to the member that clears.
+            var routing = routingManager.Current;
+            var servers = routing.OtherServers.Where(server => routing.SlotMap.IndexOf(server.Name) >= 0);
+            await Task.WhenAll(servers.Select(server => AskAsync(server, routing.View.Self.Record.Identity, done))).ConfigureAwait(false);
+        }
+        finally
+        {
+            done.TrySetResult();
+        }
+    }
+
+    private async Task AskAsync(Member server, NodeIdentity self, TaskCompletionSource done)
+    {
+        var lease = new ClearLeaseTerms(self, server.Record.Identity, (int)Math.Ceiling(timeouts.LeaseAtPrimary.TotalMilliseconds));
+        for (var isComplete = false; !isComplete; )
+        {
+            var end = time.After(timeouts.Lease);
+            var request = new ClearedRequest(_applied.GetValueOrDefault(lease.Server)) { Lease = lease };
+            var reply = await peerClient
+                .SendAsync(server.Address, request, timeouts.PrimaryReply, CancellationToken.None)
+                .ConfigureAwait(false);
+            if (reply is not ClearedReply page)
+            {
+                return;
+            }
+
+            Learned?.Invoke(page.Clears);
+            isComplete = page.IsLast || page.Clears.Count == 0;
+            reply.Release();
+            lock (_lock)
+            {
+                _applied[lease.Server] = Math.Max(page.Last, _applied.GetValueOrDefault(lease.Server));
+                Volatile.Write(ref _end, isComplete ? Math.Max(_end, end) : _end);
+            }
+        }
+
+        done.TrySetResult();
+    }
+}
