@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Persistence;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -101,12 +102,12 @@ internal sealed class WarmStart(
         }
 
         store.Journal = log.Buffer;
-        _ = _tasks.RepeatAsync(nameof(DiskLog), DiskLog.Interval, log.WriteAsync);
-        _ = _tasks.RepeatAsync(nameof(DiskLog), DiskLog.Interval / 4, log.CatchUpAsync);
-        _ = _tasks.RepeatAsync(nameof(FileLoader), RosterExchange.Interval, loader.StepAsync);
+        _tasks.RepeatAsync(nameof(DiskLog), DiskLog.Interval, log.WriteAsync).Forget();
+        _tasks.RepeatAsync(nameof(DiskLog), DiskLog.Interval / 4, log.CatchUpAsync).Forget();
+        _tasks.RepeatAsync(nameof(FileLoader), RosterExchange.Interval, loader.StepAsync).Forget();
         _tasks.Repeat(nameof(WarmStart), DiskLog.Interval, Look);
-        _ = _tasks.RepeatAsync(nameof(WarmStart), ProgressInterval, LogProgressAsync, isDone: () => _isStartOver);
-        _ = loader.StepAsync();
+        _tasks.RepeatAsync(nameof(WarmStart), ProgressInterval, LogProgressAsync, isDone: () => _isStartOver).Forget();
+        loader.StepAsync().Forget();
     }
 
     /// <summary>Completes when this node may answer reads. Call it when the node has joined.</summary>
@@ -117,7 +118,7 @@ internal sealed class WarmStart(
             // Read the time first: the roster must have had its chance to accept a majority before this node stops waiting.
             var isTimeUp = time.GetElapsedTime(_joinedAt) >= settings.JoinTimeout;
             var pause = Task.Delay(StartBarrier.Interval, time, CancellationToken.None);
-            _ = exchange.ExchangeAsync();
+            exchange.ExchangeAsync().Forget();
             await Task.WhenAny(time.Rejoin(pause), loader.StepAsync()).ConfigureAwait(false);
             var others = await barrier.AskAsync(static _ => true, cancellationToken).ConfigureAwait(false);
 

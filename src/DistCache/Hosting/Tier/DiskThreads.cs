@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Hosting;
 
 /// <summary>
@@ -28,7 +30,7 @@ internal sealed class DiskThreads(string name, int maximum)
             }
             else if (_count < maximum)
             {
-                new Thread(Work) { IsBackground = true, Name = name }.UnsafeStart();
+                Guard.StartThread(name, Work);
                 _count++;
             }
         }

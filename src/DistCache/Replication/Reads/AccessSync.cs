@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -71,7 +72,7 @@ internal sealed class AccessSync
         store.Turnover.Advanced += _rounds.Hurry;
     }
 
-    public void Start() => _ = _tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync);
+    public void Start() => _tasks.RepeatAsync("SlidingExpirationCatchUp", CatchUpInterval, CatchUpAsync).Forget();
 
     /// <summary>A dead member misses all uses from now on, and has missed the uses just before it was declared dead.</summary>
     public void Follow(MembershipView view)
@@ -189,14 +190,14 @@ internal sealed class AccessSync
 
         if (count >= MaximumBatch || before.Expiration.Window < ShortWindow)
         {
-            _ = FlushAsync();
+            FlushAsync().Forget();
         }
         else if (count == 1)
         {
             // The message does not belong to the caller that happened to be the first: do not pass on its execution context.
             using (ExecutionContext.SuppressFlow())
             {
-                _ = SendLaterAsync();
+                new GuardedJob(SendLaterAsync).Run();
             }
         }
     }
@@ -234,7 +235,7 @@ internal sealed class AccessSync
             // Sent without the circuit breaker: no caller waits for the reply, so a missing one must not mark the owner as failed.
             if (_peerClient.IsUsable(holder))
             {
-                _ = _peerClient.SendAsync(holder.Address, RequestFor(uses), _timeout, CancellationToken.None).AsTask();
+                _peerClient.SendAsync(holder.Address, RequestFor(uses), _timeout, CancellationToken.None).AsTask().Forget();
             }
         }
     }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Replication;
@@ -32,7 +33,7 @@ internal sealed class PendingReads
         HedgeDelay = hedgeDelay;
         using var flow = ExecutionContext.SuppressFlow();
         _time = time;
-        _timer = time.CreateTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer = time.CreateGuardedTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     public HedgeDelay HedgeDelay { get; }

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -96,7 +97,7 @@ internal sealed class QuorumRead(
         }
         finally
         {
-            _asked.ForEach(static asked => _ = ReleaseAsync(asked.Reply));
+            _asked.ForEach(static asked => ReleaseAsync(asked.Reply).Forget());
         }
     }
 

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -48,7 +49,7 @@ internal sealed class ReadRepair(
                 continue;
             }
 
-            _ = peerClient
+            peerClient
                 .SendAsync(
                     owner,
                     new ReplicateRequest(entry, routing.SlotMap.Hash, IsTemporary: false),
@@ -56,7 +57,8 @@ internal sealed class ReadRepair(
                     options.Timeout,
                     CancellationToken.None
                 )
-                .AsTask();
+                .AsTask()
+                .Forget();
         }
     }
 }

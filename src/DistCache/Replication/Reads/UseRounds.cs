@@ -1,5 +1,6 @@
 using System.Buffers;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Storage;
 
 namespace DistCache.Replication;
@@ -145,7 +146,7 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
         // The timer does not belong to the caller that happened to be the first: do not pass on its execution context.
         using (ExecutionContext.SuppressFlow())
         {
-            return time.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            return time.CreateGuardedTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
     }
 

@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -67,7 +68,7 @@ internal sealed class SlotHandoff(
     /// <summary>
     /// Called when this node leaves. Runs rounds in quick succession until this node holds no entries that it does not own.
     /// </summary>
-    public void Hurry() => _ = tasks.RepeatAsync(nameof(SlotHandoff), LeavingInterval, ReleaseOnceAsync, isDone: () => IsDone);
+    public void Hurry() => tasks.RepeatAsync(nameof(SlotHandoff), LeavingInterval, ReleaseOnceAsync, isDone: () => IsDone).Forget();
 
     private SlotSet Foreign(RoutingSnapshot routing) => [.. store.HeldSlots().Where(slot => routing.RoleOf(slot) == SlotRole.NonOwner)];
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -72,7 +73,7 @@ internal sealed class SlotRebalancer(
     /// <summary>How many entries other nodes have imported from this node since its start.</summary>
     public long Served => Volatile.Read(ref _served);
 
-    public void Start() => routingManager.ImportBegins += routing => _ = RunAsync(routing);
+    public void Start() => routingManager.ImportBegins += routing => new GuardedJob(() => RunAsync(routing)).Run();
 
     /// <summary>
     /// Returns the next batch of this node's entries. The importing node requests each batch, and this node keeps no state.

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -81,12 +82,9 @@ internal sealed class HintedHandoff(
         if (isNew)
         {
             // Each owner has a task of its own, so that a silent one does not delay the others. No timer runs while there are no hints.
-            _ = tasks.RepeatAsync(
-                nameof(HintedHandoff),
-                Interval,
-                () => ReplayAsync(owner.Name, hints),
-                () => IsReplayed(owner.Name, hints)
-            );
+            tasks
+                .RepeatAsync(nameof(HintedHandoff), Interval, () => ReplayAsync(owner.Name, hints), () => IsReplayed(owner.Name, hints))
+                .Forget();
         }
     }
 

@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -37,7 +38,7 @@ internal sealed class OutdatedCopyRemover(
     public void Start()
     {
         lagging.Start();
-        _ = tasks.RepeatAsync(nameof(OutdatedCopyRemover), Interval, () => Task.WhenAll(lagging.All.Select(AdvanceAsync)));
+        tasks.RepeatAsync(nameof(OutdatedCopyRemover), Interval, () => Task.WhenAll(lagging.All.Select(AdvanceAsync))).Forget();
     }
 
     private async Task AdvanceAsync(LaggingMember member)

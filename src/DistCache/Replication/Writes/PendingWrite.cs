@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Protocol;
@@ -63,6 +65,7 @@ internal sealed class PendingWrite(
     /// <summary>
     /// This node is an owner and has stored the entry. Its copy counts when the near copies of the older value have gone.
     /// </summary>
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     public async Task HoldAsync(Task dropped, bool isPrimary)
     {
         await dropped.ConfigureAwait(false);
@@ -125,6 +128,7 @@ internal sealed class PendingWrite(
         }
     }
 
+    [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
     private async Task FollowAsync(Task<WriteReply> led)
     {
         await ((Task)led).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -1,6 +1,7 @@
 using System.Buffers;
 using DistCache.Diagnostics;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Near;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -239,8 +240,8 @@ internal sealed class ReplicaWriteHandler(
         var outcome = StoreCopy(entry, out held);
         if (outcome != ApplyOutcome.Older)
         {
-            _ = nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false);
-            _ = replicaLeases.RevokeAsync(entry.Key.Span);
+            nearDirectory.DropAsync(entry.Key.Span, Slot.Of(entry.Key.Span), isLeading: false).Forget();
+            replicaLeases.RevokeAsync(entry.Key.Span).Forget();
         }
 
         return outcome;

@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -153,6 +155,7 @@ internal sealed class ReplicaWriter(
     {
         _ = CompleteAsync();
 
+        [AsyncMethodBuilder(typeof(ForgottenTaskBuilder))]
         async Task CompleteAsync()
         {
             while (_sending.Count > 0)
@@ -276,7 +279,7 @@ internal sealed class ReplicaWriter(
         _sending.Add((copy, sending));
         if (request.Channel == PeerChannel.Bulk)
         {
-            _ = AskMeanwhileAsync(copy.To, sending);
+            AskMeanwhileAsync(copy.To, sending).Forget();
         }
     }
 

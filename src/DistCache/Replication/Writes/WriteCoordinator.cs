@@ -1,5 +1,6 @@
 using System.Buffers;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Near;
 using DistCache.Protocol;
@@ -175,15 +176,17 @@ internal sealed class WriteCoordinator(
     /// </summary>
     public void Record(PendingWrite write, Member owner, bool isPrimary, PeerReply reply)
     {
-        _ = peerClient.RecordOutcomeAsync(
-            owner,
-            reply,
-            write.Routing,
-            PeerChannel.Data,
-            write.StartedAt,
-            TimeoutOfCopy(isPrimary),
-            CancellationToken.None
-        );
+        peerClient
+            .RecordOutcomeAsync(
+                owner,
+                reply,
+                write.Routing,
+                PeerChannel.Data,
+                write.StartedAt,
+                TimeoutOfCopy(isPrimary),
+                CancellationToken.None
+            )
+            .Forget();
         if (reply is ReplicateReply { Outcome: ReplicateOutcome.Older } older)
         {
             // The next version must be above the owner's version.

@@ -1,4 +1,5 @@
 using DistCache.Entries;
+using DistCache.Guarding;
 
 namespace DistCache.Replication;
 

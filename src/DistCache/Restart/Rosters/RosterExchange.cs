@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -82,7 +83,7 @@ internal sealed class RosterExchange(
             routingManager.RoutingChanged += keeper.Refresh;
 
             // A round does not wait for the replies: a silent member must not delay the others.
-            tasks.Repeat(nameof(RosterExchange), Interval, () => _ = ExchangeAsync());
+            tasks.Repeat(nameof(RosterExchange), Interval, () => ExchangeAsync().Forget());
         }
     }
 

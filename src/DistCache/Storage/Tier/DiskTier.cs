@@ -1,4 +1,5 @@
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
@@ -60,7 +61,7 @@ internal sealed class DiskTier : IDisposable
         _mover = new ValueMover(state, writer, _ring, _reads, _health, time);
         Loader = new ValueLoader(state, writer, _reads, new ReturnPolicy(state, _ring, _room, _mover), _health, NoteWrite, time);
         using var flow = ExecutionContext.SuppressFlow();
-        _timer = time.CreateTimer(_ => Tick(), null, TickInterval, TickInterval);
+        _timer = time.CreateGuardedTimer(_ => Tick(), null, TickInterval, TickInterval);
     }
 
     public ValueLoader Loader { get; }
@@ -181,7 +182,7 @@ internal sealed class DiskTier : IDisposable
 
         Volatile.Write(ref _addedBytes, 0);
         using var flow = ExecutionContext.SuppressFlow();
-        _ = _time.RunAsync(RunAsync);
+        _time.RunAsync(RunAsync).Forget();
         return true;
     }
 

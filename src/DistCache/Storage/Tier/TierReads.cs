@@ -1,3 +1,4 @@
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Storage;
@@ -49,7 +50,7 @@ internal sealed class TierReads(SegmentRing ring, TierHealth health, TimeProvide
         }
 
         var end = new TaskCompletionSource<string?>(TaskCreationOptions.RunContinuationsAsynchronously);
-        _ = WatchAsync(read, end);
+        WatchAsync(read, end).Forget();
         return new(time.Rejoin(end.Task));
     }
 

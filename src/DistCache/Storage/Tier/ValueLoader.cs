@@ -1,5 +1,6 @@
 using System.Buffers;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Protocol;
 
 namespace DistCache.Storage;
@@ -67,7 +68,7 @@ internal sealed class ValueLoader(
             && Volatile.Read(ref _returningBytes) < MaximumReturningBytes
         )
         {
-            _ = ReturnLaterAsync(key.ToArray(), info, pointer);
+            ReturnLaterAsync(key.ToArray(), info, pointer).Forget();
         }
     }
 
