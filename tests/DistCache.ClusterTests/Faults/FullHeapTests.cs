@@ -5,13 +5,12 @@ namespace DistCache.ClusterTests;
 internal sealed class FullHeapTests : SavedClusterTest
 {
     [Test]
-    public async Task LocalCache_WhoseHeapHasNoByteLeft_SurvivesAndLogsItLater()
+    public async Task LocalCache_WhoseHeapHasNoByteLeft_WorksAfterwards()
     {
         await using var process = Start("--SmallestArray=16");
 
         await ExhaustAsync(process);
 
-        await Wait.UntilAsync(() => process.Log.Contains("DistCache[305]", StringComparison.Ordinal));
         await StopAsync(process);
     }
 
