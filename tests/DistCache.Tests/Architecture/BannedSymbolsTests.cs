@@ -50,6 +50,6 @@ internal sealed class BannedSymbolsTests
             )
             .Select(Path.GetFileName);
 
-        Assert.That(exempt, Is.EquivalentTo(["Dashboard", "Diagnostics", "Hosting", "OutputCache", "Transport"]));
+        Assert.That(exempt, Is.EquivalentTo(["Dashboard", "Diagnostics", "Guarding", "Hosting", "OutputCache", "Transport"]));
     }
 }
