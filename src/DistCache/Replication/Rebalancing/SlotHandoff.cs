@@ -63,7 +63,7 @@ internal sealed class SlotHandoff(
     /// <summary>The entries that a leaving node sends first.</summary>
     public SoleCopies SoleCopies => soleCopies;
 
-    public void Start() => _ = tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync);
+    public void Start() => tasks.RepeatAsync(nameof(SlotHandoff), Interval, ReleaseOnceAsync).Forget();
 
     /// <summary>
     /// Called when this node leaves. Runs rounds in quick succession until this node holds no entries that it does not own.

@@ -32,7 +32,7 @@ internal sealed class WriteOrder
     }
 
     /// <summary>Makes later writes of the key wait for a change whose caller has cancelled, or for room.</summary>
-    public void HoldUntil(ReadOnlySpan<byte> key, Task change) => _ = TakeTurnAsync(StableHash.Compute(key), () => change);
+    public void HoldUntil(ReadOnlySpan<byte> key, Task change) => TakeTurnAsync(StableHash.Compute(key), () => change).Forget();
 
     /// <summary>
     /// Begins a write when it is its turn, and returns its result. The next write begins without waiting for that result.
