@@ -40,7 +40,11 @@ internal sealed class CacheEngine : IDisposable
             tombstoneLifetime,
             protection,
             tier
-        );
+        )
+        {
+            // The sweep is all that an idle local cache does. On a thread of its own it survives a full heap, unlike the thread pool.
+            SweepTimers = seams.EntriesOutliveProcess ? null : seams.ActivityTime,
+        };
         NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
 
         // Routing.

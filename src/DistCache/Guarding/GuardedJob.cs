@@ -89,7 +89,7 @@ internal sealed class GuardedJob : IThreadPoolWorkItem
     {
         HeapShortage.Prepare();
         using var flow = ExecutionContext.SuppressFlow();
-        return TimeProvider.System.CreateTimer(static _ => RetryAll(), null, Guard.RetryDelay, Timeout.InfiniteTimeSpan);
+        return TimeProvider.System.CreateTimer(static _ => RetryAll(), null, TimeSpan.Zero, Timeout.InfiniteTimeSpan);
     }
 
     private static void RetryAll()

@@ -13,6 +13,7 @@ internal sealed class GuardedTimer : ITimer
     private readonly ITimer _timer;
     private volatile bool _hasPeriod;
     private volatile bool _isDisposed;
+    private OutOfMemoryException? _unreported;
 
     public GuardedTimer(
         TimeProvider time,
@@ -65,9 +66,20 @@ internal sealed class GuardedTimer : ITimer
             return;
         }
 
+        if (Interlocked.Exchange(ref _unreported, null) is { } earlier)
+        {
+            _log.Report(_part, earlier);
+        }
+
         try
         {
             _callback(_state);
+        }
+        catch (OutOfMemoryException exception) when (_hasPeriod)
+        {
+            // The next period reports it. The log would wake the thread pool, which ends the process if it cannot start a thread.
+            HeapShortage.Begin();
+            _unreported = exception;
         }
         catch (Exception exception)
         {

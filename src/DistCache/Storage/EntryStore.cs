@@ -82,6 +82,9 @@ internal sealed class EntryStore : IDisposable
         Cleared = new ClearedPrefixes(Math.Max(_tombstoneLifetime, 2 * (long)SweepInterval.TotalMilliseconds));
     }
 
+    /// <summary>Creates the timer of the sweep; null for the clock of expiration.</summary>
+    public TimeProvider? SweepTimers { get; init; }
+
     public long SizeLimit { get; }
 
     public Eviction Eviction { get; }

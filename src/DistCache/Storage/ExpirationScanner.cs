@@ -36,7 +36,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
     private readonly LogThrottle _droppedLog = new(DroppedLogInterval, time);
     private readonly LogThrottle _evictedLog = new(EvictedLogInterval, time);
     private readonly ProtectionLog _protectionLog = new(state, time, logger);
-    private readonly ITimer _timer = StartTimer(new(store), time);
+    private readonly ITimer _timer = StartTimer(new(store), store.SweepTimers ?? time);
     private bool _isSweeping;
     private int _ticks;
     private long _sweptAt;

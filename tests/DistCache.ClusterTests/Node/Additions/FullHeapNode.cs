@@ -26,11 +26,6 @@ internal static class FullHeapNode
         Console.WriteLine("ready");
         Console.ReadLine();
 
-        // The runtime ends the process if it must start a thread while the heap is full, so the pool gets all its threads now.
-        ThreadPool.SetMaxThreads(Environment.ProcessorCount, Environment.ProcessorCount);
-        using var barrier = new Barrier(Environment.ProcessorCount);
-        Task.WaitAll(Enumerable.Range(0, Environment.ProcessorCount).Select(_ => Task.Run(barrier.SignalAndWait)));
-        Task.Delay(500).Wait();
         Exhaust(builder.Configuration.GetValue<int>("SmallestArray"));
 
         cache.SetString("after", cache.GetString("before")!);
