@@ -43,6 +43,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     public async ValueTask<ReadOnlySequence<byte>?> ReadAsync(string name, CacheUse use, CancellationToken cancellationToken)
     {
         using var operation = (hybrid.Observer with { Use = use }).Observe(Operation.Get, name);
+        await hybrid.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
         var value = await read(name, cancellationToken).ConfigureAwait(false);
         if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
         {

@@ -1,4 +1,6 @@
+using DistCache.Diagnostics;
 using DistCache.Hybrid;
+using DistCache.OutputCache;
 using DistCache.Protocol;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -63,6 +65,31 @@ public sealed class HangingClientScenarios
         Assert.That(Repeat(cluster, () => GetAsync("new")), Is.All.EqualTo("new"));
 
         Task<string> GetAsync(string made) => client.GetOrCreateAsync("key", _ => new ValueTask<string>(made), options, ["tag"]).AsTask();
+    }
+
+    [Test]
+    public void Client_ThatMissedATagRemoval_ServesNoPageWithTheTag()
+    {
+        using var cluster = new CacheCluster(1, hasNearCopies: true, hasObjects: true, clients: 1).Form();
+        var (server, client) = (PagesOf(CacheOf(cluster.Servers[0])), PagesOf(CacheOf(cluster.Clients[0])));
+        string[] tags = ["tag"];
+        Result(
+            cluster,
+            server.WriteAsync("page", new(new byte[1]), tags, CacheOf(cluster.Servers[0]).Clock.Next(), 600 * Second, default).AsTask()
+        );
+        Assert.That(Repeat(cluster, () => client.ReadAsync("page", CacheUse.OutputCache, default).AsTask()), Is.All.Not.Null);
+
+        Miss(cluster, isPaused: true, () => server.RemoveTagAsync("tag"));
+
+        // The page arrives before the removal does.
+        cluster.Members.Network.Loses = static message => message is StampedRequest { Request: ClearRequest or ClearedRequest };
+        var read = client.ReadAsync("page", CacheUse.OutputCache, default).AsTask();
+        cluster.Simulation.Run(Second / 20);
+        cluster.Members.Network.Loses = null;
+        Assert.That(Result(cluster, read), Is.Null);
+
+        static PageEntries PagesOf(CacheProcess node) =>
+            new(node.Caches.Distributed, node.Caches.Distributed.GetUnrecordedAsync, node.Caches.Hybrid);
     }
 
     [Test]
