@@ -75,10 +75,25 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     /// Uses the handshake with the peer's latest incarnation, because the peer may have been upgraded or rolled back since an earlier
     /// handshake.
     /// </summary>
-    public PeerFeatures? FeaturesOf(PeerAddress address) =>
-        _peers.TryGetValue(address, out var connections)
-            ? connections.Select(static connection => connection.Peer).MaxBy(static peer => peer?.Identity.Incarnation ?? 0)?.Features
-            : null;
+    public PeerFeatures? FeaturesOf(PeerAddress address)
+    {
+        if (!_peers.TryGetValue(address, out var connections))
+        {
+            return null;
+        }
+
+        // Each write asks this about each owner, so it must not allocate.
+        var latest = connections[0].Peer;
+        foreach (var connection in connections)
+        {
+            if (connection.Peer is { } peer && peer.Identity.Incarnation > (latest?.Identity.Incarnation ?? 0))
+            {
+                latest = peer;
+            }
+        }
+
+        return latest?.Features;
+    }
 
     public string? FindRefusal(PeerAddress address) =>
         _peers.GetValueOrDefault(address)?.Select(static connection => connection.FindRefusal()).OfType<string>().FirstOrDefault();

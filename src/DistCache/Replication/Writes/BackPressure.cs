@@ -77,8 +77,10 @@ internal sealed class BackPressure(
         Update(claim, static (room, claim) => room.Add(claim));
         if (!claim.Task.IsCompleted)
         {
-            claim.MarkWaiting();
-            Order.HoldUntil(key, WaitAsync(claim, options.Timeouts.ForValue(valueLength).Operation, cancellationToken));
+            // One limit to wait for room, and one for the write itself.
+            var limit = options.Timeouts.ForValue(valueLength).Operation;
+            claim.MarkWaiting(2 * limit, time);
+            Order.HoldUntil(key, WaitAsync(claim, limit, cancellationToken));
         }
 
         return claim;

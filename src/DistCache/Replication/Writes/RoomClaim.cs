@@ -9,6 +9,7 @@ internal sealed class RoomClaim(BackPressure pressure, int bytes, List<(Member O
 {
     private int _admissions;
     private TaskCompletionSource? _end;
+    private Task? _turn;
 
     public int Bytes => bytes;
 
@@ -26,8 +27,12 @@ internal sealed class RoomClaim(BackPressure pressure, int bytes, List<(Member O
         }
     }
 
-    /// <summary>The write could not begin at once.</summary>
-    public void MarkWaiting() => _end = new();
+    /// <summary>The write could not begin at once. The limit keeps the queue of a hot key from growing without end.</summary>
+    public void MarkWaiting(TimeSpan longestTurn, TimeProvider time)
+    {
+        _end = new();
+        _turn = _end.Task.WaitAsync(longestTurn, time);
+    }
 
     /// <summary>
     /// Call it when the write has queued for its turn. If it waits for room, later writes of the key wait for its end. Otherwise calls that
@@ -35,9 +40,9 @@ internal sealed class RoomClaim(BackPressure pressure, int bytes, List<(Member O
     /// </summary>
     public void KeepTurn(ReadOnlySpan<byte> key)
     {
-        if (_end is not null)
+        if (_turn is not null)
         {
-            pressure.Order.HoldUntil(key, _end.Task);
+            pressure.Order.HoldUntil(key, _turn);
         }
     }
 
