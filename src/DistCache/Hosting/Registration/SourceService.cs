@@ -46,7 +46,8 @@ internal sealed class SourceService : IHostedLifecycleService, IDisposable
         return _recovery.StopAsync(_host.ShutdownTimeout, cancellationToken);
     }
 
-    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StopAsync(CancellationToken cancellationToken) =>
+        _hasLifecycle ? _recovery.SaveIfNobodyStaysAsync(_host.ShutdownTimeout, cancellationToken) : Task.CompletedTask;
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

@@ -30,6 +30,9 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
     /// <summary>This node hands entries over when it stops: it is a server, and not the last one.</summary>
     public bool HasHandOver => topology.Current is { Self.IsClient: false, OtherServers.IsEmpty: false };
 
+    /// <summary>Another server has not begun to leave.</summary>
+    public bool DoesAServerStay => topology.Current.OtherServers.Any(static server => server.State != MemberState.Leaving);
+
     /// <summary>The number that identifies this node in records.</summary>
     public uint Self => topology.Current.Origin;
 

@@ -23,6 +23,8 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
     private readonly HashSet<string> _missing = [];
     private readonly CancellationTokenSource _stopping = new();
     private Task _loop = Task.CompletedTask;
+    private long _stoppedAt;
+    private bool _hadHandOver;
 
     public void Start() => _loop = Guard.KeepRunningAsync(() => time.RunAsync(RunAsync));
 
@@ -43,10 +45,23 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
             source.Writer.Unfinished.BeginStop();
         }
 
-        FinishAbandoned(isLeaving: true);
-
         // Leave time for the node to hand over its entries, if it has a hand-over.
-        var limit = shutdownTimeout == Timeout.InfiniteTimeSpan ? shutdownTimeout : shutdownTimeout * (abandoned.HasHandOver ? 0.25 : 0.75);
+        (_stoppedAt, _hadHandOver) = (time.GetTimestamp(), abandoned.HasHandOver);
+        await SaveAsync(shutdownTimeout, _hadHandOver ? 0.25 : 0.75, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Call it after the hand-over. If the other nodes stop too, this node goes on saving, as the last node does.</summary>
+    public Task SaveIfNobodyStaysAsync(TimeSpan shutdownTimeout, CancellationToken cancellationToken) =>
+        _hadHandOver && !abandoned.DoesAServerStay ? SaveAsync(shutdownTimeout, 0.75, cancellationToken) : Task.CompletedTask;
+
+    /// <summary>Ends the search for abandoned writes. <see cref="StopAsync"/> may still follow.</summary>
+    public void Dispose() => _stopping.Cancel();
+
+    private async Task SaveAsync(TimeSpan shutdownTimeout, double share, CancellationToken cancellationToken)
+    {
+        FinishAbandoned(isLeaving: true);
+        var left = (shutdownTimeout * share) - time.GetElapsedTime(_stoppedAt);
+        var limit = shutdownTimeout == Timeout.InfiniteTimeSpan ? shutdownTimeout : TimeSpan.FromTicks(Math.Max(0, left.Ticks));
         var finished = Task.WhenAll(
             _sources.Values.Select(static source => source.Writer.Unfinished.FinishAllAsync(CancellationToken.None))
         );
@@ -56,9 +71,6 @@ internal sealed class SourceRecovery(IEnumerable<ISource> sources, AbandonedWrit
             Log.SourceLeftUnfinished(logger, source.Writer.Count, source.Name);
         }
     }
-
-    /// <summary>Ends the search for abandoned writes. <see cref="StopAsync"/> may still follow.</summary>
-    public void Dispose() => _stopping.Cancel();
 
     private async Task RunAsync()
     {

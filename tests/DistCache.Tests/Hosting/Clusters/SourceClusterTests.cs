@@ -43,6 +43,21 @@ internal sealed class SourceClusterTests
         Assert.That(_database[1], Is.EqualTo(new Product("lamp", 1)));
     }
 
+    /// <summary>The database is back after the quarter of the shutdown time-out for which a node with a hand-over saves.</summary>
+    [Test]
+    [Category("Slow")]
+    public async Task Stop_OfAllNodesTogether_SavesForAsLongAsTheLastNodeDoes(CancellationToken token)
+    {
+        await using var cluster = await StartAsync(2, SourceWrite.Behind, token);
+        var outage = Task.Delay(TimeSpan.FromSeconds(11), token);
+        _database.BeforeSave = (_, _) => outage.IsCompleted ? Task.CompletedTask : throw new TimeoutException();
+        await CacheOf(cluster[0]).SetAsync(1, new Product("lamp", 1), token);
+
+        await Task.WhenAll(cluster[0].Application.StopAsync(token), cluster[1].Application.StopAsync(token));
+
+        Assert.That(_database[1], Is.EqualTo(new Product("lamp", 1)));
+    }
+
     private static SourcedCache<int, Product> CacheOf(TestNode<IHost> node) =>
         node.Services.GetRequiredService<SourcedCache<int, Product>>();
 
