@@ -227,7 +227,7 @@ internal sealed class ProtectedEntryClusterTests
 
             using var small = await StartHostAsync(4 << 20);
             Assert.That(await Task.WhenAll(keys.Select(key => small.Services.Cache().GetAsync(key, token))), Has.None.Null);
-            Assert.That(StoreOf(small.Services).Statistics.EvictedForSize, Is.GreaterThan(10_000));
+            Assert.That(StoreOf(small.Services).Statistics.Entries, Is.LessThan(10_000));
             await small.StopAsync(token);
         }
         finally
