@@ -42,8 +42,7 @@ internal sealed class CacheEngine : IDisposable
             tier
         )
         {
-            // The sweep is all that an idle local cache does. On a thread of its own it survives a full heap, unlike the thread pool.
-            SweepTimers = seams.EntriesOutliveProcess ? null : seams.ActivityTime,
+            SweepTimers = seams.EntriesOutliveProcess ? null : seams.LocalSweepTime,
         };
         NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
 

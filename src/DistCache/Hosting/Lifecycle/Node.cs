@@ -75,6 +75,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             MayHavePeers = HasPort,
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
             ActivityTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
+            LocalSweepTime = time == TimeProvider.System ? SweepThread.Shared : null,
             Disk = _folderPattern is null ? null : disk ?? new FolderDisk(() => _folder ?? _folderPattern, Logger),
             TierDisk = _tierFolder is null ? null : new TierFolder(() => _tierFolder),
             Application = settings.Application,
