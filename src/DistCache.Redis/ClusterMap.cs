@@ -79,7 +79,7 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     /// </summary>
     public async ValueTask<IReadOnlyList<RedisNode>> ReadAsync()
     {
-        await LearnAsync().ConfigureAwait(false);
+        await LearnAsync(CancellationToken.None).ConfigureAwait(false);
         var (view, known) = (node.Topology.Current, _known);
         if (_rendered is { } rendered && rendered.View == view && rendered.Known == known)
         {
@@ -133,15 +133,19 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _loop.ConfigureAwait(false);
+
+        // The hand-over begins only after this, so a silent owner of the notice must not hold it up.
+        using var limit = new TimeLimit(Interval);
         try
         {
-            if (await _ports.GetAsync(KeyOf(node.Topology.Current.Self)).ConfigureAwait(false) is { } item)
+            if (await _ports.GetAsync(KeyOf(node.Topology.Current.Self), limit.Token).ConfigureAwait(false) is { } item)
             {
-                await _ports.TryRemoveAsync(KeyOf(node.Topology.Current.Self), item.Version).ConfigureAwait(false);
+                await _ports.TryRemoveAsync(KeyOf(node.Topology.Current.Self), item.Version, limit.Token).ConfigureAwait(false);
                 await Task.Delay(hasClients ? 2 * Interval : TimeSpan.Zero, time).ConfigureAwait(false);
             }
         }
-        catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
+        catch (Exception exception)
+            when (exception is DistCacheUnavailableException or ObjectDisposedException or OperationCanceledException)
         {
             // The notice expires by itself.
         }
@@ -173,14 +177,16 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
                         .SetAsync(
                             KeyOf(node.Topology.Current.Self),
                             Encoding.UTF8.GetBytes(_isLocal ? LocalMark + _address : _address),
-                            lifetime
+                            lifetime,
+                            _stopping.Token
                         )
                         .ConfigureAwait(false);
                 }
 
-                await LearnAsync().ConfigureAwait(false);
+                await LearnAsync(_stopping.Token).ConfigureAwait(false);
             }
-            catch (Exception exception) when (exception is DistCacheUnavailableException or ObjectDisposedException)
+            catch (Exception exception)
+                when (exception is DistCacheUnavailableException or ObjectDisposedException or OperationCanceledException)
             {
                 // The next round tries again. Until then this node serves the commands itself.
             }
@@ -190,13 +196,13 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     }
 
     /// <summary>Reads all addresses again: near copies make that cheap.</summary>
-    private async Task LearnAsync()
+    private async Task LearnAsync(CancellationToken cancellationToken)
     {
         var view = node.Topology.Current;
         var next = new Dictionary<NodeIdentity, (string Host, int Port)>();
         foreach (var member in view.OtherServers)
         {
-            if (await _ports.GetAsync(KeyOf(member)).ConfigureAwait(false) is { } item)
+            if (await _ports.GetAsync(KeyOf(member), cancellationToken).ConfigureAwait(false) is { } item)
             {
                 var told = Encoding.UTF8.GetString(item.Value.Span);
                 var isLocal = told.StartsWith(LocalMark, StringComparison.Ordinal);
