@@ -425,23 +425,12 @@ internal sealed class VersionedCache(
     {
         using var source = items.GetEnumerator();
         var gate = new Lock();
-        var (isAtEnd, wasCrowded) = (false, false);
-        Exception? failure = null;
-        while (!isAtEnd)
-        {
-            // A round ends when the tiers are crowded. The first worker takes at least one item in each round.
-            wasCrowded = false;
-            await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(RunAsync)).ConfigureAwait(false);
-        }
-
-        if (failure is not null)
-        {
-            throw failure;
-        }
+        await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(RunAsync)).ConfigureAwait(false);
 
         async Task RunAsync(int worker)
         {
-            for (var mustTake = worker == 0; TryTake(mustTake, out var item); mustTake = false)
+            Exception? failure = null;
+            while ((worker == 0 || pressure is not { IsCrowded: true }) && TryTake(out var item))
             {
                 try
                 {
@@ -452,22 +441,20 @@ internal sealed class VersionedCache(
                     failure ??= exception;
                 }
             }
+
+            if (failure is not null)
+            {
+                throw failure;
+            }
         }
 
-        bool TryTake(bool mustTake, out T item)
+        bool TryTake(out T item)
         {
             lock (gate)
             {
-                wasCrowded |= pressure is { IsCrowded: true };
-                if (wasCrowded && !mustTake)
-                {
-                    item = default!;
-                    return false;
-                }
-
-                isAtEnd = !source.MoveNext();
-                item = isAtEnd ? default! : source.Current;
-                return !isAtEnd;
+                var isThere = source.MoveNext();
+                item = isThere ? source.Current : default!;
+                return isThere;
             }
         }
     }
