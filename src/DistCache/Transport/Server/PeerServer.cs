@@ -11,6 +11,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace DistCache.Transport;
@@ -60,6 +61,11 @@ internal sealed class PeerServer : IAsyncDisposable
         builder
             .Services.AddSingleton<IMeterFactory, PeerMeters>()
             .AddSingleton<IMemoryPoolFactory<byte>, ServerMemoryPool>()
+            .AddSingleton<SocketTransportFactory>()
+            .AddSingleton<IConnectionListenerFactory>(services => new GuardedListener.Factory(
+                services.GetRequiredService<SocketTransportFactory>(),
+                context.Time
+            ))
             .AddSingleton(service)
             .AddSingleton<Grpc.AspNetCore.Server.Model.IServiceMethodProvider<PeerService>>(service)
             .AddGrpc(options =>
