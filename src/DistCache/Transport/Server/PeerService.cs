@@ -1,5 +1,6 @@
 using System.Text;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
@@ -69,6 +70,12 @@ internal sealed class PeerService(TransportContext context) : IServiceMethodProv
         {
             // The connection is gone: nothing can be answered.
             http.Abort();
+        }
+        catch (Exception exception) when (exception is not RpcException)
+        {
+            // Kestrel ends the stream, but the peer port's instance of it has no log.
+            FailureLog.Shared.Report(nameof(ServerStream), exception);
+            throw;
         }
 
         if (context.Closing.IsCancellationRequested)

@@ -26,24 +26,40 @@ internal static class FullHeapNode
         Console.WriteLine("ready");
         Console.ReadLine();
 
-        Exhaust(builder.Configuration.GetValue<int>("SmallestArray"));
+        Exhaust(builder.Configuration.GetValue<int>("Room"));
 
         cache.SetString("after", cache.GetString("before")!);
         Console.WriteLine($"read {cache.GetString("after")}");
-        Console.ReadLine();
+        while (Console.ReadLine() is { } key and not "stop")
+        {
+            Console.WriteLine($"{key} has {cache.Get(key)?.Length ?? 0} bytes");
+        }
+
         host.StopAsync().Wait();
         return 0;
     }
 
-    private static void Exhaust(int smallestBytes)
+    /// <param name="roomBytes">The heap is filled until an array of this size no longer fits; with 0, until no object fits.</param>
+    private static void Exhaust(int roomBytes)
     {
         var (held, count) = (new byte[100_000][], 0);
         Thread.Sleep(0);
         Array.Clear(held);
         GC.Collect();
-        for (var bytes = 64 << 10; bytes >= smallestBytes; bytes /= 4)
+        if (roomBytes > 0)
         {
-            Fill(held, ref count, bytes);
+            Fill(held, ref count, 1 << 20, roomBytes);
+            Console.WriteLine("full");
+
+            // The 6 s begin when the test has seen an allocation of the library fail.
+            Console.ReadLine();
+        }
+        else
+        {
+            for (var bytes = 64 << 10; bytes >= 16; bytes /= 4)
+            {
+                Fill(held, ref count, bytes, 0);
+            }
         }
 
         Thread.Sleep(6_000);
@@ -51,13 +67,17 @@ internal static class FullHeapNode
         GC.Collect();
     }
 
-    private static void Fill(byte[][] held, ref int count, int bytes)
+    private static void Fill(byte[][] held, ref int count, int bytes, int roomBytes)
     {
         try
         {
             for (; count < held.Length; count++)
             {
                 held[count] = new byte[bytes];
+                if (roomBytes > 0)
+                {
+                    GC.KeepAlive(new byte[roomBytes]);
+                }
             }
         }
         catch (OutOfMemoryException)
