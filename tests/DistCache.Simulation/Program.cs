@@ -18,6 +18,8 @@ internal static class Program
         ["source"] = SourceSwarm.Run,
         ["restart"] = RestartSwarm.Run,
         ["tier"] = Tier.TierSwarm.Run,
+        ["near"] = NearSwarm.Run,
+        ["blue-green"] = BlueGreenSwarm.Run,
     };
 
     private static int Main(string[] arguments)

@@ -18,7 +18,7 @@ public sealed class BlueGreenSwarm
     [Test]
     public void Stop_WhileTheLastOldNodeStillHoldsWhatItGivesUp_LosesNothing() => Run(seed: 87);
 
-    private static void Run(int seed)
+    public static string Run(int seed)
     {
         var shape = new Random(seed);
         var isFull = shape.Next(2) == 0;
@@ -41,5 +41,6 @@ public sealed class BlueGreenSwarm
         cluster.CheckErrors();
         deployment.CheckNothingIsLost();
         cluster.CheckEverything();
+        return simulation.Fingerprint;
     }
 }

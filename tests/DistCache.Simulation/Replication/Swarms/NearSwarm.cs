@@ -26,9 +26,9 @@ public sealed class NearSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Copies_WithClients_AreNeverStale(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 6);
 
-    private static void Run(int seed) => Run(seed, clients: 0);
+    public static string Run(int seed) => Run(seed, clients: 0);
 
-    internal static void Run(int seed, int clients, bool hasTier = false)
+    internal static string Run(int seed, int clients, bool hasTier = false)
     {
         var shape = new Random(seed);
         var options = new ReplicationOptions { ReplicaCount = shape.Next(3), WriteAck = (WriteAck)shape.Next(3) };
@@ -90,6 +90,7 @@ public sealed class NearSwarm
         cluster.CheckErrors();
         cluster.CheckEverything();
         cluster.CheckDiskHits();
+        return cluster.Simulation.Fingerprint;
     }
 
     private static int HitsOf(CacheCluster cluster) =>
