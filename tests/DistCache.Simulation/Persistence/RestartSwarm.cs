@@ -20,6 +20,11 @@ public sealed class RestartSwarm
     [Category("Slow")]
     public void Crash_AtAnAwkwardMoment_LosesNothingAndBringsNothingBack([Values(72, 166, 233, 315, 802, 877, 1081)] int seed) => Run(seed);
 
+    /// <summary>Two of three nodes go on after a restart without the node that stopped last. Then that node starts first.</summary>
+    [Test]
+    [Category("Slow")]
+    public void Start_OfANodeThatMissedARunOfTheOthers_BringsNothingBack() => Run(seed: 953);
+
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Nodes_ThatStopAndStartInAnyOrder_LoseNothingAndBringNothingBack(int batch) => Seeds.Run(batch, Run, unlessSet: 16);
 

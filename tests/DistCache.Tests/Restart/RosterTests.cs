@@ -88,6 +88,12 @@ internal sealed class RosterTests
     [TestCase("abC", "aC", false, true)]
     [TestCase("abCD", "aC", false, false)]
     [TestCase("aBC", "BC", false, false)]
+    [TestCase("aB", "a", true, true)]
+    [TestCase("aBC", "a", false, false)]
+    [TestCase("aBC", "aB", true, true)]
+    [TestCase("abCD", "ab", true, true)]
+    [TestCase("abCDE", "ab", false, false)]
+    [TestCase("abCDE", "abC", true, true)]
     public void HasQuorum_NeedsAllAtFirst_AndLaterMoreThanHalf(string sets, string back, bool atFirst, bool later)
     {
         var view = View(

@@ -87,10 +87,10 @@ internal static class LoadRule
         if (!set.HasEntries)
         {
             // Such a set only tells whom its run knew, and may complete a majority.
-            return view.IsComplete || !set.Roster.Any(own => own.Set == set.Id && own.Votes) ? Delete : WaitFor(view.Missing);
+            return view.IsComplete || !set.Roster.Any(own => own.Set == set.Id && own.Votes) ? Delete : WaitFor(view.Awaited);
         }
 
-        return view.IsComplete ? DecideWithRoster(set, entry, view) : WaitFor(view.Missing);
+        return view.IsComplete ? DecideWithRoster(set, entry, view) : WaitFor(view.Awaited);
     }
 
     /// <summary>The decision for a set that is not loaded.</summary>

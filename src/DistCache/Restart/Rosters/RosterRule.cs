@@ -53,6 +53,7 @@ internal static class RosterRule
         {
             // The roster is saved, so later starts need not be told again.
             GoOnWithoutMissing(roster, view);
+            roster.Update(entry => entry.State == FileSetState.Covered && !view.IsFound(entry) ? entry with { Votes = false } : entry);
         }
 
         // With a member of release 0.2 that release's rule has decided by the time this node opens.

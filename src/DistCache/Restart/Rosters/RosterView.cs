@@ -34,6 +34,9 @@ internal sealed record RosterView(IReadOnlyList<RosterEntry> Entries, ulong Hori
     /// <summary>The unloaded sets that no live member has in its folder.</summary>
     public IEnumerable<RosterEntry> Missing => Unloaded.Where(entry => !IsFound(entry));
 
+    /// <summary>The sets that are not back, and for which an incomplete roster waits.</summary>
+    public IEnumerable<RosterEntry> Awaited => Missing.Concat(FindRivals());
+
     /// <summary>Whether some entry may exist only in unloaded sets.</summary>
     public bool MayLackEntries => IsComplete ? MayHaveAllCopies(Unloaded) : Unloaded.Any();
 
@@ -58,17 +61,16 @@ internal sealed record RosterView(IReadOnlyList<RosterEntry> Entries, ulong Hori
 
     /// <summary>
     /// Whether enough sets are back to complete the roster: all, or more than half. Any majority that went on later then has a member
-    /// here, which knows that. Members whose entries the others had taken over only break a tie.
+    /// here, which knows that. Members whose entries the others had taken over only break a tie, unless they could have gone on by
+    /// themselves: see <see cref="FindRivals"/>.
     /// </summary>
     /// <param name="acceptsMajority">The time to wait for all is over.</param>
     public bool HasQuorum(bool acceptsMajority)
     {
-        var voters = Entries
-            .Where(static entry => entry is { IsRunning: false, Votes: true, State: < FileSetState.Released })
-            .GroupBy(static entry => entry.Folder)
-            .ToLookup(static folder => folder.Any(static entry => entry.State == FileSetState.Needed));
+        var voters = VotersByNeed();
         var (needed, covered) = (Lead(voters[true]), Lead(voters[false]));
-        return needed == voters[true].Count() || (acceptsMajority && (needed > 0 || (needed == 0 && covered > 0)));
+        var areEnough = needed == voters[true].Count() || (acceptsMajority && (needed > 0 || (needed == 0 && covered > 0)));
+        return areEnough && FindRivals().Length == 0;
 
         // The folders that are back, less those that are not.
         int Lead(IEnumerable<IEnumerable<RosterEntry>> folders) =>
@@ -84,5 +86,44 @@ internal sealed record RosterView(IReadOnlyList<RosterEntry> Entries, ulong Hori
         var sides = Found.Where(found => found.Side.Count > 0 && found.End >= Horizon).Select(static found => found.Side).ToArray();
         var winner = sides.MaxBy(static side => (side.Count, side.Min()));
         return [.. sides.Where(side => !side.Intersect(winner!).Any()).SelectMany(static side => side)];
+    }
+
+    /// <summary>The folders that count in a majority, by whether the cluster still needed one of their sets.</summary>
+    private ILookup<bool, IGrouping<ulong, RosterEntry>> VotersByNeed() =>
+        Entries
+            .Where(static entry => entry is { IsRunning: false, Votes: true, State: < FileSetState.Released })
+            .GroupBy(static entry => entry.Folder)
+            .ToLookup(static folder => folder.Any(static entry => entry.State == FileSetState.Needed));
+
+    /// <summary>
+    /// The latest sets of the covered members that are not back, if these members may have had a quorum of their own. A member's files do
+    /// not say that the cluster went on without it:
+    /// <list type="number">
+    /// <item>Of three nodes, a stops, then b, then c. The roster of c says that a and b are covered.</item>
+    /// <item>a and b start. By their rosters they are a majority, so they load their files, overwrite a key, and stop.</item>
+    /// <item>c starts alone. If it loaded its files, it would serve the old value, and save it in a set that ends after the new one.</item>
+    /// </list>
+    /// </summary>
+    private RosterEntry[] FindRivals()
+    {
+        var back = Entries.Where(entry => entry.IsRunning || IsFound(entry)).Select(static entry => entry.Folder).ToHashSet();
+        var votesBack = back.Count(folder => Entries.Any(entry => entry.Folder == folder && entry is { IsRunning: false, Votes: true }));
+        RosterEntry[] away =
+        [
+            .. VotersByNeed()[false]
+                .Where(folder => !back.Contains(folder.Key))
+                .Select(static folder => folder.MaxBy(static entry => entry.LastSeen)!),
+        ];
+        return Array.Exists(away, MayHaveHadQuorum) ? away : [];
+
+        // The roster of this member may still need all members that ran together with it. Those that ended before it began break a tie. So
+        // servers that came and went one after another are no majority, however many they were. An incarnation is the time of a start.
+        bool MayHaveHadQuorum(RosterEntry last)
+        {
+            var startedAt = Entries.Where(entry => entry.Folder == last.Folder).Min(static entry => entry.Node.Incarnation);
+            var ended = Array.FindAll(away, entry => entry.LastSeen <= last.LastSeen);
+            var together = ended.Count(entry => HybridClock.ToDuration(entry.LastSeen).TotalMilliseconds >= startedAt);
+            return together >= votesBack && ended.Length > votesBack;
+        }
     }
 }
