@@ -52,12 +52,25 @@ internal sealed class MovingEntryScenarios : DiskScenarios
         StartAtOnce(cluster.Nodes.Except(holders));
         cluster.Simulation.Run(TimeSpan.FromSeconds(20));
 
-        var read = CacheCluster.CacheOf(paused).ReadAsync(key);
-        cluster.Simulation.RunUntil(() => read.IsCompleted, StartLimit, "the read ends");
-        Assert.That(read.Result, Is.EqualTo((true, (int?)null)));
+        Assert.That(Read(), Is.EqualTo((true, (int?)null)));
+
+        // The node's files end after the removal, but must not be loaded before the files that have it.
         StartAtOnce(holders);
+        while (!cluster.Nodes.All(HasNoEarlierSet) && cluster.Simulation.Elapsed < TimeSpan.FromMinutes(2))
+        {
+            Assert.That(Read().Value, Is.Null, cluster.Simulation.Describe);
+            cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
+        }
+
         WaitForLoads(cluster);
         cluster.CheckReads();
+
+        (bool Answered, int? Value) Read()
+        {
+            var read = CacheCluster.CacheOf(paused).ReadAsync(key);
+            cluster.Simulation.RunUntil(() => read.IsCompleted, StartLimit, "the read ends");
+            return read.Result;
+        }
     }
 
     private static bool IsMovingEntries(object message) =>

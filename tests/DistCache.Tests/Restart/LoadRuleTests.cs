@@ -138,7 +138,7 @@ internal sealed class LoadRuleTests
     public void Set_WithMovingEntries_DoesNotWaitForMembersThatTheClusterHadGivenUp()
     {
         RosterEntry[] lost = [.. "bc".Select(static name => Away(name, 60) with { State = FileSetState.Covered, MustLoad = true })];
-        var set = Set with { HasMovingEntries = true, Roster = [Running('a'), .. lost] };
+        var set = Set with { Highest = Found('a').Highest, HasMovingEntries = true, Roster = [Running('a'), .. lost] };
         Assert.That(Decide(AllBack with { Entries = [Away('a'), .. lost], Found = [Found('a')] }, set), Is.EqualTo(LoadAction.Load));
     }
 
@@ -149,6 +149,25 @@ internal sealed class LoadRuleTests
     public void LaterSet_OfAnotherMember_GoesFirst_AndMustBeSharedIfAnyNodeServes(LoadStage stage, bool isAnyOpen, bool waits) =>
         Assert.That(
             Decide(AllBack with { Found = [Found('a'), Found('b', end: 101, stage), Found('c')], IsAnyOpen = isAnyOpen }),
+            Is.EqualTo(waits ? LoadAction.WaitForTurn : LoadAction.Load)
+        );
+
+    [TestCase(80, true, true)]
+    [TestCase(80, false, false)]
+    [TestCase(70, true, false)]
+    public void Set_WithMovingEntries_GoesAfterSetsWithALaterWrite_EvenIfItEndsLater(int writeOfB, bool hasMovingEntries, bool waits) =>
+        Assert.That(
+            Decide(
+                AllBack with
+                {
+                    Found = [Found('a') with { Highest = At(70) }, Found('b', end: writeOfB), Found('c', end: 60)],
+                },
+                Set with
+                {
+                    Highest = At(70),
+                    HasMovingEntries = hasMovingEntries,
+                }
+            ),
             Is.EqualTo(waits ? LoadAction.WaitForTurn : LoadAction.Load)
         );
 

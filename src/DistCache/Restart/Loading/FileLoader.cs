@@ -268,11 +268,12 @@ internal sealed class FileLoader(
     private async Task LoadAsync(EarlierSet set)
     {
         var (saved, startedAt) = (set.Saved, time.GetTimestamp());
+        var older = _sets.Select(static other => other.Saved).Where(other => other.HasEntries && other.End < saved.End);
         var restorer = new EntryRestorer(saved, store, () => keeper.View)
         {
             YieldsToStore = set.WasAheadOfClock,
             IgnoresForgotten = settings.LoadsAtOnce || saved.IsBackup,
-            OlderSetsEnd = Unread.Where(other => other.HasEntries && other.End < saved.End).Max(static other => (ulong?)other.End) ?? 0,
+            OlderSetsEnd = older.Max(static other => (ulong?)other.End) ?? 0,
         };
         using var reader = new SetReader(saved, folder.Disk, store, restorer, cleaner, (ulong)random.NextInt64());
         (_reader, _hasRead, set.Stage) = (reader, true, LoadStage.Reading);

@@ -143,7 +143,10 @@ internal static class LoadRule
             return WaitFor(later);
         }
 
-        var first = view.Found.Where(other => other.Highest > set.End && other.Stage < StageToWaitFor(other)).ToArray();
+        // A run that was still catching up may lack writes from before its end. Its latest write is then its place in the order. Each set
+        // waits only for sets with a later write than its own latest one, so no sets wait for each other.
+        var knownUntil = set.HasMovingEntries ? set.Highest : set.End;
+        var first = view.Found.Where(other => other.Highest > knownUntil && other.Stage < StageToWaitFor(other)).ToArray();
         return first.Length == 0 ? Load
             : first.Any(static other => other.Stage == LoadStage.Held) ? WaitFor(view.Missing)
             : new(LoadAction.WaitForTurn, "the members with later files have loaded them");
