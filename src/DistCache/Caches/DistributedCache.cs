@@ -120,7 +120,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
             return ValueTask.FromCanceled(token);
         }
 
-        return _writes.Pressure.HasRoomHere(value.Length) && IsDone(_loneWriter.Set(bytes, value, expiration), value.Length)
+        return IsDone(_loneWriter.SetIfRoom(bytes, value, expiration), value.Length)
             ? default
             : SetWithRoomAsync(bytes, value, expiration, token);
     }
@@ -285,12 +285,10 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         CancellationToken token
     )
     {
-        var room = _writes.Pressure.Claim(key, (int)value.Length, token);
+        var room = _writes.Pressure.Claim(key, (int)value.Length);
         try
         {
-            var write = SetRemoteAsync(key, value, expiration, room, token);
-            room?.KeepTurn(key);
-            return write;
+            return SetRemoteAsync(key, value, expiration, room, token);
         }
         catch
         {
@@ -309,7 +307,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     {
         var now = Now;
         return AcknowledgedAsync(
-            _writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, token),
+            _writes.WriteAsync(key, remove: false, expiration.ToRemaining(now, now), value, room, token),
             isRemoval: false,
             value.Length,
             room
@@ -352,6 +350,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         switch (reply.Outcome)
         {
             case WriteOutcome.Acknowledged:
+                claim?.IsStored = true;
                 return;
             case WriteOutcome.TooLarge:
                 throw TooLarge(valueLength);

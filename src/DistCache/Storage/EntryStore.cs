@@ -301,6 +301,7 @@ internal sealed class EntryStore : IDisposable
         }
 
         Turnover.Add(write.AddedBytes);
+        _tier?.Reservations.NoteArrival(key, value.Length);
         _tier?.NoteWrite(write.AddedBytes);
         return outcome;
     }

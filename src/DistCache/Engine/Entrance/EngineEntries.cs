@@ -93,8 +93,7 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
     public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
         _gate.IsOpen
         && engine.Routing.Current.Owners.Length == 1
-        && engine.Writes.Pressure.HasRoomHere(value.Length)
-        && engine.LoneWriter.Set(key, value, expiration) == LoneWrite.Stored;
+        && engine.LoneWriter.SetIfRoom(key, value, expiration) == LoneWrite.Stored;
 
     public async ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken)
     {

@@ -55,9 +55,7 @@ internal sealed class ChangeCoordinator(
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)
     {
-        var room = request is CompareAndSetRequest { Remove: false } set
-            ? writes.Pressure.Claim(set.Key.Span, set.Value.Length, cancellationToken)
-            : null;
+        var room = request is CompareAndSetRequest { Remove: false } set ? writes.Pressure.Claim(set.Key.Span, set.Value.Length) : null;
         var change =
             room is not null ? RunWithRoomAsync((CompareAndSetRequest)request, room, cancellationToken)
             : writes.Order.MustWait(request.Key.Span) ? RunInTurnAsync(request, cancellationToken)
@@ -69,11 +67,17 @@ internal sealed class ChangeCoordinator(
     {
         using var claim = room;
         var calledAt = time.GetTimestamp();
-        var change = writes.Order.MustWait(set.Key.Span)
-            ? QueueAsync(set.Key, () => RunAsync(set with { Remaining = writes.LeftOf(set.Remaining, calledAt) }, cancellationToken))
-            : RunAsync(set, cancellationToken);
-        room.KeepTurn(set.Key.Span);
-        return await change.ConfigureAwait(false);
+        var change = room.HasRoom
+            ? RunAsync(set, cancellationToken)
+            : writes.InFlight.TrackQueuedAsync(
+                set.Key,
+                writes.Pressure.BeginWithRoomAsync(room, set.Key, set.Value.Length, BeginAsync, cancellationToken)
+            );
+        var reply = await change.ConfigureAwait(false);
+        room.IsStored = reply.Outcome == ChangeOutcome.Changed;
+        return reply;
+
+        Task<ChangeReply> BeginAsync() => RunAsync(set with { Remaining = writes.LeftOf(set.Remaining, calledAt) }, cancellationToken);
     }
 
     private Task<ChangeReply> RunInTurnAsync(ChangeRequest request, CancellationToken cancellationToken) =>

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using DistCache.Entries;
+using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -11,7 +12,10 @@ namespace DistCache.Replication;
 /// Slows the asynchronous writes of this node's callers down to the speed of the owners' disk tiers, by credit-based flow control.
 /// <list type="number">
 /// <item>An owner with a tier says how many bytes this node may write: see <see cref="OwnerRoom"/>.</item>
-/// <item>A write without credit waits on its own node, before it has a version or a deadline. So the owner answers each write at once,
+/// <item>For a value above the credit, the owner reserves the room until the value has arrived: see <see cref="Reservations"/>.</item>
+/// <item>A write gets the room of one owner after the other, and all nodes use the same order of owners. So no two writes wait for each
+/// other's room.</item>
+/// <item>A write without room waits on its own node, before it has a version or a deadline. So the owner answers each write at once,
 /// and does not look stalled. Later writes of the key wait behind it: see <see cref="WriteOrder"/>.</item>
 /// <item>When its time is used up, the write goes on, and the owner evicts entries for it.</item>
 /// </list>
@@ -32,11 +36,11 @@ internal sealed class BackPressure(
     /// <summary>About what the tasks and the timer of a waiting write take on the heap.</summary>
     private const int WaiterBytes = 2 << 10;
 
-    /// <summary>About what an entry takes for its header and its place in the index.</summary>
-    private const int HeaderBytes = 64;
-
     /// <summary>Rounded up to its chunk or page, an entry takes up to this many times its bytes.</summary>
     private const int WorstRounding = 2;
+
+    /// <summary>A burst may have this many times the lasting credit. The bursts of all members then fit into the reserve.</summary>
+    private const int BurstFactor = 4;
 
     /// <summary>An owner without room says so after this time, which is too short to make it look stalled.</summary>
     private static readonly TimeSpan ReplyDelay = HedgeDelay.Shortest / 2;
@@ -52,45 +56,118 @@ internal sealed class BackPressure(
     /// <summary>Enough writes wait to keep the disks busy. A caller with many values should not begin more of them at once.</summary>
     public bool IsCrowded => Volatile.Read(ref _waitingBytes) > MaximumWaitingBytes / 8;
 
-    /// <summary>Whether a node that is alone may store a value at once, without a claim.</summary>
-    public bool HasRoomHere(long valueLength) =>
-        store.Tier is not { } tier || _isClosed || (Volatile.Read(ref _waitingBytes) == 0 && !tier.MustWait(valueLength));
+    /// <summary>
+    /// Whether a node that is alone may store a value at once, without a claim. A large value holds its room against other threads, so the
+    /// caller must pass the place to <see cref="LeaveHere"/> in any case.
+    /// </summary>
+    public bool TryEnterHere(long valueLength, out Reservations.Place? place)
+    {
+        place = null;
+        if (store.Tier is not { } tier || _isClosed)
+        {
+            return true;
+        }
+
+        if (Volatile.Read(ref _waitingBytes) != 0)
+        {
+            return false;
+        }
+
+        place = valueLength > PeerLimits.InlineBytes ? tier.Reservations.EnterGranted(valueLength) : null;
+        return !tier.MustWait(valueLength, place);
+    }
+
+    public void LeaveHere(Reservations.Place? place)
+    {
+        if (place is not null)
+        {
+            store.Tier?.Reservations.Leave(place);
+        }
+    }
 
     /// <summary>
-    /// Claims room for a write, which the caller must begin next. If room is missing, the write finds that it is not its turn yet. Returns
-    /// null if no owner has a tier.
+    /// Claims room for a write. If the claim <see cref="RoomClaim.HasRoom"/>, the caller must begin the write at once, without taking a
+    /// turn. Otherwise it must call <see cref="BeginWithRoomAsync"/>. Returns null if no owner has a tier.
     /// </summary>
-    public RoomClaim? Claim(ReadOnlySpan<byte> key, int valueLength, CancellationToken cancellationToken)
+    public RoomClaim? Claim(ReadOnlySpan<byte> key, int valueLength)
     {
         if (_isClosed || EntryKey.IsPinned(key) || FindRooms(key) is not { } rooms)
         {
             return null;
         }
 
-        var claim = new RoomClaim(this, key.Length + valueLength + HeaderBytes, rooms);
+        var claim = new RoomClaim(this, (int)Reservations.BytesOf(key, valueLength), Reservations.TicketOf(key, valueLength), rooms);
         if (Volatile.Read(ref _waitingBytes) + claim.Bytes > MaximumWaitingBytes)
         {
             return null;
         }
 
-        // All owners queue the claims in the same order, so no two writes wait for each other's room.
-        Update(claim, static (room, claim) => room.Add(claim));
-        if (!claim.Task.IsCompleted)
+        List<DueRequest>? due = null;
+        if (!Order.MustWait(key))
         {
-            // One limit to wait for room, and one for the write itself.
-            var limit = options.Timeouts.ForValue(valueLength).Operation;
-            claim.MarkWaiting(2 * limit, time);
-            Order.HoldUntil(key, WaitAsync(claim, limit, cancellationToken));
+            lock (_lock)
+            {
+                if (HasCreditLocked(claim))
+                {
+                    EnqueueLocked(claim, ref due);
+                }
+            }
         }
 
+        Ask(due);
         return claim;
+    }
+
+    /// <summary>
+    /// Begins a write when it is its turn and it has room, or has waited long enough. The write queues for both in one step. Otherwise two
+    /// writes of one key could queue in different orders, and each would wait for the other.
+    /// </summary>
+    public Task<T> BeginWithRoomAsync<T>(
+        RoomClaim claim,
+        ReadOnlyMemory<byte> key,
+        int valueLength,
+        Func<Task<T>> begin,
+        CancellationToken cancellationToken
+    )
+    {
+        var limit = options.Timeouts.ForValue(valueLength).Operation;
+        var waited = new TaskCompletionSource();
+        List<DueRequest>? due = null;
+        Task<T> write;
+        lock (_lock)
+        {
+            EnqueueLocked(claim, ref due);
+            Order.HoldUntil(key.Span, waited.Task);
+            write = Order.BeginInTurnAsync(key, begin);
+            if (!claim.HasRoom)
+            {
+                // Later writes of the key wait for the end of this write. Otherwise calls that were far apart would begin together, and a
+                // retry or a leader could give the earlier call the higher version. The time limit keeps the queue of a hot key from
+                // growing without end: one limit to wait for room, and one for the write itself.
+                Order.HoldUntil(key.Span, claim.WaitForEndAsync().WaitAsync(2 * limit, time, CancellationToken.None));
+            }
+        }
+
+        Ask(due);
+        WaitAsync(claim, limit, waited, cancellationToken).Forget();
+        return write;
     }
 
     /// <summary>The write has ended, so the owners' next replies reflect it.</summary>
     public void End(RoomClaim claim)
     {
-        claim.HasEnded = true;
-        Update(claim, static (room, claim) => room.End(claim));
+        List<DueRequest>? due = null;
+        lock (_lock)
+        {
+            LeaveLocked(claim, ref due);
+            for (var i = 0; i < claim.Admissions; i++)
+            {
+                claim.Rooms[i].Room.End(claim);
+                AdvanceLocked(claim.Rooms[i], ref due);
+            }
+        }
+
+        Ask(due);
     }
 
     /// <summary>Ends all waits, because this node is about to refuse writes.</summary>
@@ -102,19 +179,35 @@ internal sealed class BackPressure(
             foreach (var (_, room) in _rooms.OrderBy(static known => known.Key.Origin))
             {
                 room.AdmitAll();
+                while (room.TryAdmit() is { } claim)
+                {
+                    while (!claim.HasRoom)
+                    {
+                        claim.Admit(isReserved: false);
+                    }
+                }
             }
         }
     }
 
-    /// <summary>Says how much a member may write to this node. All members may write at once, so each gets an equal share.</summary>
+    /// <summary>
+    /// Says how much a member may write to this node. All members may write at once, so each gets an equal share. A value above that share
+    /// gets a reservation.
+    /// </summary>
     public async ValueTask<PeerReply> HandleAsync(RoomRequest request)
     {
+        foreach (var ticket in request.Unused)
+        {
+            store.Tier?.Reservations.EndGrant(ticket);
+        }
+
         if (store.Tier is not { IsWorking: true } tier)
         {
             return RoomReply.Unlimited;
         }
 
-        if (!await tier.TryWaitForRoomAsync(request.Bytes, ReplyDelay).ConfigureAwait(false))
+        var place = tier.Reservations.Enter(request.Ticket, request.Bytes);
+        if (!await tier.TryWaitForRoomAsync(request.Bytes, ReplyDelay, place).ConfigureAwait(false))
         {
             return RoomReply.None;
         }
@@ -122,13 +215,22 @@ internal sealed class BackPressure(
         var shares = WorstRounding * Math.Max(1, routingManager.Current.LiveMembers.Length);
         var (spare, reserve) = tier.MeasureRoom();
         var lasting = reserve / 2 / shares;
-        return new RoomReply(Math.Max(request.Bytes, Math.Max(spare / shares, lasting)), lasting);
+        var credit = Math.Clamp(spare / shares, lasting, BurstFactor * lasting);
+        if (request.Bytes <= lasting)
+        {
+            tier.Reservations.Leave(place);
+            return new RoomReply(credit, lasting, IsReserved: false);
+        }
+
+        // The write may still wait for other owners, and then has its usual time.
+        var lifetime = options.Timeouts.ForValue(request.Bytes).Operation + options.Timeouts.LongestWrite(request.Bytes);
+        return tier.Reservations.TryGrant(place, lifetime) ? new RoomReply(credit, lasting, IsReserved: true) : RoomReply.None;
     }
 
     private List<(Member Owner, OwnerRoom Room)>? FindRooms(ReadOnlySpan<byte> key)
     {
         var (routing, slot) = (routingManager.Current, Slot.Of(key));
-        List<(Member, OwnerRoom)>? rooms = null;
+        List<(Member Owner, OwnerRoom Room)>? rooms = null;
         foreach (var owner in routing.SlotMap.Owners(slot))
         {
             Add(routing[owner]);
@@ -139,6 +241,7 @@ internal sealed class BackPressure(
             Add(replica);
         }
 
+        rooms?.Sort(static (first, second) => first.Owner.Record.Identity.Origin.CompareTo(second.Owner.Record.Identity.Origin));
         return rooms;
 
         void Add(Member owner)
@@ -173,27 +276,59 @@ internal sealed class BackPressure(
         return _rooms.GetOrAdd(owner.Record.Identity, new OwnerRoom());
     }
 
-    private void Update(RoomClaim claim, Action<OwnerRoom, RoomClaim> update)
+    private static bool HasCreditLocked(RoomClaim claim)
     {
-        List<(Member Owner, OwnerRoom Room, RoomRequest Request)>? due = null;
-        lock (_lock)
+        foreach (var (_, room) in claim.Rooms)
         {
-            foreach (var (owner, room) in claim.Rooms)
+            if (!room.HasCreditFor(claim.Bytes))
             {
-                update(room, claim);
-                if (room.TryBeginRequest() is { } request)
-                {
-                    (due ??= []).Add((owner, room, request));
-                }
+                return false;
             }
         }
 
-        due?.ForEach(next => tasks.Run(nameof(BackPressure), () => AskAsync(next.Owner, next.Room, next.Request)));
+        return true;
     }
 
-    private async Task AskAsync(Member owner, OwnerRoom room, RoomRequest? request)
+    /// <summary>Queues a claim at the first owner that has not admitted it.</summary>
+    private static void EnqueueLocked(RoomClaim claim, ref List<DueRequest>? due)
     {
-        while (request is not null)
+        if (!claim.HasRoom)
+        {
+            var next = claim.Rooms[claim.Admissions];
+            next.Room.Add(claim);
+            AdvanceLocked(next, ref due);
+        }
+    }
+
+    private static void LeaveLocked(RoomClaim claim, ref List<DueRequest>? due)
+    {
+        claim.HasLeft = true;
+        if (!claim.HasRoom)
+        {
+            AdvanceLocked(claim.Rooms[claim.Admissions], ref due);
+        }
+    }
+
+    /// <summary>Passes the claims that have room at an owner on to their next owners, and collects the requests that are due.</summary>
+    private static void AdvanceLocked((Member Owner, OwnerRoom Room) at, ref List<DueRequest>? due)
+    {
+        while (at.Room.TryAdmit() is { } claim)
+        {
+            EnqueueLocked(claim, ref due);
+        }
+
+        if (at.Room.TryBeginRequest() is { } request)
+        {
+            (due ??= []).Add(new(at.Owner, at.Room, request));
+        }
+    }
+
+    private void Ask(List<DueRequest>? due) => due?.ForEach(next => tasks.Run(nameof(BackPressure), () => AskAsync(next)));
+
+    /// <summary>Asks one owner until no request to it is due. A loop, because this node may answer itself synchronously.</summary>
+    private async Task AskAsync(DueRequest first)
+    {
+        for (var next = first; next is var (owner, room, request); )
         {
             RoomReply? reply = null;
             try
@@ -202,11 +337,16 @@ internal sealed class BackPressure(
             }
             finally
             {
+                List<DueRequest>? due = null;
                 lock (_lock)
                 {
                     room.EndRequest(request, reply);
-                    request = reply is null ? null : room.TryBeginRequest();
+                    AdvanceLocked((owner, room), ref due);
                 }
+
+                next = reply is null ? null : due?.Find(other => other.Room == room);
+                due?.Remove(next!);
+                Ask(due);
             }
         }
     }
@@ -217,16 +357,26 @@ internal sealed class BackPressure(
             ? HandleAsync(request)
             : new(stalled.SendAsync(owner, request, routing, options.Timeouts.PrimaryReply + ReplyDelay, CancellationToken.None));
 
-    private async Task WaitAsync(RoomClaim claim, TimeSpan limit, CancellationToken cancellationToken)
+    private async Task WaitAsync(RoomClaim claim, TimeSpan limit, TaskCompletionSource waited, CancellationToken cancellationToken)
     {
         Interlocked.Add(ref _waitingBytes, claim.Bytes + WaiterBytes);
         try
         {
             await time.Rejoin(claim.Task).WaitAsync(limit, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            List<DueRequest>? due = null;
+            lock (_lock)
+            {
+                LeaveLocked(claim, ref due);
+            }
+
+            Ask(due);
         }
         finally
         {
             Interlocked.Add(ref _waitingBytes, -claim.Bytes - WaiterBytes);
+            waited.SetResult();
         }
     }
+
+    private sealed record DueRequest(Member Owner, OwnerRoom Room, RoomRequest Request);
 }

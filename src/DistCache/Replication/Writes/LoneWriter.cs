@@ -42,6 +42,22 @@ internal sealed class LoneWriter(
     public LoneWrite Set(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
         Write(key, value, expiration, EntryFlags.None);
 
+    /// <summary>For asynchronous callers. If the disk tier must make room first, the result is <see cref="LoneWrite.NotAlone"/>.</summary>
+    public LoneWrite SetIfRoom(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration)
+    {
+        Reservations.Place? place = null;
+        try
+        {
+            return IsAlone(routingManager.Current) && writes.Pressure.TryEnterHere(value.Length, out place)
+                ? Set(key, value, expiration)
+                : LoneWrite.NotAlone;
+        }
+        finally
+        {
+            writes.Pressure.LeaveHere(place);
+        }
+    }
+
     public LoneWrite Remove(ReadOnlySpan<byte> key)
     {
         if (store.KeepsTombstones)

@@ -4,11 +4,14 @@ namespace DistCache.Replication;
 
 /// <summary>
 /// The bytes that this node may still write to one owner with a disk tier, and the writes that wait for more, in the order of their calls.
-/// The lock of <see cref="BackPressure"/> guards it.
+/// A write that is too large for the credit gets a reservation instead. The lock of <see cref="BackPressure"/> guards it.
 /// </summary>
 internal sealed class OwnerRoom
 {
     private readonly Queue<RoomClaim> _waiting = [];
+
+    /// <summary>The tickets of the reservations that no value will use. The next request gives them back.</summary>
+    private readonly List<ulong> _unused = [];
     private long _credit;
     private long _lastingBytes;
     private long _admittedBytes;
@@ -20,17 +23,51 @@ internal sealed class OwnerRoom
     /// <summary>The owner has made room for the first waiting write, but the writes before that one may need the same room.</summary>
     private bool _waitsForEnds;
     private bool _isAsking;
+    private bool _admitsAll;
+    private RoomClaim? _askedFor;
+    private RoomClaim? _reservedFor;
 
-    public void Add(RoomClaim claim)
+    /// <summary>Whether a write would be admitted at once.</summary>
+    public bool HasCreditFor(int bytes) => _waiting.Count == 0 && bytes <= _credit;
+
+    public void Add(RoomClaim claim) => _waiting.Enqueue(claim);
+
+    /// <summary>Admits the first waiting write, if it has room. After each change, call it until it returns null.</summary>
+    public RoomClaim? TryAdmit()
     {
-        _waiting.Enqueue(claim);
-        Admit();
+        while (_waiting.TryPeek(out var first) && (first.HasLeft || first == _reservedFor || first.Bytes <= _credit || _admitsAll))
+        {
+            _waiting.Dequeue();
+            _waitsForEnds = false;
+            if (first.HasLeft)
+            {
+                continue;
+            }
+
+            if (first != _reservedFor)
+            {
+                (_credit, _admittedBytes) = (_credit - first.Bytes, _admittedBytes + first.Bytes);
+            }
+
+            first.Admit(isReserved: first == _reservedFor);
+            return first;
+        }
+
+        (_credit, _admitsAll, _reservedFor) = (Math.Min(_credit, _lastingBytes), false, null);
+        return null;
     }
 
+    /// <summary>An admitted write has ended. If it has succeeded, the arrival of its value ends its reservation.</summary>
     public void End(RoomClaim claim)
     {
-        (_endedBytes, _waitsForEnds) = (_endedBytes + claim.Bytes, false);
-        Admit();
+        if (!claim.IsReservedAt(this))
+        {
+            (_endedBytes, _waitsForEnds) = (_endedBytes + claim.Bytes, false);
+        }
+        else if (!claim.IsStored)
+        {
+            _unused.Add(claim.Ticket);
+        }
     }
 
     /// <summary>
@@ -39,45 +76,49 @@ internal sealed class OwnerRoom
     public RoomRequest? TryBeginRequest()
     {
         var isDue = _waiting.Count > 0 ? !_waitsForEnds : _credit < _lastingBytes / 2 && _endedBytes != _endedAtRequest;
-        if (_isAsking || !isDue)
+        if (_isAsking || !(isDue || _unused.Count > 0))
         {
             return null;
         }
 
         (_isAsking, _endedAtRequest) = (true, _endedBytes);
-        return new RoomRequest(_waiting.TryPeek(out var first) ? first.Bytes : 0);
+        _waiting.TryPeek(out _askedFor);
+        var request = new RoomRequest(_askedFor?.Bytes ?? 0, _askedFor?.Ticket ?? 0, [.. _unused]);
+        _unused.Clear();
+        return request;
     }
 
     /// <summary>Takes the owner's reply. If there is none, the waiting writes go on, and deal with the fault as they always do.</summary>
     public void EndRequest(RoomRequest request, RoomReply? reply)
     {
-        _isAsking = false;
+        var waiting = _waiting.TryPeek(out var first) && first == _askedFor ? first : null;
+        (_isAsking, _askedFor) = (false, null);
         if (reply is null)
         {
             AdmitAll();
+            return;
         }
-        else if (reply.Bytes > 0)
+
+        if (reply.Bytes == 0)
         {
-            // A write that has given up its place may have ended before it is counted as admitted.
-            _credit = reply.Bytes - Math.Max(0, _admittedBytes - _endedAtRequest);
-            Admit();
-            (_credit, _lastingBytes) = (Math.Min(_credit, reply.LastingBytes), reply.LastingBytes);
-            _waitsForEnds =
-                _endedBytes == _endedAtRequest
-                && _admittedBytes > _endedBytes
-                && _waiting.TryPeek(out var first)
-                && first.Bytes <= request.Bytes;
+            return;
+        }
+
+        (_credit, _lastingBytes) = (reply.Bytes - (_admittedBytes - _endedAtRequest), reply.LastingBytes);
+        if (!reply.IsReserved)
+        {
+            _waitsForEnds = waiting is not null && _endedBytes == _endedAtRequest && _admittedBytes > _endedBytes;
+        }
+        else if (waiting is not null)
+        {
+            _reservedFor = waiting;
+        }
+        else
+        {
+            _unused.Add(request.Ticket);
         }
     }
 
-    public void AdmitAll() => Admit(ignoresCredit: true);
-
-    private void Admit(bool ignoresCredit = false)
-    {
-        while (_waiting.TryPeek(out var first) && (ignoresCredit || first.Bytes <= _credit || first.HasEnded))
-        {
-            (_credit, _admittedBytes) = (_credit - first.Bytes, _admittedBytes + first.Bytes);
-            _waiting.Dequeue().Admit();
-        }
-    }
+    /// <summary>Lets <see cref="TryAdmit"/> admit the writes that wait now, whatever the credit.</summary>
+    public void AdmitAll() => _admitsAll = true;
 }

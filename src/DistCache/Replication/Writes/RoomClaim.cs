@@ -2,53 +2,61 @@ using DistCache.Membership;
 
 namespace DistCache.Replication;
 
-/// <summary>The room that one write needs at its owners. The task completes when all have it. Dispose it after the write.</summary>
-internal sealed class RoomClaim(BackPressure pressure, int bytes, List<(Member Owner, OwnerRoom Room)> rooms)
+/// <summary>
+/// The room that one write needs at its owners. The task completes when all have it. Dispose it after the write. The lock of
+/// <see cref="BackPressure"/> guards the admissions.
+/// </summary>
+/// <param name="pressure">Takes the room back.</param>
+/// <param name="bytes">What the entry takes in memory.</param>
+/// <param name="ticket">Names the write to an owner that reserves room for it.</param>
+/// <param name="rooms">The owners, in the order in which they admit the write.</param>
+internal sealed class RoomClaim(BackPressure pressure, int bytes, ulong ticket, List<(Member Owner, OwnerRoom Room)> rooms)
     : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
         IDisposable
 {
-    private int _admissions;
+    private List<OwnerRoom>? _reserved;
     private TaskCompletionSource? _end;
-    private Task? _turn;
 
     public int Bytes => bytes;
 
+    public ulong Ticket => ticket;
+
     public List<(Member Owner, OwnerRoom Room)> Rooms => rooms;
 
-    /// <summary>The write has ended. If it was never admitted, it must not hold up the writes behind it.</summary>
-    public bool HasEnded { get; set; }
+    /// <summary>The number of owners that have admitted the write.</summary>
+    public int Admissions { get; private set; }
 
-    /// <summary>One more owner has room. Called under the lock of <see cref="BackPressure"/>.</summary>
-    public void Admit()
+    /// <summary>All owners have admitted the write.</summary>
+    public bool HasRoom => Admissions == rooms.Count;
+
+    /// <summary>The write no longer waits. If it was not admitted, it must not hold up the writes behind it.</summary>
+    public bool HasLeft { get; set; }
+
+    /// <summary>The write has succeeded, so each owner has the value or is about to get it.</summary>
+    public bool IsStored { get; set; }
+
+    /// <summary>The next owner has room, from its credit or reserved for this write.</summary>
+    public void Admit(bool isReserved)
     {
-        if (++_admissions == rooms.Count)
+        if (isReserved)
+        {
+            (_reserved ??= []).Add(rooms[Admissions].Room);
+        }
+
+        if (++Admissions == rooms.Count)
         {
             SetResult();
         }
     }
 
-    /// <summary>The write could not begin at once. The limit keeps the queue of a hot key from growing without end.</summary>
-    public void MarkWaiting(TimeSpan longestTurn, TimeProvider time)
-    {
-        _end = new();
-        _turn = _end.Task.WaitAsync(longestTurn, time);
-    }
+    public bool IsReservedAt(OwnerRoom room) => _reserved?.Contains(room) == true;
 
-    /// <summary>
-    /// Call it when the write has queued for its turn. If it waits for room, later writes of the key wait for its end. Otherwise calls that
-    /// were far apart would begin together, and a retry or a leader could give the earlier one the higher version.
-    /// </summary>
-    public void KeepTurn(ReadOnlySpan<byte> key)
-    {
-        if (_turn is not null)
-        {
-            pressure.Order.HoldUntil(key, _turn);
-        }
-    }
+    /// <summary>Completes when the write has ended. Call it before the write begins.</summary>
+    public Task WaitForEndAsync() => (_end ??= new()).Task;
 
     public void Dispose()
     {
-        _end?.TrySetResult();
         pressure.End(this);
+        _end?.TrySetResult();
     }
 }

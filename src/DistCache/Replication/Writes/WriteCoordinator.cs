@@ -60,10 +60,23 @@ internal sealed class WriteCoordinator(
         RemainingTime remaining,
         in ReadOnlySequence<byte> value,
         CancellationToken cancellationToken
+    ) => WriteAsync(key, remove, remaining, value, room: null, cancellationToken);
+
+    /// <summary>Writes an entry when its claim has room, or has waited long enough.</summary>
+    public ValueTask<WriteReply> WriteAsync(
+        ReadOnlySpan<byte> key,
+        bool remove,
+        RemainingTime remaining,
+        in ReadOnlySequence<byte> value,
+        RoomClaim? room,
+        CancellationToken cancellationToken
     ) =>
-        Order.MustWait(key)
-            ? new(WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), cancellationToken).WaitAsync(cancellationToken))
-            : WriteNowAsync(key, remove, remaining, value, cancellationToken);
+        room?.HasRoom ?? !Order.MustWait(key)
+            ? WriteNowAsync(key, remove, remaining, value, cancellationToken)
+            : new(
+                WriteInTurnAsync(key.ToArray(), remove, remaining, new(value.ToArray()), room, cancellationToken)
+                    .WaitAsync(cancellationToken)
+            );
 
     /// <summary>Shortens a lifetime by the time since a timestamp, so that a write that has waited does not expire late.</summary>
     public RemainingTime LeftOf(RemainingTime remaining, long calledAt)
@@ -77,11 +90,15 @@ internal sealed class WriteCoordinator(
         bool remove,
         RemainingTime remaining,
         ReadOnlySequence<byte> value,
+        RoomClaim? room,
         CancellationToken cancellationToken
     )
     {
         var calledAt = time.GetTimestamp();
-        return InFlight.TrackQueuedAsync(key, Order.BeginInTurnAsync(key, Begin));
+        var write = room is null
+            ? Order.BeginInTurnAsync(key, Begin)
+            : pressure.BeginWithRoomAsync(room, key, (int)value.Length, Begin, cancellationToken);
+        return InFlight.TrackQueuedAsync(key, write);
 
         Task<WriteReply> Begin() =>
             cancellationToken.IsCancellationRequested

@@ -57,7 +57,8 @@ internal sealed class DiskTier : IDisposable
         _ring = new SegmentRing(_disk, settings.SizeLimit);
         _health = new TierHealth(_disk, time, logger);
         _reads = new TierReads(_ring, _health, time);
-        _room = new TierRoom(state, settings.SizeLimit);
+        Reservations = new Reservations(time);
+        _room = new TierRoom(state, Reservations, settings.SizeLimit);
         _mover = new ValueMover(state, writer, _ring, _reads, _health, time);
         Loader = new ValueLoader(state, writer, _reads, new ReturnPolicy(state, _ring, _room, _mover), _health, NoteWrite, time);
         using var flow = ExecutionContext.SuppressFlow();
@@ -65,6 +66,8 @@ internal sealed class DiskTier : IDisposable
     }
 
     public ValueLoader Loader { get; }
+
+    public Reservations Reservations { get; }
 
     /// <inheritdoc cref="TierHealth.Problem"/>
     public string? Problem => _health.Problem;
@@ -121,13 +124,17 @@ internal sealed class DiskTier : IDisposable
     /// Completes when these bytes can be stored without an eviction, or when the disk cannot help. Imports and loads call it: they bring
     /// acknowledged entries, and may be faster than the disk.
     /// </summary>
-    public Task WaitForRoomAsync(long bytes) => TryWaitForRoomAsync(bytes, patience: null);
+    public Task WaitForRoomAsync(long bytes) => TryWaitForRoomAsync(bytes, patience: null, place: null);
 
-    /// <summary>Waits for room, and returns false when the patience is used up. Only background work has no limit.</summary>
-    public async Task<bool> TryWaitForRoomAsync(long bytes, TimeSpan? patience)
+    /// <summary>
+    /// Waits for room, and returns false when the patience is used up. Only background work has no limit. A caller without a place in the
+    /// queue leaves the granted room alone.
+    /// </summary>
+    public async Task<bool> TryWaitForRoomAsync(long bytes, TimeSpan? patience, Reservations.Place? place)
     {
         Task? timeout = null;
-        while (MustWait(bytes) || (patience is null && _mover.Gaps.HoldUpImports && IsWorking))
+        (long Ahead, long Moved)? wokenAt = null;
+        while (BytesAhead(place) is var ahead && (MustWait(bytes, ahead) || (patience is null && _mover.Gaps.HoldUpImports && IsWorking)))
         {
             timeout ??= Task.Delay(patience ?? Timeout.InfiniteTimeSpan, _time);
             if (timeout.IsCompleted)
@@ -137,9 +144,13 @@ internal sealed class DiskTier : IDisposable
 
             var created = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             var (progress, moved) = (Interlocked.CompareExchange(ref _progress, created, null) ?? created, _mover.MovedBytes);
-            var isWoken = Wake();
+
+            // If the loop finds nothing to move, only the values ahead can make room: they arrive, and then they move. Until then the loop
+            // must not be woken again, or the waiters would wake each other without a pause.
+            var isWoken = (ahead == 0 || wokenAt != (ahead, moved)) && Wake();
+            wokenAt = isWoken ? (ahead, moved) : wokenAt;
             await Task.WhenAny(_time.Rejoin(_isDisposed ? Task.CompletedTask : progress.Task), timeout).ConfigureAwait(false);
-            if (isWoken && IsIdle && moved == _mover.MovedBytes)
+            if (ahead == 0 && isWoken && IsIdle && moved == _mover.MovedBytes)
             {
                 // The loop has found nothing to move.
                 break;
@@ -150,17 +161,13 @@ internal sealed class DiskTier : IDisposable
     }
 
     /// <summary>Whether memory is short for these bytes, and the disk can make room. Keeps room for a large value from now on.</summary>
-    public bool MustWait(long bytes)
-    {
-        _room.Expect(bytes);
-        return !_room.HasRoomFor(bytes) && _room.IsShort && IsWorking;
-    }
+    public bool MustWait(long bytes, Reservations.Place? place) => MustWait(bytes, BytesAhead(place));
 
-    /// <summary>The <see cref="TierRoom.ReserveBytes"/>, and the free memory beyond them.</summary>
+    /// <summary>The <see cref="TierRoom.ReserveBytes"/>, and the free memory beyond them that no write has asked for.</summary>
     public (long SpareBytes, long ReserveBytes) MeasureRoom()
     {
         var reserve = _room.ReserveBytes;
-        return (_room.FreeBytes - reserve, reserve);
+        return (_room.FreeBytes - Reservations.TotalBytes - reserve, reserve);
     }
 
     /// <summary>Called after this node has dropped a value because other nodes own it.</summary>
@@ -194,6 +201,14 @@ internal sealed class DiskTier : IDisposable
         SignalProgress();
     }
 
+    private long BytesAhead(Reservations.Place? place) => place is null ? Reservations.GrantedBytes : Reservations.BytesAhead(place);
+
+    private bool MustWait(long bytes, long aheadBytes)
+    {
+        _room.Expect(bytes);
+        return !_room.HasRoomFor(bytes, aheadBytes) && (aheadBytes > 0 || _room.IsShort) && IsWorking;
+    }
+
     private void Tick()
     {
         var statistics = Statistics;
@@ -216,6 +231,7 @@ internal sealed class DiskTier : IDisposable
 
         _reads.Tick();
         _room.Tick();
+        Reservations.Expire();
         _health.Expire();
         SignalProgress();
         Wake();

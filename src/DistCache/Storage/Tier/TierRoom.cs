@@ -9,7 +9,7 @@ namespace DistCache.Storage;
 /// Writes use the free part while the tier moves values to disk. They wait only when half of it is used up.
 /// All numbers are read without locks.
 /// </summary>
-internal sealed class TierRoom(StoreState state, long tierBytes)
+internal sealed class TierRoom(StoreState state, Reservations reservations, long tierBytes)
 {
     /// <summary>At 100 MB/s of writes this much free memory bridges a stall of the disk of 0.3 s.</summary>
     private const long UsualFreeBytes = 32 << 20;
@@ -42,7 +42,9 @@ internal sealed class TierRoom(StoreState state, long tierBytes)
     /// <summary>The free memory for writes that have their credit already, or cannot wait.</summary>
     public long ReserveBytes => Math.Max(WantedBytes(largest: 0) / 2, _usualFreeBytes / PartForValues);
 
-    private long LargestBytes => Math.Max(Volatile.Read(ref _largest), Volatile.Read(ref _largestBefore));
+    /// <summary>The memory for large values: for one that may come, or for all that have asked for room.</summary>
+    private long LargestBytes =>
+        Math.Max(reservations.TotalBytes, Math.Max(Volatile.Read(ref _largest), Volatile.Read(ref _largestBefore)));
 
     /// <summary>The resident entries as a share of what they may take. Above 1, the oldest of them must be evicted.</summary>
     public double MeasureResidentShare()
@@ -56,8 +58,11 @@ internal sealed class TierRoom(StoreState state, long tierBytes)
     }
 
     /// <summary>Whether work that can wait may take these bytes. It leaves half of the free part as a reserve.</summary>
-    public bool HasRoomFor(long bytes) =>
-        FreeBytes - bytes is var left && (left >= _usualFreeBytes / 2 || left >= WantedBytes(largest: 0) / 2);
+    public bool HasRoomFor(long bytes) => HasRoomFor(bytes, reservations.GrantedBytes);
+
+    /// <summary>Whether these bytes fit beside the bytes of the writes that come first.</summary>
+    public bool HasRoomFor(long bytes, long aheadBytes) =>
+        FreeBytes - aheadBytes - bytes is var left && (left >= _usualFreeBytes / 2 || left >= WantedBytes(largest: 0) / 2);
 
     /// <summary>Keeps additional memory free for values of this size, if the usual free part is small for them.</summary>
     public void Expect(long bytes)

@@ -162,13 +162,15 @@ internal static class EntryFormats
         MessageFormat.Request<RoomRequest>(
             MessageKind.Room,
             answeredBy: MessageKind.RoomReply,
-            write: (ref writer, request) => writer.Write(request.Bytes),
-            read: (ref reader) => new(Bytes: reader.ReadInt32())
+            write: (ref writer, request) =>
+                writer.Write(request.Bytes).Write(request.Ticket).List(request.Unused, static (ref list, ticket) => list.Write(ticket)),
+            read: (ref reader) =>
+                new(Bytes: reader.ReadInt32(), Ticket: reader.ReadUInt64(), Unused: reader.ReadList(static (ref list) => list.ReadUInt64()))
         ),
         MessageFormat.Reply<RoomReply>(
             MessageKind.RoomReply,
-            write: (ref writer, reply) => writer.Write(reply.Bytes).Write(reply.LastingBytes),
-            read: (ref reader) => new(Bytes: reader.ReadInt64(), LastingBytes: reader.ReadInt64())
+            write: (ref writer, reply) => writer.Write(reply.Bytes).Write(reply.LastingBytes).Write(reply.IsReserved),
+            read: (ref reader) => new(Bytes: reader.ReadInt64(), LastingBytes: reader.ReadInt64(), IsReserved: reader.ReadBoolean())
         ),
     ];
 
