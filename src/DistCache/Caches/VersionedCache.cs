@@ -425,12 +425,23 @@ internal sealed class VersionedCache(
     {
         using var source = items.GetEnumerator();
         var gate = new Lock();
-        await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(RunAsync)).ConfigureAwait(false);
+        var (isAtEnd, wasCrowded) = (false, false);
+        Exception? failure = null;
+        while (!isAtEnd)
+        {
+            // A round ends when the tiers are crowded. The first worker takes at least one item in each round.
+            wasCrowded = false;
+            await Task.WhenAll(Enumerable.Range(0, ManyAtOnce).Select(RunAsync)).ConfigureAwait(false);
+        }
+
+        if (failure is not null)
+        {
+            throw failure;
+        }
 
         async Task RunAsync(int worker)
         {
-            Exception? failure = null;
-            while ((worker == 0 || pressure is not { IsCrowded: true }) && TryTake(out var item))
+            for (var mustTake = worker == 0; TryTake(mustTake, out var item); mustTake = false)
             {
                 try
                 {
@@ -441,20 +452,22 @@ internal sealed class VersionedCache(
                     failure ??= exception;
                 }
             }
-
-            if (failure is not null)
-            {
-                throw failure;
-            }
         }
 
-        bool TryTake(out T item)
+        bool TryTake(bool mustTake, out T item)
         {
             lock (gate)
             {
-                var isThere = source.MoveNext();
-                item = isThere ? source.Current : default!;
-                return isThere;
+                wasCrowded |= pressure is { IsCrowded: true };
+                if (wasCrowded && !mustTake)
+                {
+                    item = default!;
+                    return false;
+                }
+
+                isAtEnd = !source.MoveNext();
+                item = isAtEnd ? default! : source.Current;
+                return !isAtEnd;
             }
         }
     }

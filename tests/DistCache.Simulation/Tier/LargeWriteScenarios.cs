@@ -148,6 +148,28 @@ internal sealed class LargeWriteScenarios
         Await(Servers.Single().Caches.Distributed.SetAsync("next", Half), seconds: 1);
     }
 
+    [Test]
+    public void SetMany_AfterTheTiersWereCrowded_WritesConcurrentlyAgain()
+    {
+        Form(servers: 1, clients: 1);
+        var (taken, mostAtOnce, takenAt) = (0, 0, TimeSpan.Zero);
+
+        Await(Writer.Caches.Items.SetManyAsync(Entries()).AsTask());
+
+        CheckNothingEvicted();
+        Assert.That(mostAtOnce, Is.GreaterThan(100));
+
+        IEnumerable<KeyValuePair<string, ReadOnlyMemory<byte>>> Entries()
+        {
+            for (var i = 0; i < 400; i++)
+            {
+                (taken, takenAt) = (_cluster.Simulation.Elapsed == takenAt ? taken + 1 : 1, _cluster.Simulation.Elapsed);
+                mostAtOnce = Math.Max(mostAtOnce, taken);
+                yield return new($"k{i}", i < 30 ? Third : new byte[10]);
+            }
+        }
+    }
+
     private void Form(int servers, int clients = 0)
     {
         _cluster = new CacheCluster(servers, clients: clients, hasTier: true).Form();
