@@ -206,6 +206,25 @@ internal sealed class BackPressureScenarios
         Await(Task.WhenAll(writes));
     }
 
+    /// <summary>A write that has waited holds up the next write of its key, but only until twice the time-out after its call.</summary>
+    [Test]
+    public void WaitingWrites_OfAHotKey_AllBeginWithinTwiceTheTimeOut()
+    {
+        Form(servers: 1, clients: 1);
+        var oneWay = TimeSpan.FromMilliseconds(20);
+        _cluster.Members.Network.Default = new(oneWay, oneWay);
+
+        // The client has no credit yet, so all writes wait. One after the other, they would take eight seconds.
+        var writes = Task.WhenAll(Enumerable.Range(0, 200).Select(i => Writer.Caches.Distributed.SetAsync(Key, BitConverter.GetBytes(i))));
+        var turns = Writer.Engine.Writes.Order.WaitForAllAsync();
+
+        _cluster.Simulation.Run(_cluster.Options.Timeout);
+        Assert.That(turns.IsCompleted, Is.False, "No queue has formed.");
+        _cluster.Simulation.Run(_cluster.Options.Timeout + oneWay);
+        Assert.That(turns.IsCompleted, "The queue has outlasted its limit.");
+        Await(writes);
+    }
+
     [Test]
     public void Stop_WhileWritesWait_LetsThemSucceed()
     {
