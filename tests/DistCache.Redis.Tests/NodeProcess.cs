@@ -9,6 +9,9 @@ internal static class NodeProcess
     public static ChildProcess Start(params string[] seed) =>
         ChildProcess.Start(Programs.DotNet, [typeof(NodeProcess).Assembly.Location, ClusterNames.OfThisTest, .. seed]);
 
+    /// <summary>Starts a client node with the settings of <see cref="HangingClientTests"/>.</summary>
+    public static ChildProcess StartClient(string seed) => Start(seed, nameof(ClusterRole.Client));
+
     /// <summary>Starts a node that is alone, with a limit for the garbage collector's heap.</summary>
     public static ChildProcess StartCapped(long heapBytes) =>
         ChildProcess.Start(
@@ -28,7 +31,15 @@ internal static class NodeProcess
             }
         };
         await using var nodes = await RedisNodes.StartAsync(1, seed: arguments.ElementAtOrDefault(1), register: (_, services) =>
-            services.Configure<DistCacheOptions>(options => options.Cluster.Name = arguments[0])
+            services.Configure<DistCacheOptions>(options =>
+            {
+                options.Cluster.Name = arguments[0];
+                if (arguments is [_, _, nameof(ClusterRole.Client)])
+                {
+                    (options.Cluster.Role, options.Cluster.Profile) = (ClusterRole.Client, ClusterProfile.Lan);
+                    options.Replication.Timeout = HangingClientTests.ReplicationTimeout;
+                }
+            })
         );
         Console.WriteLine(nodes.PortOf(0));
         await Task.Factory.StartNew(Console.In.ReadToEnd, TaskCreationOptions.LongRunning);
