@@ -32,7 +32,9 @@ internal sealed class EntryRestorer(SavedSet set, EntryStore store, Func<RosterV
     /// <summary>The operator has asked for these entries, whatever was removed since.</summary>
     public bool IgnoresForgotten { get; init; }
 
-    /// <summary>The end of the latest older set in this node's folder, which may be loaded before or after this set; 0 if there is none.</summary>
+    /// <summary>
+    /// The end of the latest older set in this node's folder, which may be loaded before or after this set; 0 if there is none.
+    /// </summary>
     public ulong OlderSetsEnd { get; init; }
 
     /// <summary>How many values were stored.</summary>
