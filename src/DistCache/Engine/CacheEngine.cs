@@ -84,6 +84,7 @@ internal sealed class CacheEngine : IDisposable
             NearDirectory,
             ReplicaLeases,
             RunningWrites,
+            PauseDetector,
             clock,
             time,
             replication

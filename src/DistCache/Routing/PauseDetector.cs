@@ -40,6 +40,10 @@ internal sealed class PauseDetector(
     private long _lastActivity;
     private long _lastHeartbeat;
     private long _lastHeartbeatAt;
+    private long _resumedAt = long.MinValue;
+
+    /// <summary>The time since the end of the latest pause; null if there has been none.</summary>
+    public TimeSpan? SinceLastPause => Volatile.Read(ref _resumedAt) is var at and not long.MinValue ? time.GetElapsedTime(at) : null;
 
     private TimeSpan ActivityInterval => IntervalFor(_activityGap);
 
@@ -115,7 +119,11 @@ internal sealed class PauseDetector(
                 (now, wall) = (time.GetTimestamp(), activityTime.GetUtcNow().Ticks);
                 return Lateness(now, wall);
             },
-            () => Note(now, wall)
+            () =>
+            {
+                Volatile.Write(ref _resumedAt, now);
+                Note(now, wall);
+            }
         );
     }
 

@@ -148,6 +148,25 @@ internal sealed class LargeWriteScenarios
         Await(Servers.Single().Caches.Distributed.SetAsync("next", Half), seconds: 1);
     }
 
+    /// <summary>The writes to a paused owner give up waiting for credit, and all arrive at once when the owner goes on.</summary>
+    [Test]
+    public void Writes_ThatPileUpAtAPausedOwner_EvictNothing([Values(0, 1)] int clients)
+    {
+        _cluster = new CacheCluster(2, clients: clients, profile: ClusterProfile.Lan, hasTier: true).Form();
+        _cluster.Nodes[0].Pause();
+        for (var i = 0; i < 100; i++)
+        {
+            _ = Writer.Caches.Distributed.SetAsync($"k{i}", new byte[100_000]);
+            _cluster.Simulation.Run(TimeSpan.FromMilliseconds(40));
+        }
+
+        _cluster.Simulation.Run(TimeSpan.FromSeconds(4));
+        _cluster.Nodes[0].Resume();
+        _cluster.Simulation.Run(TimeSpan.FromSeconds(5));
+
+        Assert.That(Servers.First().Store.Tier!.Statistics.EvictedUnmoved, Is.Zero);
+    }
+
     [Test]
     public void SetMany_AfterTheTiersWereCrowded_WritesConcurrentlyAgain()
     {

@@ -27,6 +27,11 @@ public sealed class TierSwarm
     public void Application_WithObjectsOnDisk_KeepsThePromises(int batch) =>
         Seeds.Run(batch, static seed => ApplicationSwarm.Run(seed, clients: 0, hasTier: true), unlessSet: 3);
 
+    /// <summary>In these runs, small writes pile up at a paused owner. They reach it by another route than large writes.</summary>
+    [Test]
+    public void Pause_AfterWhichWritesArriveAtOnce_LosesNothing([Values(286, 330)] int seed) =>
+        Assert.That(() => Run(seed), Throws.Nothing);
+
     [Test]
     public void Seed_WithATier_IsTheSameRunAgain()
     {

@@ -22,6 +22,7 @@ internal sealed class ReplicaWriteHandler(
     NearCopyDirectory nearDirectory,
     ReplicaLeases replicaLeases,
     RunningWrites runningWrites,
+    PauseDetector pauseDetector,
     HybridClock clock,
     TimeProvider time,
     ReplicationOptions options
@@ -39,6 +40,7 @@ internal sealed class ReplicaWriteHandler(
     /// <summary>Coordinates a write for another node.</summary>
     public async ValueTask<PeerReply> HandleAsync(WriteRequest request)
     {
+        await HoldUpBacklogAsync(request.Value.Length).ConfigureAwait(false);
         var routing = routingManager.Current;
         var slot = Slot.Of(request.Key.Span);
         return routing.RoleOf(slot) == SlotRole.NonOwner
@@ -52,7 +54,9 @@ internal sealed class ReplicaWriteHandler(
     /// had the version, because the drops for that version may still be in flight.
     /// </summary>
     public ValueTask<PeerReply> HandleAsync(NodeIdentity from, ReplicateRequest copy) =>
-        store.Tier is not null && IsBackground(copy) ? StoreWithRoomAsync(from, copy) : StoreAndReplyAsync(from, copy);
+        store.Tier is not null && IsBackground(copy) ? StoreWithRoomAsync(from, copy)
+        : HoldUpBacklogAsync(copy.Entry.Value.Length) is { IsCompleted: false } room ? StoreAfterAsync(room, from, copy)
+        : StoreAndReplyAsync(from, copy);
 
     /// <summary>Read repairs and earlier releases do not mark their copies. Then the age of the version decides.</summary>
     private bool IsBackground(ReplicateRequest copy) => copy.IsBackground || (!copy.WaitsForAllOwners && !IsUnderWay(copy.Entry));
@@ -68,6 +72,21 @@ internal sealed class ReplicaWriteHandler(
         return room.IsCompleted
             ? await StoreAndReplyAsync(from, copy).ConfigureAwait(false)
             : new PeerFault(FaultKind.Failed, "The disk tier has not made room in time.");
+    }
+
+    /// <summary>
+    /// Writes to a paused owner stop waiting for credit, and all arrive at once when the pause ends. So for a moment after a pause, writes
+    /// wait for the disk tier here.
+    /// </summary>
+    private Task HoldUpBacklogAsync(int valueLength) =>
+        store.Tier is { } tier && valueLength > 0 && pauseDetector.SinceLastPause is { } since && since < options.Timeouts.PrimaryReply
+            ? tier.TryWaitForRoomAsync(valueLength, options.Timeouts.PrimaryReply - since, place: null)
+            : Task.CompletedTask;
+
+    private async ValueTask<PeerReply> StoreAfterAsync(Task room, NodeIdentity from, ReplicateRequest copy)
+    {
+        await room.ConfigureAwait(false);
+        return await StoreAndReplyAsync(from, copy).ConfigureAwait(false);
     }
 
     private ValueTask<PeerReply> StoreAndReplyAsync(NodeIdentity from, ReplicateRequest copy)
