@@ -29,6 +29,19 @@ internal static class SignInPages
         app.MapGet("/me", static (ClaimsPrincipal user) => user.Identity!.IsAuthenticated ? user.Identity.Name ?? "nameless" : "guest");
         app.MapGet("/token", static async (HttpContext context, int? _) => await context.GetTokenAsync("access_token") ?? "none");
         app.MapGet("/in/{name}", static (HttpContext context, string name) => context.SignInAsync(User(name), WithToken(new(), Token)));
+        app.MapGet("/in-with/{name}/{type}/{value}", static (HttpContext context, string name, string type, string value) =>
+            context.SignInAsync(new(new ClaimsIdentity(User(name).Claims.Append(new(type, value)), "test")))
+        );
+        app.MapGet("/in-wait/{name}", async (HttpContext context, string name) =>
+        {
+            await context.SignInAsync(User(name));
+            await gate!.PassAsync();
+        });
+        app.MapGet("/in-fail/{name}", static async (HttpContext context, string name) =>
+        {
+            await context.SignInAsync(User(name));
+            throw new InvalidOperationException("The endpoint has failed.");
+        });
         app.MapGet("/out", static context => context.SignOutAsync());
         app.MapGet("/out-in/{name}", static async (HttpContext context, string name) =>
         {

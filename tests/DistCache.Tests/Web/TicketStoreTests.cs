@@ -128,7 +128,11 @@ internal sealed class TicketStoreTests
     }
 
     [TestCase("/in/Bob", "Bob")]
-    [TestCase("/in/Ada", "Ada")]
+    [TestCase("/out-in/Ada", "Ada")]
+    [TestCase("/in-with/Ada/AspNet.Identity.SecurityStamp/new", "Ada")]
+    [TestCase("/in-with/Ada/amr/mfa", "Ada")]
+    [TestCase("/in-with/Ada/acr/2", "Ada")]
+    [TestCase("/in-out/Ada", "guest")]
     [TestCase("/become/Bob", "Bob")]
     [TestCase("/out-in/Bob", "Bob")]
     [TestCase("/in-out/Bob", "guest")]

@@ -42,6 +42,19 @@ internal sealed class TicketCookie(TicketStore store, ICookieManager cookies, IS
         }
 
         cookies.AppendResponseCookie(context, key, value, options);
+        if (visit is { SuccessorKey: { } successorKey })
+        {
+            context.Response.OnStarting(() =>
+            {
+                // An exception handler clears the headers. Without the new cookie, the user would be signed out when the old ticket ends.
+                if (visit.Ticket?.Key == successorKey && !SetsCookie(context.Response, key))
+                {
+                    cookies.AppendResponseCookie(context, key, value, options);
+                }
+
+                return Task.CompletedTask;
+            });
+        }
     }
 
     /// <summary>
@@ -65,4 +78,7 @@ internal sealed class TicketCookie(TicketStore store, ICookieManager cookies, IS
     public AuthenticationTicket? Unprotect(string? protectedText) => Unprotect(protectedText, purpose: null);
 
     public AuthenticationTicket? Unprotect(string? protectedText, string? purpose) => format.Unprotect(protectedText, Purpose + purpose);
+
+    private static bool SetsCookie(HttpResponse response, string key) =>
+        response.Headers.SetCookie.Any(header => header!.StartsWith($"{key}=", StringComparison.Ordinal));
 }

@@ -99,6 +99,15 @@ internal sealed class TicketStore(
                 return;
             }
 
+            if (read.UserId.Length > 0 && read.UserId == UserIdOf(ticket) && HasSameCredentials(before.Principal, ticket.Principal))
+            {
+                // The browser sends the old cookie until this response arrives.
+                var successor = await AddAsync(ticket).ConfigureAwait(false);
+                await tickets.SupersedeAsync(read, successor.Key).ConfigureAwait(false);
+                (visit.Ticket, visit.IsOver, visit.SuccessorKey) = (successor, false, successor.Key);
+                return;
+            }
+
             await tickets.RemoveAsync(read.Key).ConfigureAwait(false);
         }
 
@@ -134,6 +143,9 @@ internal sealed class TicketStore(
             (claim.Type is "amr" or "acr" || claim.Type == securityStampType) && !before.HasClaim(claim.Type, claim.Value)
         );
 
+    private bool HasSameCredentials(ClaimsPrincipal before, ClaimsPrincipal now) =>
+        !HasNewCredentials(before, now) && !HasNewCredentials(now, before);
+
     private string UserIdOf(AuthenticationTicket ticket) => userIdOf(ticket.Principal) ?? "";
 
     private Task<StoredTicket> AddAsync(AuthenticationTicket ticket)
@@ -158,6 +170,9 @@ internal sealed class TicketStore(
         /// Another request has ended the sign-in, and may have given the browser a newer cookie, which this request must not replace.
         /// </summary>
         public bool IsOver { get; set; }
+
+        /// <summary>The key of the latest sign-in of this request that has kept the user and the credentials.</summary>
+        public string? SuccessorKey { get; set; }
 
         /// <summary>The request has a cookie whose ticket was not found.</summary>
         public bool IsMissing { get; init; }

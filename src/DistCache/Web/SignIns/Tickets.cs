@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using System.Text;
 using DistCache.Diagnostics;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.DataProtection;
@@ -8,24 +7,12 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Web;
 
-/// <summary>A ticket as it was read from the cache or written to it.</summary>
-/// <param name="Key">The key that the visitor's cookie holds.</param>
-/// <param name="Version">The version of the cache entry.</param>
-/// <param name="UserId">Empty if the user has no id, and so no stamp.</param>
-/// <param name="Stamp">See <see cref="UserStamps"/>.</param>
-/// <param name="Content">The ticket in ASP.NET Core's format.</param>
-internal sealed record StoredTicket(string Key, CacheVersion Version, string UserId, byte[] Stamp, byte[] Content)
-{
-    /// <summary>Returns a copy, which the application may modify.</summary>
-    public AuthenticationTicket ToTicket() => TicketSerializer.Default.Deserialize(Content)!;
-}
-
 /// <summary>
 /// Reads and writes the cache entries of authentication tickets. Only <see cref="AddAsync"/> creates an entry, always under a new key, so
 /// a renewal cannot undo a sign-out. No call takes the request's token: a visitor who closes the connection must not cancel a sign-out.
 /// <code>
 /// key:   "DistCache.Ticket:" | 32 random bytes in hexadecimal
-/// value: Protect(stamp (16 bytes) | user id (as BinaryWriter writes a string) | ticket), with the key as the last purpose
+/// value: Protect(the bytes of a StoredTicket), with the key as the last purpose
 /// </code>
 /// </summary>
 internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtector protector, TimeProvider time, ILogger logger)
@@ -36,6 +23,12 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
 
     /// <summary>More than the requests that one browser runs at once, each of which can win against a renewal once.</summary>
     private const int MaximumAttempts = 128;
+
+    /// <summary>Limits the reads of a request with a superseded cookie. A ticket with more successors than this has ended.</summary>
+    private const int MaximumSuccessors = 64;
+
+    /// <summary>How long a ticket stays valid after its user has signed in again, for requests that lack the new cookie.</summary>
+    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(30);
 
     // A ticket that has expired already is stored all the same, and the cookie handler rejects it.
     private static readonly TimeSpan ShortestLifetime = TimeSpan.FromSeconds(1);
@@ -62,21 +55,21 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
 
     /// <summary>Null if the sign-in is over. Throws if no owner answers, whatever <c>Replication.OnReadFailure</c> says.</summary>
     public async Task<StoredTicket?> FindAsync(string key) =>
-        await cache.GetForChangeAsync(KeyPrefix + key).ConfigureAwait(false) is { Value.IsEmpty: false } item
-        && Unprotect(key, item) is { } found
+        await ReadAsync(key).ConfigureAwait(false) is { } found
         && (found.UserId.Length == 0 || await stamps.IsCurrentAsync(found.UserId, found.Stamp).ConfigureAwait(false))
+        && (found.GraceEnd is null || await IsInGraceAsync(found).ConfigureAwait(false))
             ? found
             : null;
 
     /// <summary>
-    /// Replaces a ticket by compare-and-set. Returns the ticket that is stored now, or null if the sign-in is over. If a mere extension
-    /// fails, the ticket stays valid as it is, and the visitor's next request tries again.
+    /// Replaces a ticket by compare-and-set. Returns the ticket that is stored now, or null if the sign-in is over or superseded.
+    /// If a mere extension fails, the ticket stays valid as it is, and the visitor's next request tries again.
     /// </summary>
     public async Task<StoredTicket?> ReplaceAsync(StoredTicket read, AuthenticationTicket ticket)
     {
         try
         {
-            return await CompareAndSetAsync(read, ticket).ConfigureAwait(false);
+            return read.GraceEnd is null ? await CompareAndSetAsync(read, ticket).ConfigureAwait(false) : null;
         }
         catch (DistCacheUnavailableException exception) when (IsMereExtension(read, ticket))
         {
@@ -89,7 +82,48 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
         }
     }
 
-    public Task RemoveAsync(string key) => EndedEntry.EndAsync(cache, KeyPrefix + key);
+    /// <summary>Lets a ticket end after the <see cref="Grace"/>, or earlier with its successor. A further successor adds no time.</summary>
+    public async Task SupersedeAsync(StoredTicket read, string successorKey)
+    {
+        var current = read;
+        for (var attempt = 0; current is not null; attempt++)
+        {
+            // The cookie handler removes a ticket that it finds expired, which would end the successors too.
+            var now = time.GetUtcNow();
+            var untilExpiry = current.ToTicket().Properties.ExpiresUtc - now - ShortestLifetime;
+            var end = current.GraceEnd ?? now + (untilExpiry < Grace ? untilExpiry.Value : Grace);
+            if (end <= now || current.Successors.Count == MaximumSuccessors || attempt == MaximumAttempts)
+            {
+                await EndedEntry.EndAsync(cache, KeyPrefix + read.Key).ConfigureAwait(false);
+                return;
+            }
+
+            var value = Protect(current with { GraceEnd = end, Successors = [.. current.Successors, successorKey] });
+            if (
+                await cache.TrySetAsync(KeyPrefix + read.Key, value, current.Version, Expiring(end - now)).ConfigureAwait(false) is not null
+            )
+            {
+                return;
+            }
+
+            current = await ReadAsync(read.Key).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends a ticket and its successors. The ticket is the last to go, so that a failed sign-out can be repeated.</summary>
+    public async Task RemoveAsync(string key)
+    {
+        if (await ReadAsync(key).ConfigureAwait(false) is { GraceEnd: not null } superseded)
+        {
+            var (successors, _) = await WalkSuccessorsAsync(superseded).ConfigureAwait(false);
+            for (var i = successors.Count - 1; i >= 0; i--)
+            {
+                await EndedEntry.EndAsync(cache, KeyPrefix + successors[i]).ConfigureAwait(false);
+            }
+        }
+
+        await EndedEntry.EndAsync(cache, KeyPrefix + key).ConfigureAwait(false);
+    }
 
     private static DistributedCacheEntryOptions Expiring(TimeSpan lifetime) => new() { AbsoluteExpirationRelativeToNow = lifetime };
 
@@ -98,6 +132,27 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
         var extended = read.ToTicket();
         (extended.Properties.IssuedUtc, extended.Properties.ExpiresUtc) = (ticket.Properties.IssuedUtc, ticket.Properties.ExpiresUtc);
         return TicketSerializer.Default.Serialize(extended).AsSpan().SequenceEqual(TicketSerializer.Default.Serialize(ticket));
+    }
+
+    private async Task<StoredTicket?> ReadAsync(string key) =>
+        await cache.GetForChangeAsync(KeyPrefix + key).ConfigureAwait(false) is { Value.IsEmpty: false } item ? Unprotect(key, item) : null;
+
+    /// <summary>A superseded ticket needs its successors. So a sign-out with a newer cookie ends it, also at a node of release 0.3.</summary>
+    private async Task<bool> IsInGraceAsync(StoredTicket superseded) =>
+        time.GetUtcNow() < superseded.GraceEnd && (await WalkSuccessorsAsync(superseded).ConfigureAwait(false)).AllExist;
+
+    /// <summary>Lists the successors of a ticket, and then theirs.</summary>
+    private async Task<(List<string> Keys, bool AllExist)> WalkSuccessorsAsync(StoredTicket superseded)
+    {
+        var (keys, allExist) = (superseded.Successors.ToList(), true);
+        for (var i = 0; i < keys.Count && i < MaximumSuccessors; i++)
+        {
+            var successor = await ReadAsync(keys[i]).ConfigureAwait(false);
+            allExist &= successor is not null;
+            keys.AddRange(successor?.Successors ?? []);
+        }
+
+        return (keys, allExist && keys.Count <= MaximumSuccessors);
     }
 
     private async Task<StoredTicket?> CompareAndSetAsync(StoredTicket read, AuthenticationTicket ticket)
@@ -119,7 +174,12 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
 
             // Another request has written the ticket. A mere extension must not replace its claims or tokens with the older ones.
             var current = await FindAsync(read.Key).ConfigureAwait(false);
-            if (current is null || IsMereExtension(read, ticket))
+            if (current is not { GraceEnd: null })
+            {
+                return null;
+            }
+
+            if (IsMereExtension(read, ticket))
             {
                 return current;
             }
@@ -139,24 +199,13 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
     }
 
     // The key is a purpose, so that someone who can write to the cache cannot copy another user's ticket to their own key.
-    private byte[] Protect(StoredTicket ticket)
-    {
-        using var stream = new MemoryStream();
-        using var writer = new BinaryWriter(stream, Encoding.UTF8);
-        writer.Write(ticket.Stamp);
-        writer.Write(ticket.UserId);
-        writer.Write(ticket.Content);
-        return protector.CreateProtector(ticket.Key).Protect(stream.ToArray());
-    }
+    private byte[] Protect(StoredTicket ticket) => protector.CreateProtector(ticket.Key).Protect(ticket.ToBytes());
 
     private StoredTicket? Unprotect(string key, CacheItem item)
     {
         try
         {
-            var plain = protector.CreateProtector(key).Unprotect(item.Value.ToArray());
-            using var reader = new BinaryReader(new MemoryStream(plain), Encoding.UTF8);
-            var (stamp, userId) = (reader.ReadBytes(UserStamps.StampBytes), reader.ReadString());
-            return new StoredTicket(key, item.Version, userId, stamp, plain[(int)reader.BaseStream.Position..]);
+            return StoredTicket.Parse(key, item.Version, protector.CreateProtector(key).Unprotect(item.Value.ToArray()));
         }
         catch (CryptographicException exception)
         {

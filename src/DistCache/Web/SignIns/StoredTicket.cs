@@ -1,0 +1,71 @@
+using System.Text;
+using Microsoft.AspNetCore.Authentication;
+
+namespace DistCache.Web;
+
+/// <summary>
+/// A ticket as it was read from the cache or written to it. A superseded ticket begins with a stamp that no user has, so release 0.3 takes
+/// it for an ended sign-in and cannot renew it. Strings are as <see cref="BinaryWriter"/> writes them.
+/// <code>
+/// ordinary:   stamp (16 bytes) | user id | ticket
+/// superseded: 16 zero bytes | user id (not empty) | stamp | end (8 bytes, Unix milliseconds) | count (1 byte) | successors' keys | ticket
+/// </code>
+/// </summary>
+/// <param name="Key">The key that the visitor's cookie holds.</param>
+/// <param name="Version">The version of the cache entry.</param>
+/// <param name="UserId">Empty if the user has no id, and so no stamp.</param>
+/// <param name="Stamp">See <see cref="UserStamps"/>.</param>
+/// <param name="Content">The ticket in ASP.NET Core's format.</param>
+internal sealed record StoredTicket(string Key, CacheVersion Version, string UserId, byte[] Stamp, byte[] Content)
+{
+    /// <summary>When the ticket ends because its user has signed in again; null for an ordinary ticket.</summary>
+    public DateTimeOffset? GraceEnd { get; init; }
+
+    /// <summary>The keys of the tickets that have superseded this one. Parallel requests add one each.</summary>
+    public IReadOnlyList<string> Successors { get; init; } = [];
+
+    public static StoredTicket Parse(string key, CacheVersion version, byte[] bytes)
+    {
+        using var reader = new BinaryReader(new MemoryStream(bytes), Encoding.UTF8);
+        var (stamp, userId) = (reader.ReadBytes(UserStamps.StampBytes), reader.ReadString());
+        var header = new StoredTicket(key, version, userId, stamp, Content: []);
+        if (userId.Length > 0 && !stamp.AsSpan().ContainsAnyExcept((byte)0))
+        {
+            header = header with
+            {
+                Stamp = reader.ReadBytes(UserStamps.StampBytes),
+                GraceEnd = DateTimeOffset.FromUnixTimeMilliseconds(reader.ReadInt64()),
+                Successors = [.. Enumerable.Range(0, reader.ReadByte()).Select(_ => reader.ReadString())],
+            };
+        }
+
+        return header with
+        {
+            Content = bytes[(int)reader.BaseStream.Position..],
+        };
+    }
+
+    public byte[] ToBytes()
+    {
+        using var stream = new MemoryStream();
+        using var writer = new BinaryWriter(stream, Encoding.UTF8);
+        writer.Write(GraceEnd is null ? Stamp : new byte[UserStamps.StampBytes]);
+        writer.Write(UserId);
+        if (GraceEnd is { } end)
+        {
+            writer.Write(Stamp);
+            writer.Write(end.ToUnixTimeMilliseconds());
+            writer.Write((byte)Successors.Count);
+            foreach (var successor in Successors)
+            {
+                writer.Write(successor);
+            }
+        }
+
+        writer.Write(Content);
+        return stream.ToArray();
+    }
+
+    /// <summary>Returns a copy, which the application may modify.</summary>
+    public AuthenticationTicket ToTicket() => TicketSerializer.Default.Deserialize(Content)!;
+}
