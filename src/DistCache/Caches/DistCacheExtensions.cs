@@ -165,6 +165,18 @@ public static class DistCacheExtensions
         CancellationToken cancellationToken = default
     ) => CertainRead.RunAsync(() => cache.GetAsync(key, cancellationToken));
 
+    // UpdateAsync for a value that is stored as it is. The function gets null if there is no entry.
+    internal static ValueTask<byte[]?> UpdateBytesAsync(
+        this IDistCache cache,
+        string key,
+        Func<byte[]?, byte[]> update,
+        DistributedCacheEntryOptions options,
+        CancellationToken cancellationToken
+    ) =>
+        UpdateInTurnAsync(() =>
+            UpdateUntilStoredAsync(cache, key, update, static value => value.ToArray(), static bytes => bytes, options, cancellationToken)
+        );
+
     private static async ValueTask<T?> UpdateInTurnAsync<T>(Func<ValueTask<T?>> update)
     {
         using var running = RunningUpdate.Begin();

@@ -207,9 +207,18 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     }
 
     private Task<byte[]?> GetAsync(ReadOnlySpan<byte> key, CancellationToken token) =>
-        _reader.TryGetHere(key, out var slot, out var value)
+        _reader.TryGetHere(key, out var slot, out var value) && (value is not null || !CertainRead.RefusesDoubtfulMiss)
             ? Task.FromResult(value)
-            : ToArrayAsync(_reads.ReadAsync(key, slot, renew: true, withValue: true, token));
+        : CertainRead.RefusesDoubtfulMiss ? GetUndoubtedAsync(key.ToArray(), token)
+        : ToArrayAsync(_reads.ReadAsync(key, slot, renew: true, withValue: true, token));
+
+    /// <summary>Reads through the engine's entrance, which knows whether a miss is in doubt.</summary>
+    private async Task<byte[]?> GetUndoubtedAsync(byte[] key, CancellationToken token)
+    {
+        var read = await engine.Entries.ReadAsync(key, ReadMode.Get, token).ConfigureAwait(false);
+        engine.ReadFailures.Apply(read.Failure);
+        return read.IsHit ? read.Value.ToArray() : null;
+    }
 
     private ValueTask<bool> TryGetAsync(ReadOnlySpan<byte> key, IBufferWriter<byte> destination, CancellationToken token) =>
         _reader.TryGetHere(key, destination, out var slot, out var isHit)

@@ -129,7 +129,7 @@ internal sealed class RequestRoutes(CacheEngine engine)
     }
 
     private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>
-        reply is ReadReply { Outcome: not ReadOutcome.Hit } miss && engine.Changes.HasSilentOwners(key)
+        reply is ReadReply { Outcome: not ReadOutcome.Hit } miss && (engine.Changes.HasSilentOwners(key) || engine.Changes.MayReturn(key))
             ? miss with
             {
                 IsInDoubt = true,

@@ -95,6 +95,38 @@ internal sealed class WebOutageTests : ClusterTest
         );
     }
 
+    /// <summary>Every second visitor has <c>UseSession</c>, which is the control.</summary>
+    [Test]
+    public async Task Session_WhoseOwnersAreDeclaredDead_IsReplacedOnlyByUseSession()
+    {
+        var cluster = NewCluster(3, NodeHost.WebRole, $"--{NodeHost.KeyFolder}={_keyFolder.FullName}");
+        await cluster.StartAllAsync();
+        var cookies = await Task.WhenAll(Enumerable.Range(0, 2 * Count).Select(i => BeginSessionAsync(cluster, $"name-{i}")));
+        await cluster.WaitUntilSafeAsync();
+
+        NodeProcess[] others = [cluster[0], cluster[1]];
+        Array.ForEach(others, static node => node.Pause());
+        await cluster.WaitUntilAsync("the third node owns all slots", async () =>
+            (await cluster[Asked].ViewAsync()).Members.Count(static member => member.Share > 0) == 1
+        );
+        foreach (var (i, cookie) in cookies.Index())
+        {
+            var path = i % 2 == 0 ? "loaded-session/visits/1?ours" : "loaded-session/visits/1";
+            using var response = await SendAsync(cluster, HttpMethod.Put, path, CookieHeader(cookie));
+        }
+
+        using var ofNewVisitor = await SendAsync(cluster, HttpMethod.Put, "loaded-session/visits/1?ours");
+        Array.ForEach(others, static node => node.Continue());
+        await cluster.WaitUntilAgreedAsync();
+        await cluster.WaitUntilSafeAsync();
+
+        var names = await Task.WhenAll(cookies.Select(cookie => ReadUserAsync(cluster, cookie)));
+        var replaced = names.Index().Where(static name => name.Item != $"name-{name.Index}").Select(static name => name.Index).ToArray();
+        Assert.That(ofNewVisitor.StatusCode, Is.EqualTo(HttpStatusCode.OK));
+        Assert.That(replaced.Where(static i => i % 2 == 0), Is.Empty);
+        Assert.That(replaced, Is.Not.Empty, "The control has lost no session.");
+    }
+
     [Test]
     public async Task OutputCache_WhereOwnersDoNotAnswer_MakesThePageAgain()
     {

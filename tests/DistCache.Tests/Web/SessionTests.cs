@@ -6,6 +6,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.FileProviders;
 
 namespace DistCache.Tests.Web;
 
@@ -13,6 +14,14 @@ namespace DistCache.Tests.Web;
 [Category("Slow")]
 internal sealed class SessionTests
 {
+    private const string AssetManifest = """
+        {"Version": 1, "ManifestType": "Publish", "Endpoints": [{
+            "Route": "site.css", "AssetFile": "site.css", "Selectors": [], "EndpointProperties": [],
+            "ResponseHeaders": [
+                {"Name": "Content-Length", "Value": "3"}, {"Name": "Content-Type", "Value": "text/css"},
+                {"Name": "ETag", "Value": "\"1\""}, {"Name": "Last-Modified", "Value": "Thu, 01 Jan 2015 00:00:00 GMT"}]}]}
+        """;
+
     private RecordingCache _cache = null!;
     private Browser _browser = null!;
     private Gate _gate = null!;
@@ -35,8 +44,8 @@ internal sealed class SessionTests
         Assert.That(_browser.Cookies, Is.Empty);
         Assert.That(await OperationsOfAsync("/set/Ada"), Is.EqualTo(["SetAsync"]));
         Assert.That(await OperationsOfAsync("/get"), Is.EqualTo(["GetAsync"]));
-        Assert.That(await OperationsOfAsync("/set/Bob"), Is.EqualTo(["GetAsync", "SetAsync"]));
-        Assert.That(await OperationsOfAsync("/by-hand/Eve"), Is.EqualTo(["GetAsync", "SetAsync"]));
+        Assert.That(await OperationsOfAsync("/set/Bob"), Is.EqualTo(["GetAsync", "GetAsync", "SetAsync"]));
+        Assert.That(await OperationsOfAsync("/by-hand/Eve"), Is.EqualTo(["GetAsync", "GetAsync", "SetAsync"]));
 
         async Task<string[]> OperationsOfAsync(string path)
         {
@@ -44,6 +53,46 @@ internal sealed class SessionTests
             await _browser.GetAsync(app, path);
             await Wait.UntilAsync(() => _cache.Running == 0);
             return [.. _cache.Calls];
+        }
+    }
+
+    [Test]
+    public async Task StaticAsset_ReadsTheSessionOnlyIfAMiddlewareUsesIt([Values] bool routesLater)
+    {
+        var root = Directory.CreateTempSubdirectory("distcache-assets-");
+        try
+        {
+            await File.WriteAllTextAsync(Path.Combine(root.FullName, "site.css"), "p{}");
+            await File.WriteAllTextAsync(Path.Combine(root.FullName, "assets.json"), AssetManifest);
+            using var files = new PhysicalFileProvider(root.FullName);
+            string? seen = null;
+            await using var app = await Site.StartAsync(AddRecorder, app =>
+            {
+                Map(app);
+                app.Use(
+                    (context, next) =>
+                    {
+                        seen = context.Request.Query.ContainsKey("use") ? context.Session.GetString("name") : null;
+                        return next(context);
+                    }
+                );
+                _ = routesLater ? app.UseRouting() : app;
+                app.Environment.WebRootFileProvider = files;
+                app.MapStaticAssets(Path.Combine(root.FullName, "assets.json"));
+            });
+            await _browser.GetAsync(app, "/set/Ada");
+            _cache.Calls.Clear();
+
+            Assert.That(await _browser.GetAsync(app, "/site.css"), Is.EqualTo("p{}"));
+            await Wait.UntilAsync(() => _cache.Running == 0);
+            Assert.That(_cache.Calls, Is.Empty);
+
+            await _browser.GetAsync(app, "/site.css?use");
+            Assert.That(seen, Is.EqualTo("Ada"));
+        }
+        finally
+        {
+            root.Delete(recursive: true);
         }
     }
 
@@ -152,7 +201,7 @@ internal sealed class SessionTests
 
     [TestCase("/set/Bob", false, "Ada", "Bob")]
     [TestCase("/set/Bob", true, "Bob", "Bob")]
-    [TestCase("/clear", false, "Ada", "none")]
+    [TestCase("/remove", false, "Ada", "none")]
     public async Task LongRequest_ThatStoresAValueAtItsEnd_KeepsWhatOtherRequestsHaveDone(
         string other,
         bool loads,

@@ -66,6 +66,9 @@ internal static partial class Log
     )]
     public static partial void SessionWritesIgnored(ILogger logger);
 
+    [LoggerMessage(683, LogLevel.Debug, "A request saved nothing, because another request cleared its session after it had read it.")]
+    public static partial void SessionChangesDropped(ILogger logger);
+
     [LoggerMessage(
         685,
         LogLevel.Warning,

@@ -54,10 +54,11 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
         var knowsRemovals = KnowsRemovals(startedAt);
         if (_reader.TryReadHere(key, mode, out var slot, out var read))
         {
-            return read;
+            return RefuseIfInDoubt(key.Span, read, isDoubtedByOwner: false);
         }
 
         var reply = await engine.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
+        var isDoubtedByOwner = reply is { IsInDoubt: true };
         read = reply is null
             ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(engine.Reads.WhyUnanswered) }
             : _reader.FromReply(key, slot, mode, reply);
@@ -66,7 +67,7 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
             await engine.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
         }
 
-        return read;
+        return RefuseIfInDoubt(key.Span, read, isDoubtedByOwner);
     }
 
     public bool KnowsRemovals(long now) =>
@@ -154,4 +155,14 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
             .ConfigureAwait(false) is Ack;
 
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => engine.Tasks.Retry(part, within, attempt);
+
+    private EntryRead RefuseIfInDoubt(ReadOnlySpan<byte> key, in EntryRead read, bool isDoubtedByOwner) =>
+        read.Status == ReadStatus.Miss && CertainRead.RefusesDoubtfulMiss && (isDoubtedByOwner || engine.Changes.MayReturn(key))
+            ? new EntryRead(ReadStatus.Unanswered)
+            {
+                Failure = ReadFailure.Unanswered(
+                    "members that are silent or have not loaded their files may hold the entry, and a new value would replace it"
+                ),
+            }
+            : read;
 }

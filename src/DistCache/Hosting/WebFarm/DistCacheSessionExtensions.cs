@@ -3,6 +3,7 @@ using DistCache.Diagnostics;
 using DistCache.Hosting;
 using DistCache.Web;
 using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Session;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
@@ -20,7 +21,8 @@ public static class DistCacheSessionExtensions
     /// </summary>
     /// <remarks>
     /// If the session cannot be read, its first use throws <see cref="DistCacheUnavailableException"/>. If it cannot be saved, the request
-    /// fails. A request without a session cookie that stores nothing causes no cache operation.
+    /// fails. A request saves only what it has changed, and nothing if another request has cleared the session meanwhile. A request
+    /// without a session cookie that stores nothing causes no cache operation.
     /// </remarks>
     /// <param name="app">The application, whose services need <c>AddDistCache</c> and <c>AddSession</c>.</param>
     /// <exception cref="InvalidOperationException">One of these calls is missing, or the application has its own session store.</exception>
@@ -44,15 +46,19 @@ public static class DistCacheSessionExtensions
         var options = services.GetRequiredService<IOptions<SessionOptions>>();
         var protection = services.GetRequiredService<IDataProtectionProvider>();
         var time = services.GetRequiredService<TimeProvider>();
+        var cache = CacheOf(services, node);
+        var assets = new StaticAssetRequests(services.GetService<EndpointDataSource>());
         var store = new SessionStore(
-            CacheOf(services, node),
+            cache,
+            cache == node.Caches.Strict ? node.Caches.Items : null,
             node.Engine.Options.Replication.OnReadFailure == OnReadFailure.Miss,
             time,
-            loggers
+            loggers,
+            node.Logger
         );
         return app.Use(next =>
         {
-            var requests = new SessionRequests(next, options.Value.IdleTimeout, time, node.Logger);
+            var requests = new SessionRequests(next, assets, options.Value.IdleTimeout, time, node.Logger);
             return new SessionMiddleware(requests.InvokeAsync, loggers, protection, store, options).Invoke;
         });
     }

@@ -1,13 +1,15 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
+using DistCache.Diagnostics;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Session;
+using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Web;
 
 /// <summary>
 /// The session of one request. ASP.NET Core's <see cref="DistributedSession"/> keeps the values and defines the stored format. This class
-/// reads the entry before the request runs, and remembers the modifications that must be written.
+/// reads the entry before the request runs, and remembers the changes that must be merged into the stored session.
 /// </summary>
 internal sealed class PreloadedSession(
     SessionStore store,
@@ -18,43 +20,47 @@ internal sealed class PreloadedSession(
     bool isNew
 ) : ISession
 {
-    /// <summary>
-    /// After this time the session is read again before it is written. Otherwise a long request, such as an upload, would undo what the
-    /// visitor has done meanwhile in other requests.
-    /// </summary>
-    private static readonly TimeSpan FreshFor = TimeSpan.FromSeconds(1);
+    private const string FailsAtFirstUse = "A use of the session throws the exception. A request without such a use need not fail.";
 
-    private byte[]? _loaded;
-    private long? _storedAsOf;
+    /// <summary>Within this time of a read or a write, <see cref="CommitAsync"/> does not restart the idle time-out again.</summary>
+    private static readonly TimeSpan LongestFreshness = TimeSpan.FromSeconds(1);
+
+    private SessionEntry? _entry;
     private ExceptionDispatchInfo? _loadFailure;
     private DistributedSession? _inner;
     private bool _wasLoadCalled;
+    private ClearMark _knownClear;
+    private SessionChanges? _changes;
 
-    // The values that were set, and null for those that were removed, since the last write or the last Clear.
-    private Dictionary<string, byte[]?>? _unwritten;
-    private bool _isCleared;
+    // When this request last restarted the idle time-out. Null for a new session that is not stored yet.
+    private long? _renewedAt;
 
     // The last write has failed and its caller got the exception. Only the application repeats such a write.
     private bool _isFailureReported;
 
     public bool IsNew => isNew;
 
-    public bool IsAvailable => _loadFailure is null && Inner.IsAvailable;
+    public bool IsAvailable => TryLoad() && Inner.IsAvailable;
 
     public string Id => Inner.Id;
 
     public IEnumerable<string> Keys => Inner.Keys;
 
-    private bool IsStale => _storedAsOf is { } asOf && store.Time.GetElapsedTime(asOf) > FreshFor;
+    private bool IsFresh =>
+        _renewedAt is { } at && store.Time.GetElapsedTime(at) is var age && age <= LongestFreshness && age <= idleTimeout / 20;
 
-    /// <summary>Throws if the read has failed, because an empty session in its place could overwrite the stored one.</summary>
+    /// <summary>Throws if the read has failed, because the application would take an empty session for the visitor's session.</summary>
     private DistributedSession Inner
     {
         get
         {
-            _loadFailure?.Throw();
+            if (!TryLoad())
+            {
+                _loadFailure!.Throw();
+            }
+
             return _inner ??= new DistributedSession(
-                new SessionEntry(store.Cache, _loaded),
+                _entry ??= new SessionEntry(loaded: null),
                 sessionKey,
                 idleTimeout,
                 ioTimeout,
@@ -65,17 +71,12 @@ internal sealed class PreloadedSession(
         }
     }
 
-    [SuppressMessage(
-        "Design",
-        "CA1031:Do not catch general exception types",
-        Justification = "The first use of the session throws the exception. A request that does not use its session need not fail."
-    )]
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = FailsAtFirstUse)]
     public async ValueTask PreloadAsync()
     {
         try
         {
-            (_loaded, _loadFailure) = (await store.ReadAsync(sessionKey, ioTimeout).ConfigureAwait(false), null);
-            _storedAsOf = store.Time.GetTimestamp();
+            Accept(await store.ReadAsync(sessionKey, ioTimeout).ConfigureAwait(false));
         }
         catch (Exception exception)
         {
@@ -95,84 +96,121 @@ internal sealed class PreloadedSession(
         _loadFailure?.Throw();
     }
 
+    /// <summary>Writes the changes. If there are none, restarts the idle time-out, so that a long response can keep its session.</summary>
     public Task CommitAsync(CancellationToken cancellationToken = default) =>
-        _unwritten is not null ? WriteAsync(cancellationToken) : Task.CompletedTask;
+        _changes is not null ? WriteAsync(_changes, cancellationToken)
+        : IsFresh ? Task.CompletedTask
+        : RenewAsync(cancellationToken);
 
-    /// <summary>Writes the modifications, if there are any. The visitor's abort of the request does not cancel the write.</summary>
-    public Task SaveAsync() => _isFailureReported ? Task.CompletedTask : CommitAsync(CancellationToken.None);
+    /// <summary>Writes the changes, if there are any. The visitor's abort of the request does not cancel the write.</summary>
+    public Task SaveAsync() => _isFailureReported || _changes is null ? Task.CompletedTask : WriteAsync(_changes, CancellationToken.None);
 
     /// <summary>Restarts the idle time-out, unless the visitor certainly has no session.</summary>
-    public Task RenewAsync() => isNew && _inner is null ? Task.CompletedTask : store.Cache.RefreshAsync(sessionKey);
+    public async Task RenewAsync(CancellationToken cancellationToken = default)
+    {
+        if (!isNew || _renewedAt is not null)
+        {
+            using var timeout = LimitTime(cancellationToken);
+            await store.Cache.RefreshAsync(sessionKey, timeout.Token).ConfigureAwait(false);
+            _renewedAt = store.Time.GetTimestamp();
+        }
+    }
 
     public bool TryGetValue(string key, [NotNullWhen(true)] out byte[]? value) => Inner.TryGetValue(key, out value);
 
     public void Set(string key, byte[] value)
     {
         Inner.Set(key, value);
-        MarkModified()[key] = [.. value];
+        Change().Set(key, value);
     }
 
     public void Remove(string key)
     {
-        // TempData removes its key on every page. Repeated on a later state, that would remove what another request has stored.
+        // TempData removes its key on every page. Applied to a later state, that would remove what another request has stored.
         if (Inner.TryGetValue(key, out _))
         {
             Inner.Remove(key);
-            MarkModified()[key] = null;
+            Change().Remove(key);
         }
     }
 
     public void Clear()
     {
         Inner.Clear();
-        MarkModified().Clear();
-        _isCleared = true;
+        Change().Clear();
     }
 
-    private Dictionary<string, byte[]?> MarkModified()
+    private SessionChanges Change()
     {
         _isFailureReported = false;
-        return _unwritten ??= [];
+        return _changes ??= new SessionChanges(_knownClear);
     }
 
-    private void RepeatModificationsOn(byte[] stored)
+    /// <summary>Reads the session of a request that was not preloaded, and returns whether the session could be read.</summary>
+    [SuppressMessage("Design", "CA1031:Do not catch general exception types", Justification = FailsAtFirstUse)]
+    private bool TryLoad()
     {
-        (_loaded, _inner) = (stored, null);
-        if (_isCleared)
+        if (!isNew && _entry is null && _loadFailure is null)
         {
-            Inner.Clear();
+            try
+            {
+                Accept(store.Read(sessionKey));
+            }
+            catch (Exception exception)
+            {
+                _loadFailure = ExceptionDispatchInfo.Capture(exception);
+            }
         }
 
-        foreach (var (key, value) in _unwritten!)
-        {
-            if (value is null)
-            {
-                Inner.Remove(key);
-            }
-            else
-            {
-                Inner.Set(key, value);
-            }
-        }
+        return _loadFailure is null;
     }
 
-    private async Task WriteAsync(CancellationToken cancellationToken)
+    private void Accept(byte[]? loaded) =>
+        (_entry, _loadFailure, _knownClear, _renewedAt) = (new(loaded), null, ClearMark.Of(loaded), store.Time.GetTimestamp());
+
+    private async Task WriteAsync(SessionChanges changes, CancellationToken cancellationToken)
     {
         try
         {
-            // A session that has expired meanwhile is written as this request knows it.
-            if (IsStale && await store.ReadAsync(sessionKey, ioTimeout).ConfigureAwait(false) is { } current)
+            // This only formats the values as the request sees them.
+            await Inner.CommitAsync(cancellationToken).ConfigureAwait(false);
+            var options = new DistributedCacheEntryOptions { SlidingExpiration = idleTimeout };
+            using var timeout = LimitTime(cancellationToken);
+            if (!isNew || _renewedAt is not null)
             {
-                RepeatModificationsOn(current);
+                if (await store.MergeAsync(sessionKey, changes, _entry!.Value, options, timeout.Token).ConfigureAwait(false))
+                {
+                    _knownClear = changes.Mark;
+                }
+                else
+                {
+                    Log.SessionChangesDropped(store.Logger);
+                }
+
+                _renewedAt = store.Time.GetTimestamp();
+            }
+            else if (_entry!.Value is { } first)
+            {
+                // The browser has no cookie yet, so no other request can have this session.
+                await store.Cache.SetAsync(sessionKey, first, options, timeout.Token).ConfigureAwait(false);
+                _renewedAt = store.Time.GetTimestamp();
             }
 
-            await Inner.CommitAsync(cancellationToken).ConfigureAwait(false);
-            (_unwritten, _isCleared, _storedAsOf) = (null, false, store.Time.GetTimestamp());
+            _changes = null;
         }
         catch (Exception) when (!cancellationToken.IsCancellationRequested)
         {
             _isFailureReported = true;
             throw;
         }
+    }
+
+    private CancellationTokenSource LimitTime(CancellationToken cancellationToken)
+    {
+        var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+#pragma warning disable RS0030 // ASP.NET Core measures this time-out in real time, and the simulation has no requests.
+        timeout.CancelAfter(ioTimeout);
+#pragma warning restore RS0030
+        return timeout;
     }
 }

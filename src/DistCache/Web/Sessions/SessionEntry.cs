@@ -3,27 +3,30 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace DistCache.Web;
 
 /// <summary>
-/// The cache as ASP.NET Core's session of one request sees it. The session has been read already, and that read has renewed its
-/// expiration, so only a write reaches the real cache.
+/// The cache as ASP.NET Core's session sees it: one value in memory. The session parses and formats that value, and
+/// <see cref="SessionStore"/> does the real reads and writes.
 /// </summary>
-internal sealed class SessionEntry(IDistributedCache cache, byte[]? loaded) : IDistributedCache
+internal sealed class SessionEntry(byte[]? loaded) : IDistributedCache
 {
-    private byte[]? _value = loaded;
+    public byte[]? Value { get; private set; } = loaded;
 
-    public byte[]? Get(string key) => _value;
+    public byte[]? Get(string key) => Value;
 
-    public Task<byte[]?> GetAsync(string key, CancellationToken token = default) => Task.FromResult(_value);
+    public Task<byte[]?> GetAsync(string key, CancellationToken token = default) => Task.FromResult(Value);
 
-    public void Set(string key, byte[] value, DistributedCacheEntryOptions options) => cache.Set(key, _value = value, options);
+    public void Set(string key, byte[] value, DistributedCacheEntryOptions options) => Value = value;
 
-    public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
-        cache.SetAsync(key, _value = value, options, token);
+    public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
+    {
+        Value = value;
+        return Task.CompletedTask;
+    }
 
     public void Refresh(string key) { }
 
     public Task RefreshAsync(string key, CancellationToken token = default) => Task.CompletedTask;
 
-    public void Remove(string key) => cache.Remove(key);
+    public void Remove(string key) => throw new NotSupportedException();
 
-    public Task RemoveAsync(string key, CancellationToken token = default) => cache.RemoveAsync(key, token);
+    public Task RemoveAsync(string key, CancellationToken token = default) => throw new NotSupportedException();
 }

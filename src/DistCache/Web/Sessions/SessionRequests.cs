@@ -11,7 +11,13 @@ namespace DistCache.Web;
 /// Runs directly inside ASP.NET Core's <see cref="SessionMiddleware"/>. Loads the session before the rest of the pipeline, and saves it
 /// before the response starts, so that the visitor's next request finds it on any instance.
 /// </summary>
-internal sealed class SessionRequests(RequestDelegate next, TimeSpan idleTimeout, TimeProvider time, ILogger logger)
+internal sealed class SessionRequests(
+    RequestDelegate next,
+    StaticAssetRequests assets,
+    TimeSpan idleTimeout,
+    TimeProvider time,
+    ILogger logger
+)
 {
     /// <summary>
     /// The read at the start of a request restarts the idle time-out. A request that has used up more than a twentieth of the time-out,
@@ -27,7 +33,8 @@ internal sealed class SessionRequests(RequestDelegate next, TimeSpan idleTimeout
         var feature = context.Features.GetRequiredFeature<ISessionFeature>();
         var session = (PreloadedSession)feature.Session;
         var startedAt = time.GetTimestamp();
-        if (!session.IsNew)
+        var isAsset = assets.Contains(context);
+        if (!session.IsNew && !isAsset)
         {
             await session.PreloadAsync().ConfigureAwait(false);
         }
@@ -54,9 +61,9 @@ internal sealed class SessionRequests(RequestDelegate next, TimeSpan idleTimeout
             }
         }
 
-        if (time.GetElapsedTime(startedAt) > _longRequest)
+        if (!isAsset && time.GetElapsedTime(startedAt) > _longRequest)
         {
-            await LogFailureAsync(session.RenewAsync).ConfigureAwait(false);
+            await LogFailureAsync(() => session.RenewAsync()).ConfigureAwait(false);
         }
 
         // A second SessionMiddleware further down has replaced the feature, and has removed it at its end.

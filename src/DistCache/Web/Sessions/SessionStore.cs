@@ -6,17 +6,30 @@ using Microsoft.Extensions.Logging;
 
 namespace DistCache.Web;
 
-/// <summary>Creates the session of each request for ASP.NET Core's <see cref="SessionMiddleware"/>, which handles the cookie.</summary>
+/// <summary>
+/// Creates the session of each request for ASP.NET Core's <see cref="SessionMiddleware"/>, which handles the cookie, and reads and writes
+/// the entries of these sessions.
+/// </summary>
 /// <param name="cache">The application's cache, with its decorators.</param>
+/// <param name="versioned">The same entries with compare-and-set; null if the application has decorated or replaced its cache.</param>
 /// <param name="hidesReadFailures">The node reports an unanswered read as a miss, unless the read is a <see cref="CertainRead"/>.</param>
 /// <param name="time">The application's clock.</param>
 /// <param name="loggers">The application's loggers.</param>
-internal sealed class SessionStore(IDistributedCache cache, bool hidesReadFailures, TimeProvider time, ILoggerFactory loggers)
-    : ISessionStore
+/// <param name="logger">The node's logger.</param>
+internal sealed class SessionStore(
+    IDistributedCache cache,
+    IDistCache? versioned,
+    bool hidesReadFailures,
+    TimeProvider time,
+    ILoggerFactory loggers,
+    ILogger logger
+) : ISessionStore
 {
     public IDistributedCache Cache => cache;
 
     public TimeProvider Time => time;
+
+    public ILogger Logger => logger;
 
     public ILoggerFactory Loggers { get; } = new OneLogger(loggers.CreateLogger<DistributedSession>());
 
@@ -35,6 +48,60 @@ internal sealed class SessionStore(IDistributedCache cache, bool hidesReadFailur
 #pragma warning disable RS0030 // ASP.NET Core measures this time-out in real time, and the simulation has no requests.
         return read.WaitAsync(timeout);
 #pragma warning restore RS0030
+    }
+
+    /// <summary>Blocks the thread, as <c>UseSession</c> does.</summary>
+    public byte[]? Read(string key)
+    {
+        using var certain = CertainRead.Begin();
+        return cache.Get(key);
+    }
+
+    /// <summary>Applies the changes of a request to the stored session.</summary>
+    /// <param name="key">The key of the session.</param>
+    /// <param name="changes">They may be applied twice, because the outcome of a compare-and-set can be unknown.</param>
+    /// <param name="own">The session as the request sees it.</param>
+    /// <param name="options">The idle time-out.</param>
+    /// <param name="cancellationToken">Cancels the save, which may still take effect.</param>
+    /// <returns>False if another request has cleared the session, so that the changes were dropped.</returns>
+    /// <exception cref="DistCacheUnavailableException">The cluster did not answer, or silent members may hold the session.</exception>
+    public async Task<bool> MergeAsync(
+        string key,
+        SessionChanges changes,
+        byte[]? own,
+        DistributedCacheEntryOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        // A session that is written after a false miss would replace the real one when its owners return. A Clear is meant to do that.
+        using var certain = CertainRead.Begin(refusesDoubtfulMiss: !changes.Clears);
+        var isOvertaken = false;
+        if (versioned is not null)
+        {
+            try
+            {
+                await versioned.UpdateBytesAsync(key, Apply, options, cancellationToken).ConfigureAwait(false);
+                return !isOvertaken;
+            }
+            catch (DistCacheUnavailableException)
+            {
+                // Atomic operations are refused in more situations than plain writes, for instance beside a node of release 0.1.
+            }
+        }
+
+        var merged = Apply(await cache.GetAsync(key, cancellationToken).ConfigureAwait(false));
+        if (!isOvertaken)
+        {
+            await cache.SetAsync(key, merged, options, cancellationToken).ConfigureAwait(false);
+        }
+
+        return !isOvertaken;
+
+        byte[] Apply(byte[]? stored)
+        {
+            isOvertaken = changes.IsOvertakenBy(stored);
+            return changes.ApplyTo(stored, own);
+        }
     }
 
     private Task<byte[]?> ReadCertainlyAsync(string key) =>

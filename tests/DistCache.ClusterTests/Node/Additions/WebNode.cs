@@ -36,7 +36,8 @@ internal static class WebNode
         }
 
         var app = builder.Build();
-        app.UseSession();
+        app.UseWhen(UsesOurSession, static branch => branch.UseDistCacheSession());
+        app.UseWhen(static context => !UsesOurSession(context), static branch => branch.UseSession());
         app.UseOutputCache();
         MapSessions(app);
         MapHybridCache(app);
@@ -75,6 +76,8 @@ internal static class WebNode
         app.MapGet("/renders", () => Volatile.Read(ref renders));
         app.MapGet("/waiting", (IOutputCacheStore store) => ((OutputCacheStore)store).Renders.Waiting);
     }
+
+    private static bool UsesOurSession(HttpContext context) => context.Request.Query.ContainsKey("ours");
 
     private static void MapSessions(WebApplication app)
     {
