@@ -42,7 +42,7 @@ public sealed class DistCacheRateLimiters
 
     /// <summary>
     /// Creates the <see cref="RateLimiter"/> of one partition. Take permits with its <c>AcquireAsync</c>: its <c>AttemptAcquire</c> cannot
-    /// wait for the cluster, and never takes a permit.
+    /// wait for the cluster, and never takes a permit. In a chain, dispose each lease: until then the limiter does not count as idle.
     /// </summary>
     /// <param name="limit">The limit.</param>
     /// <param name="partitionKey">Whose permits are counted. Omit it for one bucket that all callers share.</param>

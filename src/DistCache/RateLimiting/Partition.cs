@@ -53,6 +53,20 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
     private long _successes;
     private long _failures;
 
+    /// <summary>When the bucket is full, as far as this node knows; the present time if it is full now.</summary>
+    public long FullAt
+    {
+        get
+        {
+            lock (_lock)
+            {
+                var now = Now;
+                var missing = (id.Burst * PermitRate.Unit) - _known.AmountAt(now, id.Rate, id.Burst);
+                return missing > 0 ? now + (id.Rate.MillisecondsFor(missing) * TimeSpan.TicksPerMillisecond) : now;
+            }
+        }
+    }
+
     private long Now => source.Time.GetUtcNow().UtcTicks;
 
     /// <summary>

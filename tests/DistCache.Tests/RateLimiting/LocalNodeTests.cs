@@ -66,13 +66,12 @@ internal sealed class LocalNodeTests
     }
 
     [Test]
-    public async Task PartitionedLimiter_DropsTheLimiterOfAPartitionAtItsNextCheck_WhichKeepsWorking()
+    public async Task LimiterOfAPartition_ThatWasDropped_KeepsWorking()
     {
         await using var services = Create();
         var partition = services.GetRequiredService<DistCacheRateLimiters>().GetPartition(Limit, "ann");
         var limiter = partition.Factory(partition.PartitionKey);
         await limiter.AcquireAsync(2);
-        Assert.That(limiter.IdleDuration, Is.GreaterThan(TimeSpan.FromSeconds(10)));
         await limiter.DisposeAsync();
         Assert.That(((await limiter.AcquireAsync()).IsAcquired, (await limiter.AcquireAsync()).IsAcquired), Is.EqualTo((true, false)));
     }
@@ -103,6 +102,16 @@ internal sealed class LocalNodeTests
         Assert.That((await limiter.AcquireAsync("user100000", 3)).IsAcquired, Is.False, "The flood must not reset a share.");
         Assert.That((await limiter.AcquireAsync("first", 2)).IsAcquired, Is.False, "The flood must not reset an earlier bucket.");
         Assert.That(services.GetFakeLogCollector().GetSnapshot().Select(static line => line.Id.Id), Does.Contain(662));
+
+        // A call for the whole burst is refused if any part of its share seems used.
+        refused = 0;
+        for (var i = 0; i < 10_000; i++)
+        {
+            refused += (await limiter.AcquireAsync($"newcomer{i}", Limit.Burst)).IsAcquired ? 0 : 1;
+        }
+
+        TestContext.Out.WriteLine($"{refused} of 10,000 newcomers were refused their whole burst.");
+        Assert.That(refused, Is.LessThan(100));
     }
 
     private static ServiceProvider Create(Action<IServiceCollection>? configure = null)
