@@ -106,6 +106,10 @@ internal sealed class ClusterHybridCache : HybridCache
                 ).ConfigureAwait(false);
             }
         }
+        catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            throw new OperationCanceledException(cancellationToken);
+        }
         finally
         {
             // A write that throws may still have taken effect.
@@ -124,6 +128,10 @@ internal sealed class ClusterHybridCache : HybridCache
             {
                 await _store.RemoveAsync(_scope.Prefix + key, cancellationToken).ConfigureAwait(false);
             }
+        }
+        catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            throw new OperationCanceledException(cancellationToken);
         }
         finally
         {
@@ -151,9 +159,18 @@ internal sealed class ClusterHybridCache : HybridCache
                 .Select(tag => HybridStore.TagOf(_scope.Prefix, tag))
                 .Distinct(),
         ];
-        if (hashes.Length > 0)
+        if (hashes.Length == 0)
+        {
+            return;
+        }
+
+        try
         {
             await _store.RemoveTagsAsync(hashes, cancellationToken).ConfigureAwait(false);
+        }
+        catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            throw new OperationCanceledException(cancellationToken);
         }
     }
 
@@ -210,11 +227,8 @@ internal sealed class ClusterHybridCache : HybridCache
         CancellationToken cancellationToken
     )
     {
-        if (cancellationToken.IsCancellationRequested)
-        {
-            return ValueTask.FromCanceled<T>(cancellationToken);
-        }
-
+        // Microsoft's cache also throws here, before it returns a task.
+        cancellationToken.ThrowIfCancellationRequested();
         Func<EntrySettings>? revise = null;
         if (ContextCall.Of<TState>() is { } call && IsUnderstood(call))
         {

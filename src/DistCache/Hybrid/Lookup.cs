@@ -35,6 +35,19 @@ internal sealed class Lookup<T>(
 
     public async ValueTask<T> RunAsync(CancellationToken cancellationToken)
     {
+        try
+        {
+            return await FindOrCreateAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            // Microsoft's cache throws the base type, and the tests of applications compare the exact type.
+            throw new OperationCanceledException(cancellationToken);
+        }
+    }
+
+    private async ValueTask<T> FindOrCreateAsync(CancellationToken cancellationToken)
+    {
         // Each further round follows a flight that another caller has started, closed or left.
         for (var isFirst = true; ; isFirst = false)
         {

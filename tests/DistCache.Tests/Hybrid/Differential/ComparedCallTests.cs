@@ -1,0 +1,136 @@
+using System.Buffers;
+using System.ComponentModel;
+using Microsoft.Extensions.Caching.Hybrid;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace DistCache.Tests.Hybrid.Differential;
+
+/// <summary>What the random calls do not compare: the exceptions of cancelled calls, and the calls of the serializer.</summary>
+[CancelAfter(Patience.Milliseconds)]
+internal sealed class ComparedCallTests
+{
+    [Test]
+    public async Task GetOrCreate_WithACancelledToken_ThrowsBeforeItReturns([Values] bool isOurs, [Values] bool isCached)
+    {
+        await using var services = Create(isOurs);
+        var (cache, cancelled) = (services.GetRequiredService<HybridCache>(), new CancellationToken(canceled: true));
+        await cache.SetAsync(isCached ? "k" : "other", 1);
+        var exception = Assert.Throws<OperationCanceledException>(() =>
+            _ = cache.GetOrCreateAsync("k", static _ => new ValueTask<int>(2), cancellationToken: cancelled).AsTask()
+        );
+        Assert.That(exception.CancellationToken, Is.EqualTo(cancelled));
+    }
+
+    [Test]
+    public async Task GetOrCreate_CancelledWhileAFactoryRuns_ThrowsOperationCanceledItself([Values] bool isOurs, [Values] bool isFirst)
+    {
+        await using var services = Create(isOurs);
+        var cache = services.GetRequiredService<HybridCache>();
+        using CancellationTokenSource leaving = new(),
+            staying = new();
+        var (started, result) = (new TaskCompletionSource(), new TaskCompletionSource<int>());
+        var first = GetAsync(isFirst ? leaving : staying);
+        await started.Task;
+        var second = GetAsync(isFirst ? staying : leaving);
+        await leaving.CancelAsync();
+
+        var call = isFirst ? first : second;
+        await Assert.ThatAsync(() => call, IsCancellationBy(leaving.Token));
+        result.SetResult(1);
+        Assert.That((call.IsCanceled, await (isFirst ? second : first)), Is.EqualTo((true, 1)));
+
+        Task<int> GetAsync(CancellationTokenSource caller) =>
+            cache
+                .GetOrCreateAsync(
+                    "k",
+                    _ =>
+                    {
+                        started.TrySetResult();
+                        return new ValueTask<int>(result.Task);
+                    },
+                    cancellationToken: caller.Token
+                )
+                .AsTask();
+    }
+
+    [Test]
+    public async Task GetOrCreate_WhoseFactoryTimesOutByItself_PassesItsExceptionOn([Values] bool isOurs, CancellationToken token)
+    {
+        await using var services = Create(isOurs);
+        var (cache, timeOut) = (services.GetRequiredService<HybridCache>(), new TaskCanceledException("The request has timed out."));
+        await Assert.ThatAsync(
+            async () => await cache.GetOrCreateAsync<int>("k", _ => throw timeOut, cancellationToken: token),
+            Throws.TypeOf<TaskCanceledException>()
+        );
+    }
+
+    /// <summary>Microsoft's cache has no exception of its own here: it ignores the token or leaves it to its distributed cache.</summary>
+    [Test]
+    public async Task Write_WithACancelledToken_ThrowsOperationCanceledItself([Values("set", "key", "keys", "tag")] string write)
+    {
+        await using var services = Create(isOurs: true);
+        var (cache, cancelled) = (services.GetRequiredService<HybridCache>(), new CancellationToken(canceled: true));
+        await Assert.ThatAsync(
+            async () =>
+                await (
+                    write switch
+                    {
+                        "set" => cache.SetAsync("k", 1, cancellationToken: cancelled),
+                        "key" => cache.RemoveAsync("k", cancelled),
+                        "keys" => cache.RemoveAsync(["k", "l"], cancelled),
+                        _ => cache.RemoveByTagAsync("t", cancelled),
+                    }
+                ),
+            IsCancellationBy(cancelled)
+        );
+    }
+
+    /// <summary>The difference is deliberate: the check of the round trip reads the first 100 objects, and then every 32nd.</summary>
+    [TestCase(false, 0)]
+    [TestCase(true, 101)]
+    public async Task ImmutableObject_IsDeserializedOnlyForTheCheck_AndCallersGetTheFactorysInstance(bool isOurs, int reads)
+    {
+        var serializer = new CountingSerializer();
+        await using var services = Create(isOurs, serializer);
+        var cache = services.GetRequiredService<HybridCache>();
+        for (var i = 0; i < 150; i++)
+        {
+            var made = new Frozen();
+            Assert.That(await cache.GetOrCreateAsync($"{i}", _ => new ValueTask<Frozen>(made)), Is.SameAs(made));
+            Assert.That(await cache.GetOrCreateAsync($"{i}", static _ => new ValueTask<Frozen>(new Frozen())), Is.SameAs(made));
+        }
+
+        Assert.That(serializer.Reads, Is.EqualTo(reads));
+    }
+
+    private static NUnit.Framework.Constraints.Constraint IsCancellationBy(CancellationToken token) =>
+        Throws.TypeOf<OperationCanceledException>().With.Property(nameof(OperationCanceledException.CancellationToken)).EqualTo(token);
+
+    private static ServiceProvider Create(bool isOurs, CountingSerializer? serializer = null)
+    {
+        var services = new ServiceCollection();
+        services.AddHybridCache().AddSerializer(serializer ?? new CountingSerializer());
+        if (isOurs)
+        {
+            services.AddDistCacheHybridCache();
+        }
+
+        return services.BuildServiceProvider();
+    }
+
+    [ImmutableObject(true)]
+    private sealed class Frozen;
+
+    private sealed class CountingSerializer : IHybridCacheSerializer<Frozen>
+    {
+        public int Reads { get; private set; }
+
+        public Frozen Deserialize(ReadOnlySequence<byte> source)
+        {
+            Reads++;
+            return new Frozen();
+        }
+
+        public void Serialize(Frozen value, IBufferWriter<byte> target) => target.Write("frozen"u8);
+    }
+}
