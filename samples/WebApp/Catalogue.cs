@@ -31,7 +31,7 @@ internal sealed class Catalogue(
     private const int LowestCents = 10;
     private const int HighestCents = 9_990;
 
-    private static readonly TimeSpan LockTime = TimeSpan.FromSeconds(30);
+    private static readonly CacheLockOptions PriceLock = new() { WaitAtMost = TimeSpan.FromSeconds(30) };
 
     /// <summary>A read that took longer has waited for the database, although another instance asked it.</summary>
     private static readonly TimeSpan LongestRead = TimeSpan.FromMilliseconds(100);
@@ -51,7 +51,7 @@ internal sealed class Catalogue(
         }
 
         // Two visitors may change the same price at two instances.
-        await using var held = await locks.TryLockAsync($"price:{id}", LockTime, LockTime, cancellationToken)
+        await using var held = await locks.TryAcquireLockAsync($"price:{id}", PriceLock, cancellationToken)
             ?? throw new TimeoutException($"The price of {id} is being changed.");
         var product = await FindAsync(id, cancellationToken);
         var cents = Math.Clamp(product.Cents + by, LowestCents, HighestCents);

@@ -1,8 +1,8 @@
 namespace DistCache;
 
 /// <summary>
-/// A lock that this caller holds until it disposes it, or until the lease ends. <see cref="IDistCache.TryLockAsync"/> returns a lock with a
-/// fixed lease, and <see cref="DistCacheLockExtensions.TryLockAndRenewAsync"/> returns a lock that renews its lease.
+/// A lock that this caller holds until it disposes it, or until the lease ends.
+/// <see cref="DistCacheLockExtensions.TryAcquireLockAsync"/> returns it.
 /// </summary>
 public sealed class CacheLock : IAsyncDisposable
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache;
@@ -18,6 +19,7 @@ namespace DistCache;
 /// <see cref="ReplicationOptions.MinimumMembers"/> above half of the nodes stops the smaller side within about 0.2 s.
 /// </para>
 /// <para><see cref="DistCacheExtensions"/> reads, stores and updates objects instead of bytes.</para>
+/// <para><see cref="DistCacheLockExtensions.TryAcquireLockAsync"/> takes a distributed lock.</para>
 /// <para>Further members will have a default implementation, so that a class that implements this interface keeps compiling.</para>
 /// </remarks>
 public interface IDistCache
@@ -89,8 +91,8 @@ public interface IDistCache
     );
 
     /// <summary>
-    /// Acquires a lock with a fixed lease; null if other holders kept it for the whole wait. Dispose the result to release the lock. For a
-    /// lock that lasts as long as the work, call <see cref="DistCacheLockExtensions.TryLockAndRenewAsync"/>.
+    /// Acquires a lock with a fixed lease; null if other holders kept it for the whole wait. Applications call
+    /// <see cref="DistCacheLockExtensions.TryAcquireLockAsync"/>, whose times have names. That method takes each lock through this one.
     /// </summary>
     /// <remarks>
     /// A lock avoids duplicate work, but does not protect data: its lease may end while the holder still works, and both sides of a network
@@ -107,6 +109,7 @@ public interface IDistCache
     /// <exception cref="DistCacheUnavailableException">
     /// The lock was refused, or no answer came. If it was acquired all the same, the node releases it.
     /// </exception>
+    [EditorBrowsable(EditorBrowsableState.Never)]
     ValueTask<CacheLock?> TryLockAsync(
         string name,
         TimeSpan lease,

@@ -6,7 +6,7 @@ namespace DistCache.Tests.Architecture;
 /// </summary>
 internal sealed class PublicApiTests
 {
-    private const int MaximumPublicTypes = 51;
+    private const int MaximumPublicTypes = 52;
 
     [Test]
     public void Library_PublicTypes_AreFew() =>
@@ -17,12 +17,15 @@ internal sealed class PublicApiTests
         );
 
     [Test]
-    public void Options_OfDashboardAndSources_KeepTheirDefaults() =>
+    public void Options_OfLocksDashboardAndSources_KeepTheirDefaults() =>
         Assert.That(
-            new[] { typeof(DashboardOptions), typeof(SourceOptions) }
+            new[] { typeof(CacheLockOptions), typeof(DashboardOptions), typeof(SourceOptions) }
                 .SelectMany(static type => OptionDefaults.Of(type, $"{type.Name}."))
                 .Select(static option => $"{option.Name} = {option.Default}"),
             Is.EquivalentTo([
+                "CacheLockOptions.AutoRenew = true",
+                "CacheLockOptions.Lease = 00:00:30",
+                "CacheLockOptions.WaitAtMost = 00:00:00",
                 "DashboardOptions.ShowKeys = true",
                 "DashboardOptions.ShowValues = false",
                 "SourceOptions.Expiration = 00:05:00",

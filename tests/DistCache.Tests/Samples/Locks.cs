@@ -5,7 +5,7 @@ internal static class Locks
 {
     public static async Task BillAsync(IDistCache cache, IDatabase database, Func<CancellationToken, Task<int>> MakeInvoicesAsync)
     {
-        await using var held = await cache.TryLockAndRenewAsync("billing", waitAtMost: TimeSpan.FromSeconds(5));
+        await using var held = await cache.TryAcquireLockAsync("billing", new() { WaitAtMost = TimeSpan.FromSeconds(5) });
         if (held is not null)
         {
             var invoices = await MakeInvoicesAsync(held.Lost);
@@ -19,7 +19,7 @@ internal static class Locks
 
     public static async Task ImportAsync(IDistCache cache, Func<CancellationToken, Task<bool>> ImportNextFileAsync)
     {
-        await using var held = await cache.TryLockAsync("import", lease: TimeSpan.FromMinutes(1));
+        await using var held = await cache.TryAcquireLockAsync("import", new() { AutoRenew = false, Lease = TimeSpan.FromMinutes(1) });
         while (held is not null && await held.ExtendAsync(TimeSpan.FromMinutes(1)) && await ImportNextFileAsync(held.Lost)) { }
     }
 }

@@ -1,20 +1,51 @@
+using System.ComponentModel;
 using DistCache.Caches;
 
 namespace DistCache;
 
-/// <summary>Locks that renew their lease until they are disposed.</summary>
-/// <remarks>
-/// They are built on <see cref="IDistCache.TryLockAsync"/>, so they also work through a decorator, and they exclude locks of the same name
-/// with a fixed lease. If <see cref="ReplicationOptions.MinimumMembers"/> is above half of the nodes, a renewing lock never has two holders
-/// whose <see cref="CacheLock.Lost"/> is not cancelled.
-/// </remarks>
+/// <summary>Distributed locks. They work with every <see cref="IDistCache"/>, also through a decorator.</summary>
 public static class DistCacheLockExtensions
 {
-    private static readonly TimeSpan DefaultLease = TimeSpan.FromSeconds(30);
+    /// <summary>
+    /// Acquires a lock; null if other holders kept it for the whole wait. By default the call does not wait, and the lock renews itself.
+    /// Dispose the result to release the lock, and stop working when its <see cref="CacheLock.Lost"/> is cancelled.
+    /// </summary>
+    /// <remarks>
+    /// If <see cref="ReplicationOptions.MinimumMembers"/> is above half of the nodes, a renewing lock never has two holders whose
+    /// <see cref="CacheLock.Lost"/> is not cancelled. Otherwise both sides of a network partition can hold a lock. If something must not
+    /// happen twice, also check the fencing token <see cref="CacheLock.Token"/> at the resource.
+    /// </remarks>
+    /// <param name="cache">The cache.</param>
+    /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>
+    /// <param name="options">How long to wait, the lease, and whether the lease is renewed; null for the defaults.</param>
+    /// <param name="cancellationToken">Cancels the wait. It has no effect on a lock that was returned.</param>
+    /// <exception cref="ArgumentOutOfRangeException">A time in the options is outside its range.</exception>
+    /// <exception cref="DistCacheUnavailableException">
+    /// The lock was refused, or no answer came. If it was acquired all the same, the node releases it.
+    /// </exception>
+    public static async ValueTask<CacheLock?> TryAcquireLockAsync(
+        this IDistCache cache,
+        string name,
+        CacheLockOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(cache);
+        options ??= CacheLockOptions.Default;
+        LockLimits.CheckWait(options.WaitAtMost, "options.WaitAtMost");
+        if (options.AutoRenew)
+        {
+            LockLimits.CheckRenewingLease(options.Lease, "options.Lease");
+            return await cache.TryLockAndRenewAsync(name, options.WaitAtMost, options.Lease, cancellationToken).ConfigureAwait(false);
+        }
+
+        LockLimits.CheckLease(options.Lease, "options.Lease");
+        return await cache.TryLockAsync(name, options.Lease, options.WaitAtMost, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>
-    /// Acquires a lock that renews itself; null if other holders kept it for the whole wait. Dispose the result to release the lock, and
-    /// stop working when its <see cref="CacheLock.Lost"/> is cancelled.
+    /// Acquires a lock that renews itself; null if other holders kept it for the whole wait. In new code, call
+    /// <see cref="TryAcquireLockAsync"/>, whose times have names.
     /// </summary>
     /// <param name="cache">The cache.</param>
     /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>
@@ -28,6 +59,7 @@ public static class DistCacheLockExtensions
     /// <exception cref="DistCacheUnavailableException">
     /// The lock was refused, or no answer came. If it was acquired all the same, the node releases it.
     /// </exception>
+    [EditorBrowsable(EditorBrowsableState.Never)]
     public static async ValueTask<CacheLock?> TryLockAndRenewAsync(
         this IDistCache cache,
         string name,
@@ -37,8 +69,9 @@ public static class DistCacheLockExtensions
     )
     {
         ArgumentNullException.ThrowIfNull(cache);
-        LockLimits.CheckRenewingLease(lease ?? DefaultLease);
-        while (await cache.TryLockAsync(name, lease ?? DefaultLease, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
+        lease ??= CacheLockOptions.Default.Lease;
+        LockLimits.CheckRenewingLease(lease.Value);
+        while (await cache.TryLockAsync(name, lease.Value, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
         {
             var isRenewing = false;
             try
@@ -68,8 +101,8 @@ public static class DistCacheLockExtensions
     }
 
     /// <summary>
-    /// Waits without a time limit for a lock that renews itself. Dispose the result to release the lock, and stop working when its
-    /// <see cref="CacheLock.Lost"/> is cancelled.
+    /// Waits without a time limit for a lock that renews itself. In new code, call <see cref="TryAcquireLockAsync"/> with a
+    /// <see cref="CacheLockOptions.WaitAtMost"/> of <see cref="Timeout.InfiniteTimeSpan"/>.
     /// </summary>
     /// <param name="cache">The cache.</param>
     /// <param name="name">The name of the lock, at most 4,095 bytes of UTF-8. A lock and an entry of the same name are independent.</param>
@@ -80,6 +113,7 @@ public static class DistCacheLockExtensions
     /// <exception cref="DistCacheUnavailableException">
     /// The lock was refused, or no answer came. If it was acquired all the same, the node releases it.
     /// </exception>
+    [EditorBrowsable(EditorBrowsableState.Never)]
     public static async ValueTask<CacheLock> LockAndRenewAsync(
         this IDistCache cache,
         string name,

@@ -145,7 +145,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                             ? ""
                             : $", or when {LockQuorum.MostNodes(engine.Options.Replication)} nodes are running"
                     )
-                    + ". Pass a longer waitAtMost."
+                    + ". Wait longer for the lock (CacheLockOptions.WaitAtMost)."
             : "The renewing lock was not confirmed: fewer nodes answered in time than Replication.MinimumMembers requires."
         );
 

@@ -10,24 +10,24 @@ internal static class LockLimits
 
     private static readonly TimeSpan LongestLease = TimeSpan.FromHours(1);
 
-    public static void CheckLease(TimeSpan lease)
+    public static void CheckLease(TimeSpan lease, string parameter = "lease")
     {
         if (lease < ShortestLease || lease > LongestLease)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(lease),
+                parameter,
                 lease,
-                "A lease lasts from 10 ms to 1 hour. For longer work, use TryLockAndRenewAsync, whose lock renews itself."
+                "A lease lasts from 10 ms to 1 hour. For longer work, call TryAcquireLockAsync with AutoRenew, which is the default."
             );
         }
     }
 
-    public static void CheckRenewingLease(TimeSpan lease)
+    public static void CheckRenewingLease(TimeSpan lease, string parameter = "lease")
     {
         if (lease < ShortestRenewingLease || lease > LongestLease)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(lease),
+                parameter,
                 lease,
                 "The lease of a renewing lock lasts from 1 second to 1 hour. It only says how long the lock outlives a crash of its "
                     + "holder, and need not be longer than the work."
@@ -36,11 +36,11 @@ internal static class LockLimits
     }
 
     /// <summary>Returns the wait, with <see cref="TimeSpan.MaxValue"/> for no limit.</summary>
-    public static TimeSpan CheckWait(TimeSpan waitAtMost) =>
+    public static TimeSpan CheckWait(TimeSpan waitAtMost, string parameter = "waitAtMost") =>
         waitAtMost == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue
         : waitAtMost >= TimeSpan.Zero ? waitAtMost
         : throw new ArgumentOutOfRangeException(
-            nameof(waitAtMost),
+            parameter,
             waitAtMost,
             "The wait is negative. Pass zero or more, or Timeout.InfiniteTimeSpan to wait until the lock is free."
         );
