@@ -55,11 +55,7 @@ public static class DistCacheRedisExtensions
     private static IServiceCollection AddPort(IServiceCollection services, Func<RedisPortSettings?> read)
     {
         // Register the node first, so that it stops last: a host stops its services in reverse order.
-        if (!services.Any(static service => service.ServiceType == typeof(NodeEntrance)))
-        {
-            services.AddDistCache();
-        }
-
+        services.EnsureNode();
         services.TryAddSingleton(static provider => new ChannelHub(provider.GetRequiredService<NodeEntrance>()));
         return services.AddSingleton<IHostedService>(provider => new RedisPortService(
             provider.GetRequiredService<NodeEntrance>(),

@@ -27,6 +27,22 @@ internal static partial class Log
     public static partial void SectionNotBound(ILogger logger);
 
     [LoggerMessage(
+        117,
+        LogLevel.Warning,
+        "A later call of AddDistCache has replaced the IDistributedCache {Cache}, which was registered after DistCache. "
+            + "To keep that cache, register it after the last call of AddDistCache. Otherwise remove its registration."
+    )]
+    public static partial void CacheReplaced(ILogger logger, Type cache);
+
+    [LoggerMessage(
+        118,
+        LogLevel.Warning,
+        "{Service} is registered with AddClusterSingleton and also as an ordinary hosted service, so it runs on every node, "
+            + "and twice on one of them. Remove the call of AddHostedService."
+    )]
+    public static partial void SingletonAlsoHosted(ILogger logger, Type service);
+
+    [LoggerMessage(
         120,
         LogLevel.Warning,
         "AddDistCache was called several times, and a later call has replaced options of an earlier one: {Replaced}. "

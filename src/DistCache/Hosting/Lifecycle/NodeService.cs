@@ -76,7 +76,7 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
 
     private async Task JoinAsync(CancellationToken cancellationToken)
     {
-        if (!await IsCacheUsedAsync().ConfigureAwait(false))
+        if (!await IsCacheUsedAsync().ConfigureAwait(false) && services.GetService<HasFeature>() is null)
         {
             node.LeaveUnused();
             return;
@@ -131,4 +131,7 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
 
         return node.IsCacheMade;
     }
+
+    /// <summary>Registered by each feature, which needs the node even if the application uses another cache.</summary>
+    internal sealed class HasFeature;
 }

@@ -20,47 +20,17 @@ public static class DistCacheServiceCollectionExtensions
     /// Makes this process a node of a distributed cache and registers the cache as <see cref="IDistributedCache"/>. With the default
     /// options it is a local cache. To join a cluster, set <see cref="ClusterOptions.Listen"/> and <see cref="ClusterOptions.Seeds"/>.
     /// </summary>
+    /// <remarks>
+    /// This call replaces any other <see cref="IDistributedCache"/> that was registered before it, but keeps a decorator of this cache.
+    /// The calls that add a feature, such as <c>AddDistCacheHybridCache</c>, replace only <see cref="MemoryDistributedCache"/>.
+    /// </remarks>
     /// <param name="services">The services of the application. Several calls add one node.</param>
     /// <returns>A builder for additions to the node.</returns>
     public static DistCacheBuilder AddDistCache(this IServiceCollection services)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddOptions<DistCacheOptions>().ValidateOnStart();
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<DistCacheOptions>, OptionsNormalizer>());
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, DistCacheOptionsValidator>());
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, DataProtectionValidator>());
-        services.TryAddSingleton(TimeProvider.System);
-        services.TryAddSingleton(new NodePlace());
-        services.TryAddSingleton(NodeFactory.Create);
-        services.TryAddSingleton<NodeLife>();
-        services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Caches.Cluster);
-        services.TryAddSingleton(static provider =>
-            provider.GetRequiredService<Node>().Caches.Entrance with
-            {
-                MarkUsed = () => provider.GetRequiredService<NodeLife>().Use(),
-            }
-        );
-        services.TryAddSingleton<IDistCache>(static provider => ItemsRegistration.Create(provider, keyPrefix: ""));
-        services.TryAddSingleton(HybridRegistration.CreateSerializers);
-        services.TryAddSingleton(static provider => new LossWarning(provider.GetRequiredService<Node>().Logger));
-
-        // The final database writes need the node, so they must stop first. The generic host stops its services in reverse order of
-        // registration, and WebHost stops them in order of registration.
-        services.TryAddSingleton<SourceService>();
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, SourceService.WebHostStop>());
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, NodeService>());
-        services.TryAddEnumerable(
-            ServiceDescriptor.Singleton<IHostedService, SourceService>(static provider => provider.GetRequiredService<SourceService>())
-        );
-
-        // The last registration of IDistributedCache wins, so a second call moves this one to the end.
-        var earlier = services.FirstOrDefault(static service => service.ImplementationFactory == CacheFactory);
-        if (earlier is not null)
-        {
-            services.Remove(earlier);
-        }
-
-        services.Add(ServiceDescriptor.Singleton(typeof(IDistributedCache), CacheFactory));
+        AddNode(services);
+        CacheRegistration.AddExplicitly(services);
         return new DistCacheBuilder(services);
     }
 
@@ -129,7 +99,7 @@ public static class DistCacheServiceCollectionExtensions
             provider.GetRequiredService<NodeLife>().Use().Distributed.WithPrefix(keyPrefix)
         );
         services.AddKeyedSingleton<IDistCache>(serviceKey, (provider, _) => ItemsRegistration.Create(provider, keyPrefix));
-        return new DistCacheBuilder(services.AddNodeIfNone());
+        return new DistCacheBuilder(services.EnsureNode());
     }
 
     /// <summary>
@@ -253,7 +223,7 @@ public static class DistCacheServiceCollectionExtensions
     public static IServiceCollection AddDistCacheOutputCache(this IServiceCollection services)
     {
         ArgumentNullException.ThrowIfNull(services);
-        return OutputCacheRegistration.Add(services.AddNodeIfNone());
+        return OutputCacheRegistration.Add(services.EnsureNode());
     }
 
     /// <summary>
@@ -302,19 +272,51 @@ public static class DistCacheServiceCollectionExtensions
             options.HasHybridCache = true;
             configure?.Invoke(options.Hybrid);
         });
-        return services.AddNodeIfNone();
+        return services.EnsureNode();
     }
 
-    // Registers the node only once, because a second registration would override a cache that the application has replaced or decorated.
-    private static IServiceCollection AddNodeIfNone(this IServiceCollection services)
+    // For features. Unlike AddDistCache, this leaves the application's choice of an IDistributedCache alone.
+    internal static IServiceCollection EnsureNode(this IServiceCollection services)
     {
-        services.EnsureNode().TryAdd(ServiceDescriptor.Singleton(typeof(IDistributedCache), CacheFactory));
+        var isNew = !services.Any(static service => service.ServiceType == typeof(NodeLife));
+        if (isNew)
+        {
+            AddNode(services);
+        }
+
+        services.TryAddSingleton(new NodeService.HasFeature());
+        CacheRegistration.AddForFeature(services, replacesMemoryCache: isNew);
         return services;
     }
 
-    // For features that need the node but not its IDistributedCache, which the application may have replaced or decorated.
-    internal static IServiceCollection EnsureNode(this IServiceCollection services) =>
-        services.Any(static service => service.ServiceType == typeof(NodeLife)) ? services : services.AddDistCache().Services;
+    private static void AddNode(IServiceCollection services)
+    {
+        services.AddOptions<DistCacheOptions>().ValidateOnStart();
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<DistCacheOptions>, OptionsNormalizer>());
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, DistCacheOptionsValidator>());
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DistCacheOptions>, DataProtectionValidator>());
+        services.TryAddSingleton(TimeProvider.System);
+        services.TryAddSingleton(new NodePlace());
+        services.TryAddSingleton(NodeFactory.Create);
+        services.TryAddSingleton<NodeLife>();
+        services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Caches.Cluster);
+        services.TryAddSingleton(static provider =>
+            provider.GetRequiredService<Node>().Caches.Entrance with
+            {
+                MarkUsed = () => provider.GetRequiredService<NodeLife>().Use(),
+            }
+        );
+        services.TryAddSingleton<IDistCache>(static provider => ItemsRegistration.Create(provider, keyPrefix: ""));
+        services.TryAddSingleton(HybridRegistration.CreateSerializers);
+        services.TryAddSingleton(static provider => new LossWarning(provider.GetRequiredService<Node>().Logger));
 
-    private static object CacheFactory(IServiceProvider provider) => provider.GetRequiredService<NodeLife>().Use().Distributed;
+        // The final database writes need the node, so they must stop first. The generic host stops its services in reverse order of
+        // registration, and WebHost stops them in order of registration.
+        services.TryAddSingleton<SourceService>();
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, SourceService.WebHostStop>());
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, NodeService>());
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IHostedService, SourceService>(static provider => provider.GetRequiredService<SourceService>())
+        );
+    }
 }

@@ -42,6 +42,8 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
+        Array.ForEach(_runners, static runner => runner.WarnIfAlsoHosted());
+
         // The runners do not belong to the caller that starts the host: do not pass on its execution context.
         using var flow = ExecutionContext.SuppressFlow();
         _running = Task.WhenAll(

@@ -24,4 +24,20 @@ internal sealed record SingletonRegistration(string Name, Type Type, TimeSpan? L
             );
         }
     }
+
+    /// <summary>
+    /// Whether a factory or an instance makes the service an ordinary hosted service too. That is no error, because such a registration may
+    /// give the same class other work. Call it when the host has created its services.
+    /// </summary>
+    public bool IsAlsoHosted(IServiceProvider provider)
+    {
+        var hosted = Services.Where(static service => service.ServiceType == typeof(IHostedService) && !service.IsKeyedService).ToList();
+
+        // A factory need not declare its type. Resolving the services again shows it, but would create a transient service a second time.
+        return hosted.Exists(service => service.ImplementationFactory?.Method.ReturnType == Type)
+            || (
+                hosted.TrueForAll(static service => service.Lifetime == ServiceLifetime.Singleton)
+                && provider.GetServices<IHostedService>().Any(service => service.GetType() == Type)
+            );
+    }
 }

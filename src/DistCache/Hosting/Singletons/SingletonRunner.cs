@@ -59,6 +59,14 @@ internal sealed class SingletonRunner
 
     private string Name => Registration.Name;
 
+    public void WarnIfAlsoHosted()
+    {
+        if (Registration.IsAlsoHosted(_services))
+        {
+            Log.SingletonAlsoHosted(_logger, Registration.Type);
+        }
+    }
+
     public async Task RunAsync(CancellationToken stopping)
     {
         try

@@ -255,6 +255,29 @@ internal sealed class ClusterSingletonTests
         await Assert.ThatAsync(() => host.StartAsync(token), Throws.InvalidOperationException.With.Message.Contains("on every node"));
     }
 
+    [TestCase("factory", 1)]
+    [TestCase("untyped factory", 1)]
+    [TestCase("instance", 1)]
+    [TestCase("transient factory", 1)]
+    [TestCase("no other", 0)]
+    public async Task Service_ThatIsAlsoHostedInAnotherWay_IsAWarning(string way, int warnings, CancellationToken token)
+    {
+        var log = new DistCache.Tests.Membership.LineLogger();
+        using var host = NodeRegistration.BuildHost(seed: null, log, add: services => _ = way switch
+            {
+                "factory" => Add<Steps>(services).AddHostedService(_ => new Steps(_journal)),
+                "untyped factory" => Add<Steps>(services.AddSingleton<IHostedService>(_ => new Steps(_journal))),
+                "instance" => Add<Steps>(services).AddSingleton<IHostedService>(new Steps(_journal)),
+                "transient factory" => Add<Steps>(services).AddTransient<IHostedService, Steps>(_ => new Steps(_journal)),
+                _ => Add<Steps>(services),
+            });
+
+        await host.StartAsync(token);
+        await host.StopAsync(token);
+
+        Assert.That(log.Lines, Has.Exactly(warnings).Match("Steps.*on every node"));
+    }
+
     [Test]
     public async Task Term_OutsideOfTheService_SaysWhereItExists()
     {

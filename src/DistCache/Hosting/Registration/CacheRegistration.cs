@@ -1,0 +1,116 @@
+using DistCache.Diagnostics;
+using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+
+namespace DistCache.Hosting;
+
+/// <summary>
+/// Decides whether the node becomes the application's <see cref="IDistributedCache"/>, of which the last registration wins. This class is a
+/// service as soon as the node's cache has been registered, and its instance records whether a provider has resolved that cache.
+/// </summary>
+internal sealed class CacheRegistration
+{
+    private volatile bool _isResolved;
+
+    /// <summary>For <c>AddDistCache</c>: replaces any other cache, but not a decorator of the node's cache.</summary>
+    public static void AddExplicitly(IServiceCollection services)
+    {
+        var present = FindPresent(services);
+        if (present?.ImplementationFactory == Resolve || present?.ImplementationFactory?.Target is PossibleDecorator)
+        {
+            return;
+        }
+
+        var wasRegistered = services.Any(static service => service.ServiceType == typeof(CacheRegistration));
+        if (!wasRegistered || present is null || FindDecoratingFactory(present) is not { } create)
+        {
+            Add(services);
+        }
+        else if (present.Lifetime == ServiceLifetime.Singleton)
+        {
+            // Only a singleton is examined. A cache with a shorter life is a decorator in practice, such as one with a tenant's prefix.
+            RemoveOwn(services);
+            services[services.IndexOf(present)] = ServiceDescriptor.Singleton(
+                typeof(IDistributedCache),
+                new PossibleDecorator(create).Choose
+            );
+        }
+    }
+
+    /// <summary>For the call that adds a feature: fills in for a missing cache, and never replaces a shared one such as Redis.</summary>
+    /// <param name="services">The services of the application.</param>
+    /// <param name="replacesMemoryCache">
+    /// True for the call that adds the node. Frameworks register a memory cache as their default, but only if there is no cache. So a
+    /// memory cache that appears after the node is the application's own choice.
+    /// </param>
+    public static void AddForFeature(IServiceCollection services, bool replacesMemoryCache)
+    {
+        var present = FindPresent(services);
+        var type = present?.ImplementationType ?? present?.ImplementationInstance?.GetType();
+        if (present is null || (replacesMemoryCache && type == typeof(MemoryDistributedCache)))
+        {
+            Add(services);
+        }
+    }
+
+    private static ServiceDescriptor? FindPresent(IServiceCollection services) =>
+        services.LastOrDefault(static service => service.ServiceType == typeof(IDistributedCache) && !service.IsKeyedService);
+
+    /// <summary>Returns what creates the registered cache; null if that cache cannot be a decorator.</summary>
+    private static Func<IServiceProvider, object>? FindDecoratingFactory(ServiceDescriptor cache)
+    {
+        var takesCache = cache
+            .ImplementationType?.GetConstructors()
+            .SelectMany(static constructor => constructor.GetParameters())
+            .Any(static parameter => parameter.ParameterType.IsAssignableTo(typeof(IDistributedCache)));
+        return takesCache == true
+            ? provider => ActivatorUtilities.CreateInstance(provider, cache.ImplementationType!)
+            : cache.ImplementationFactory;
+    }
+
+    private static void Add(IServiceCollection services)
+    {
+        RemoveOwn(services);
+        services.TryAddSingleton(static _ => new CacheRegistration());
+        services.Add(ServiceDescriptor.Singleton(typeof(IDistributedCache), Resolve));
+    }
+
+    private static void RemoveOwn(IServiceCollection services)
+    {
+        if (
+            services.FirstOrDefault(static service =>
+                service.ServiceType == typeof(IDistributedCache) && service.ImplementationFactory == Resolve
+            ) is
+            { } own
+        )
+        {
+            services.Remove(own);
+        }
+    }
+
+    private static object Resolve(IServiceProvider provider)
+    {
+        provider.GetRequiredService<CacheRegistration>()._isResolved = true;
+        return provider.GetRequiredService<NodeLife>().Use().Distributed;
+    }
+
+    /// <summary>
+    /// A cache that was registered between two calls of <c>AddDistCache</c>. A factory does not show what it wraps, so this class runs it:
+    /// a decorator resolves the node's cache, and another cache does not.
+    /// </summary>
+    private sealed class PossibleDecorator(Func<IServiceProvider, object> create)
+    {
+        public object Choose(IServiceProvider provider)
+        {
+            var cache = create(provider);
+            if (provider.GetRequiredService<CacheRegistration>()._isResolved)
+            {
+                return cache;
+            }
+
+            Log.CacheReplaced(provider.GetRequiredService<Node>().Logger, cache.GetType());
+            return Resolve(provider);
+        }
+    }
+}
