@@ -122,6 +122,8 @@ internal static class SchemaWriter
         }
 
         // The default budget depends on the machine.
+        // The tick that marks an unset LeaveTimeout is no part of its default.
+        byDefault = byDefault is TimeSpan time ? TimeSpan.FromMilliseconds((long)time.TotalMilliseconds) : byDefault;
         if (byDefault is bool or int or double or string or Enum or TimeSpan)
         {
             schema["default"] = JsonSerializer.SerializeToNode(byDefault is Enum ? byDefault.ToString() : byDefault);

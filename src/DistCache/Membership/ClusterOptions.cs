@@ -7,7 +7,9 @@ public sealed class ClusterOptions
 
     internal static readonly TimeSpan DefaultLeaveTimeout = TimeSpan.FromSeconds(10);
 
-    private bool _wasLeaveTimeoutRead;
+    // What LeaveTimeout returns while it is not set. The configuration binder reads each property that has no key and writes the value
+    // back, so the value itself must say "not set". It differs by one tick from the 10 s that an application may set.
+    private static readonly TimeSpan UnsetLeaveTimeout = DefaultLeaveTimeout + TimeSpan.FromTicks(1);
 
     /// <summary>
     /// The name of the cluster. Nodes reject peers with a different cluster name. 1 to 64 characters. Default: <c>distcache</c>. A node
@@ -93,24 +95,14 @@ public sealed class ClusterOptions
     /// option, even to 10 s, the value limits the whole hand-over. Otherwise it limits only the time without progress. In both cases the
     /// hand-over ends shortly before the host's own limit (<c>HostOptions.ShutdownTimeout</c>).
     /// </summary>
-    public TimeSpan LeaveTimeout
-    {
-        get
-        {
-            _wasLeaveTimeoutRead = true;
-            return ExplicitLeaveTimeout ?? DefaultLeaveTimeout;
-        }
-        set
-        {
-            // The configuration binder reads each property that has no configuration key, and writes the same value back. This does not
-            // count as setting the option.
-            var isWrittenBack = _wasLeaveTimeoutRead && value == DefaultLeaveTimeout && ExplicitLeaveTimeout is null;
-            (ExplicitLeaveTimeout, _wasLeaveTimeoutRead) = (isWrittenBack ? null : value, false);
-        }
-    }
+    /// <remarks>
+    /// While the option is not set, it returns 10 s and one tick (100 ns). Assigning that value leaves the option unset, so options can be
+    /// copied.
+    /// </remarks>
+    public TimeSpan LeaveTimeout { get; set; } = UnsetLeaveTimeout;
 
     // The value that the application has given to LeaveTimeout, in code or in its configuration.
-    internal TimeSpan? ExplicitLeaveTimeout { get; private set; }
+    internal TimeSpan? ExplicitLeaveTimeout => LeaveTimeout == UnsetLeaveTimeout ? null : LeaveTimeout;
 }
 
 /// <summary>How quickly a member that does not respond is declared dead. Faster detection costs more messages.</summary>

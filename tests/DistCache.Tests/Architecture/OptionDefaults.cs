@@ -27,6 +27,8 @@ internal static class OptionDefaults
             null => "null",
             string text => $"\"{text}\"",
             bool flag => flag ? "true" : "false",
+            // The tick that marks an unset LeaveTimeout is no part of its default.
+            TimeSpan time => TimeSpan.FromMilliseconds((long)time.TotalMilliseconds).ToString(),
             IEnumerable list => $"[{string.Join(", ", list.Cast<object>().Select(Describe))}]",
             _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
         };

@@ -20,4 +20,25 @@ internal sealed class LeaveTimeoutTests
 
         Assert.That(cluster.ExplicitLeaveTimeout, Is.EqualTo(hasKey ? TimeSpan.FromSeconds(10) : null));
     }
+
+    [Test]
+    public void LeaveTimeout_SetToTenSeconds_IsSetWhetherOrNotItWasRead([Values] bool isRead)
+    {
+        var cluster = new ClusterOptions();
+        _ = isRead ? cluster.LeaveTimeout : default;
+
+        cluster.LeaveTimeout = TimeSpan.FromSeconds(10);
+
+        Assert.That(cluster.ExplicitLeaveTimeout, Is.EqualTo(TimeSpan.FromSeconds(10)));
+    }
+
+    [Test]
+    public void LeaveTimeout_CopiedFromOtherOptions_IsSetOnlyIfItWasSetThere([Values] bool isSet)
+    {
+        var source = isSet ? new ClusterOptions { LeaveTimeout = TimeSpan.FromSeconds(10) } : new ClusterOptions();
+
+        var copy = new ClusterOptions { LeaveTimeout = source.LeaveTimeout };
+
+        Assert.That(copy.ExplicitLeaveTimeout, Is.EqualTo(isSet ? TimeSpan.FromSeconds(10) : null));
+    }
 }
