@@ -156,6 +156,7 @@ internal sealed class CacheEngine : IDisposable
         Changes = new ChangeCoordinator(Routing, Leader, Writes, replicaReads, RunningWrites, PeerClient, clock, time, replication);
         UpdateTurns = new UpdateTurns(time, replication.Timeouts);
         Locks = new LockCoordinator(Routing, Changes, RunningWrites, Tasks, clock);
+        LateRelease = new LateRelease(Routing, RunningWrites, seams.ConnectAfterStop, clock, time, replication);
         LockWitness = new LockWitness(Routing, PeerClient, Tasks, time, replication);
         LockQuorum = new LockQuorum(Routing, LockWitness, PeerClient, Tasks, clock, time, replication);
         SilentOwnerProbe = new SilentOwnerProbe(Routing, SlotSync, PeerClient, Tasks, replication, logger);
@@ -344,6 +345,8 @@ internal sealed class CacheEngine : IDisposable
     public UpdateTurns UpdateTurns { get; }
 
     public LockCoordinator Locks { get; }
+
+    public LateRelease LateRelease { get; }
 
     public LockWaiters LockWaiters { get; }
 

@@ -39,6 +39,9 @@ internal sealed record EngineSeams(
     /// <summary>The timers with which a local cache removes expired entries; null for the usual ones.</summary>
     public TimeProvider? LocalSweepTime { get; init; }
 
+    /// <summary>Creates a transport for one use after the stop, which has closed <see cref="Transport"/>; null if there is none.</summary>
+    public Func<IPeerTransport>? ConnectAfterStop { get; init; }
+
     /// <summary>Where entries are saved; null if they are not.</summary>
     public IDisk? Disk { get; init; }
 

@@ -37,6 +37,9 @@ internal readonly record struct Timeouts(TimeSpan Operation)
     /// </summary>
     public TimeSpan ReplicaReply => Operation / 4;
 
+    /// <summary>How long a stopped node tries to release a lock. If one member is silent, time remains to ask the next.</summary>
+    public TimeSpan LateRelease => 2 * Operation;
+
     /// <summary>
     /// A leader begins no further attempt at an atomic operation after this time. The remaining time is for replacing what earlier attempts
     /// stored.

@@ -101,24 +101,21 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
     /// <param name="version">The last known version of the lock.</param>
     /// <param name="isVersionInDoubt">The outcome of an extension is unknown.</param>
     /// <param name="claim">What the witnesses have recorded; null if they were not asked.</param>
-    public async ValueTask ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
+    /// <returns>False if the node has stopped and the lock could not be released, so that it lasts until its lease ends.</returns>
+    public async ValueTask<bool> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
     {
-        try
+        var late = engine.LateRelease;
+
+        // The node may also stop during the usual release, and then retries nothing.
+        if ((!late.IsNeeded && await TryReleaseAsync(acquire, version, isVersionInDoubt, claim).ConfigureAwait(false)) || !late.IsNeeded)
         {
-            // The witnesses come first, because the release wakes the next holder, who needs their consent.
-            var withdrawal = claim is { } held ? engine.LockQuorum.WithdrawAsync(held) : Task.CompletedTask;
-            var release = Task.WhenAll(withdrawal, RemoveEntryAsync(acquire, version, isVersionInDoubt));
-            var hasWaited = !release.IsCompleted;
-            await release.ConfigureAwait(false);
-            if (hasWaited)
-            {
-                await _time.Yield();
-            }
+            return true;
         }
-        catch (ObjectDisposedException)
-        {
-            // The application has disposed the cache.
-        }
+
+        var release = LockCoordinator.ReleaseOf(acquire, version);
+        var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => late.ReleaseAsync(release, claim)).ConfigureAwait(false);
+        await _time.Yield();
+        return IsAnswer(reply);
     }
 
     /// <summary>A lock was released or lost.</summary>
@@ -166,7 +163,33 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
         return isPassing ? FailureReach.None : FailureReach.New;
     }
 
-    private async Task RemoveEntryAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt)
+    private static bool IsAnswer(ChangeReply reply) => reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected;
+
+    private async Task<bool> TryReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
+    {
+        try
+        {
+            // The witnesses come first, because the release wakes the next holder, who needs their consent.
+            var withdrawal = claim is { } held ? engine.LockQuorum.WithdrawAsync(held) : Task.CompletedTask;
+            var removal = TryRemoveEntryAsync(acquire, version, isVersionInDoubt);
+            var release = Task.WhenAll(withdrawal, removal);
+            var hasWaited = !release.IsCompleted;
+            await release.ConfigureAwait(false);
+            if (hasWaited)
+            {
+                await _time.Yield();
+            }
+
+            return await removal.ConfigureAwait(false);
+        }
+        catch (ObjectDisposedException)
+        {
+            // The application has disposed the cache.
+            return false;
+        }
+    }
+
+    private async Task<bool> TryRemoveEntryAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt)
     {
         var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => engine.Locks.ReleaseAsync(acquire, version))
             .ConfigureAwait(false);
@@ -176,15 +199,17 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
             && await FindReplaceableAsync(acquire, orEarlierHolder: false).ConfigureAwait(false) is { } own
         )
         {
-            await engine.Locks.ReleaseAsync(acquire, own).ConfigureAwait(false);
+            reply = await engine.Locks.ReleaseAsync(acquire, own).ConfigureAwait(false);
         }
+
+        return IsAnswer(reply);
     }
 
     private async Task<ChangeReply> ObserveAsync(string name, ReadOnlyMemory<byte> key, Func<Task<ChangeReply>> change)
     {
         using var operation = observer.Observe(name, key.Span);
         var reply = await change().ConfigureAwait(false);
-        if (reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected)
+        if (IsAnswer(reply))
         {
             operation?.Succeeded();
         }

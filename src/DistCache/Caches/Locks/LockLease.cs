@@ -142,7 +142,11 @@ internal sealed class LockLease : ILockLease
 
         await InTurnAsync(async () =>
             {
-                await _calls.ReleaseAsync(_acquire, _version, _isVersionInDoubt, _claim).ConfigureAwait(false);
+                if (!await _calls.ReleaseAsync(_acquire, _version, _isVersionInDoubt, _claim).ConfigureAwait(false) && !wasLost)
+                {
+                    Log.LockNotReleased(_calls.Engine.Seams.Logger, Token);
+                }
+
                 return null;
             })
             .ConfigureAwait(false);

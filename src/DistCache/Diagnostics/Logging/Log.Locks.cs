@@ -49,4 +49,12 @@ internal static partial class Log
 
     [LoggerMessage(657, LogLevel.Warning, "This node cannot run the service \"{Service}\", and keeps trying. {Reason}")]
     public static partial void SingletonLockRefused(ILogger logger, string service, string reason);
+
+    [LoggerMessage(
+        659,
+        LogLevel.Warning,
+        "The lock with the fencing token {Token} was disposed after this node had stopped, and no other node has confirmed its release. "
+            + "It may stay held until its lease ends. Dispose locks before the host stops, for example in StopAsync."
+    )]
+    public static partial void LockNotReleased(ILogger logger, long token);
 }

@@ -69,10 +69,12 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         var clock = new HybridClock(time);
         _seedHashes = new SeedHashes([.. Options.Cluster.Seeds], time);
         var settings = SettingsOfTransport(application ?? Assembly.GetEntryAssembly()?.GetName().Name ?? "");
-        _transport = new PeerTransport(settings, () => Engine!.Membership.Identity, clock, this, time, Logger);
+        PeerTransport CreateTransport() => new(settings, () => Engine!.Membership.Identity, clock, this, time, Logger);
+        _transport = CreateTransport();
         var seams = new EngineSeams(NodeMembership.Alone(Options, time), _transport, clock, time, Random.Shared, Logger)
         {
             MayHavePeers = HasPort,
+            ConnectAfterStop = CreateTransport,
             LifetimeTime = applicationTime == time ? time : new LifetimeClock(applicationTime),
             ActivityTime = time == TimeProvider.System ? new DedicatedThreadTimeProvider() : time,
             LocalSweepTime = time == TimeProvider.System ? SweepThread.Shared : null,

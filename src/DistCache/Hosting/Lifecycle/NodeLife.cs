@@ -54,6 +54,12 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// <summary>The application, or a decorator, has resolved this cache.</summary>
     public bool IsCacheMade => _isCacheMade;
 
+    /// <summary>
+    /// The caches, without counting as their use. Services must take them from here and not from <see cref="Node"/>: until this object
+    /// exists, calls neither start the node nor wait for it.
+    /// </summary>
+    public NodeCaches Caches => _node.Caches;
+
     /// <summary>Returns the caches and marks them as used, so that the host starts the node.</summary>
     public NodeCaches Use()
     {

@@ -299,9 +299,9 @@ public static class DistCacheServiceCollectionExtensions
         services.TryAddSingleton(new NodePlace());
         services.TryAddSingleton(NodeFactory.Create);
         services.TryAddSingleton<NodeLife>();
-        services.TryAddSingleton(static provider => provider.GetRequiredService<Node>().Caches.Cluster);
+        services.TryAddSingleton(static provider => provider.GetRequiredService<NodeLife>().Caches.Cluster);
         services.TryAddSingleton(static provider =>
-            provider.GetRequiredService<Node>().Caches.Entrance with
+            provider.GetRequiredService<NodeLife>().Caches.Entrance with
             {
                 MarkUsed = () => provider.GetRequiredService<NodeLife>().Use(),
             }

@@ -90,8 +90,7 @@ internal sealed class LockCoordinator(
     /// </summary>
     public async Task<ChangeReply> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version)
     {
-        // Compare the version too, because a leader of release 0.2 does not compare the id.
-        var release = ReleaseOf(acquire, ChangeCondition.Version, version);
+        var release = ReleaseOf(acquire, version);
         var reply = await changes.ChangeAsync(release, CancellationToken.None).ConfigureAwait(false);
         if (!IsFinal(reply))
         {
@@ -100,6 +99,10 @@ internal sealed class LockCoordinator(
 
         return reply;
     }
+
+    /// <summary>The request that releases a lock. It names the version too, because a leader of release 0.2 ignores the id.</summary>
+    public static CompareAndSetRequest ReleaseOf(CompareAndSetRequest acquire, EntryVersion version) =>
+        ReleaseOf(acquire, ChangeCondition.Version, version);
 
     /// <summary>False for a failure that another attempt may mend.</summary>
     public bool IsFinal(ChangeReply reply) =>
