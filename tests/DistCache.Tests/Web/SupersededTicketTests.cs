@@ -103,7 +103,7 @@ internal sealed class SupersededTicketTests
     }
 
     [Test]
-    public async Task ParallelSignIns_AreAllValid_AndEndWithTheOldCookie()
+    public async Task ParallelSignIns_AreAllValid_AndEndTogether([Values] bool withOldCookie)
     {
         await SignInAsync();
         var tabs = Enumerable.Range(0, 20).Select(_ => _old.Copy()).ToList();
@@ -111,7 +111,7 @@ internal sealed class SupersededTicketTests
         await Task.WhenAll(tabs.Select(tab => GetAsync(tab, "/in/Ada")));
 
         Assert.That(await Task.WhenAll(tabs.Append(_old).Select(tab => GetAsync(tab, "/me"))), Is.All.EqualTo("Ada"));
-        await GetAsync(_old, "/out");
+        await GetAsync(withOldCookie ? _old : tabs[7], "/out");
         Assert.That(await Task.WhenAll(tabs.Select(tab => GetAsync(tab, "/me"))), Is.All.EqualTo("guest"));
         tabs.ForEach(static tab => tab.Dispose());
     }

@@ -102,7 +102,7 @@ internal sealed class TicketStore(
             if (read.UserId.Length > 0 && read.UserId == UserIdOf(ticket) && HasSameCredentials(before.Principal, ticket.Principal))
             {
                 // The browser sends the old cookie until this response arrives.
-                var successor = await AddAsync(ticket).ConfigureAwait(false);
+                var successor = await AddAsync(ticket, predecessor: read).ConfigureAwait(false);
                 await tickets.SupersedeAsync(read, successor.Key).ConfigureAwait(false);
                 (visit.Ticket, visit.IsOver, visit.SuccessorKey) = (successor, false, successor.Key);
                 return;
@@ -148,7 +148,7 @@ internal sealed class TicketStore(
 
     private string UserIdOf(AuthenticationTicket ticket) => userIdOf(ticket.Principal) ?? "";
 
-    private Task<StoredTicket> AddAsync(AuthenticationTicket ticket)
+    private Task<StoredTicket> AddAsync(AuthenticationTicket ticket, StoredTicket? predecessor = null)
     {
         var userId = UserIdOf(ticket);
         if (userId.Length == 0 && !Interlocked.Exchange(ref _hasReportedMissingId, true))
@@ -156,7 +156,7 @@ internal sealed class TicketStore(
             Log.UserWithoutId(logger, scheme);
         }
 
-        return tickets.AddAsync(userId, WithSignInId(ticket, Convert.ToBase64String(Tickets.NewRandom(SignInIdBytes))));
+        return tickets.AddAsync(userId, WithSignInId(ticket, Convert.ToBase64String(Tickets.NewRandom(SignInIdBytes))), predecessor);
     }
 
     /// <summary>The sign-in of one request.</summary>

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using DistCache.Diagnostics;
 using Microsoft.AspNetCore.Authentication;
@@ -21,6 +22,9 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
 
     private const int KeyBytes = 32;
 
+    /// <summary>In the properties of a successor: the end of its predecessor's grace in Unix milliseconds, a colon, and that key.</summary>
+    private const string PredecessorItem = ".DistCache.Predecessor";
+
     /// <summary>More than the requests that one browser runs at once, each of which can win against a renewal once.</summary>
     private const int MaximumAttempts = 128;
 
@@ -43,8 +47,12 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
     public static byte[] NewRandom(int length) => RandomNumberGenerator.GetBytes(length);
 #pragma warning restore RS0030
 
-    public async Task<StoredTicket> AddAsync(string userId, AuthenticationTicket ticket)
+    /// <summary>Stores a ticket under a new key. If it supersedes another ticket, <see cref="SupersedeAsync"/> must follow.</summary>
+    public async Task<StoredTicket> AddAsync(string userId, AuthenticationTicket ticket, StoredTicket? predecessor)
     {
+        var graceEnd = (time.GetUtcNow() + Grace).ToUnixTimeMilliseconds();
+        var link = predecessor is null ? null : string.Create(CultureInfo.InvariantCulture, $"{graceEnd}:{predecessor.Key}");
+        ticket.Properties.SetString(PredecessorItem, link);
         var lifetime = LifetimeOf(ticket);
         var stamp = userId.Length > 0 ? await stamps.IssueAsync(userId, lifetime).ConfigureAwait(false) : new byte[UserStamps.StampBytes];
         var key = Convert.ToHexStringLower(NewRandom(KeyBytes));
@@ -110,15 +118,19 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
         }
     }
 
-    /// <summary>Ends a ticket and its successors. The ticket is the last to go, so that a failed sign-out can be repeated.</summary>
+    /// <summary>
+    /// Ends a ticket, and all tickets that are linked with it by a grace that still lasts: a late response could give the browser any of
+    /// their cookies. The ticket itself is the last to go, so that a failed sign-out can be repeated.
+    /// </summary>
     public async Task RemoveAsync(string key)
     {
-        if (await ReadAsync(key).ConfigureAwait(false) is { GraceEnd: not null } superseded)
+        if (await ReadAsync(key).ConfigureAwait(false) is { } ticket)
         {
-            var (successors, _) = await WalkSuccessorsAsync(superseded).ConfigureAwait(false);
-            for (var i = successors.Count - 1; i >= 0; i--)
+            var oldest = await FindOldestPredecessorAsync(ticket).ConfigureAwait(false);
+            var (successors, _) = await WalkSuccessorsAsync(oldest).ConfigureAwait(false);
+            foreach (var other in successors.Prepend(oldest.Key).Reverse().Where(other => other != key))
             {
-                await EndedEntry.EndAsync(cache, KeyPrefix + successors[i]).ConfigureAwait(false);
+                await EndedEntry.EndAsync(cache, KeyPrefix + other).ConfigureAwait(false);
             }
         }
 
@@ -137,9 +149,30 @@ internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtecto
     private async Task<StoredTicket?> ReadAsync(string key) =>
         await cache.GetForChangeAsync(KeyPrefix + key).ConfigureAwait(false) is { Value.IsEmpty: false } item ? Unprotect(key, item) : null;
 
-    /// <summary>A superseded ticket needs its successors. So a sign-out with a newer cookie ends it, also at a node of release 0.3.</summary>
+    /// <summary>A superseded ticket needs its successors. So even a sign-out at a node of release 0.3 ends it.</summary>
     private async Task<bool> IsInGraceAsync(StoredTicket superseded) =>
         time.GetUtcNow() < superseded.GraceEnd && (await WalkSuccessorsAsync(superseded).ConfigureAwait(false)).AllExist;
+
+    /// <summary>Follows the predecessors whose grace lasts. It stops so early that a walk from there reaches the ticket again.</summary>
+    private async Task<StoredTicket> FindOldestPredecessorAsync(StoredTicket ticket)
+    {
+        for (var steps = 0; steps < MaximumSuccessors / 2; steps++)
+        {
+            if (
+                ticket.ToTicket().Properties.GetString(PredecessorItem)?.Split(':') is not [var graceEnd, var key]
+                || long.Parse(graceEnd, CultureInfo.InvariantCulture) < time.GetUtcNow().ToUnixTimeMilliseconds()
+                || await ReadAsync(key).ConfigureAwait(false) is not { } predecessor
+                || !predecessor.Successors.Contains(ticket.Key)
+            )
+            {
+                break;
+            }
+
+            ticket = predecessor;
+        }
+
+        return ticket;
+    }
 
     /// <summary>Lists the successors of a ticket, and then theirs.</summary>
     private async Task<(List<string> Keys, bool AllExist)> WalkSuccessorsAsync(StoredTicket superseded)
