@@ -41,4 +41,7 @@ public sealed class DistCacheUnavailableException : Exception
 
     /// <summary>The number of copies that are known to exist.</summary>
     public int Copies { get; }
+
+    // An atomic operation failed because a node did not answer in time, so another attempt may succeed.
+    internal bool IsTimeOut { get; init; }
 }

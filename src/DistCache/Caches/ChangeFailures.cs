@@ -39,10 +39,16 @@ internal static class ChangeFailures
             ),
             ChangeOutcome.Unknown => new DistCacheUnavailableException(
                 $"Whether the {operation} took effect is unknown: a node did not answer in time."
-            ),
+            )
+            {
+                IsTimeOut = true,
+            },
             _ => new DistCacheUnavailableException(
                 $"The {operation} was rejected, and nothing was changed: the nodes that have the key did not answer in time, "
                     + $"or this node has stopped."
-            ),
+            )
+            {
+                IsTimeOut = true,
+            },
         };
 }

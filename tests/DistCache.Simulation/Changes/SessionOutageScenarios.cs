@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DistCache.Simulation.Changes;
 
-/// <summary>Both owners of a session go away for so long that the cluster declares them dead, and a request stores a value meanwhile.</summary>
+/// <summary>Owners of a session go away, and requests store values meanwhile.</summary>
 internal sealed class SessionOutageScenarios
 {
     private const string Key = "session";
@@ -63,6 +63,22 @@ internal sealed class SessionOutageScenarios
         Assert.That(Request(static _ => { }), Is.EqualTo(["seen"]));
     }
 
+    [Test]
+    public void ParallelSaves_WhileThePrimaryIsSilent_AreAllMerged([Values] bool oneClears)
+    {
+        // Only two requests: after a second lost race, an update backs off in real time.
+        Form(servers: 4, isClient: false, isDecorated: false);
+        var sessions = _cluster.Nodes.Except(_owners).Select(node => Open(node, Key, isNew: false)).ToArray();
+        Action change = oneClears ? sessions[0].Clear : () => sessions[0].SetString("a", "1");
+        change();
+        sessions[1].SetString("b", "1");
+
+        _owners[0].Pause();
+        Await(Task.WhenAll(sessions.Select(static session => session.CommitAsync())));
+
+        Assert.That(Request(static _ => { }), Is.EquivalentTo(oneClears ? Array.Empty<string>() : ["cart", "a", "b"]));
+    }
+
     private void Form(int servers, bool isClient, bool isDecorated)
     {
         (_cluster, _isDecorated) = (new CacheCluster(servers, clients: isClient ? 1 : 0).Form(), isDecorated);
@@ -80,7 +96,15 @@ internal sealed class SessionOutageScenarios
     /// <summary>Returns the keys that the session has at the end of the request.</summary>
     private string[] Request(Action<ISession> use, string key = Key, bool isNew = false)
     {
-        var process = CacheCluster.CacheOf(_caller);
+        var session = Open(_caller, key, isNew);
+        use(session);
+        Await(session.CommitAsync());
+        return [.. session.Keys];
+    }
+
+    private ISession Open(SimulatedNode node, string key, bool isNew)
+    {
+        var process = CacheCluster.CacheOf(node);
         var store = new SessionStore(
             process.Caches.Strict,
             _isDecorated ? null : process.Caches.Items,
@@ -91,9 +115,7 @@ internal sealed class SessionOutageScenarios
         );
         var session = store.Create(key, TimeSpan.FromMinutes(20), Timeout.InfiniteTimeSpan, static () => true, isNew);
         Await(session.LoadAsync());
-        use(session);
-        Await(session.CommitAsync());
-        return [.. session.Keys];
+        return session;
     }
 
     private void Await(Task call)

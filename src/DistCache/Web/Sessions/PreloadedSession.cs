@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using DistCache.Diagnostics;
+using DistCache.Guarding;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Session;
 using Microsoft.Extensions.Caching.Distributed;
@@ -110,7 +111,7 @@ internal sealed class PreloadedSession(
     {
         if (!isNew || _renewedAt is not null)
         {
-            using var timeout = LimitTime(cancellationToken);
+            using var timeout = new TimeLimit(ioTimeout, linked: cancellationToken);
             await store.Cache.RefreshAsync(sessionKey, timeout.Token).ConfigureAwait(false);
             _renewedAt = store.Time.GetTimestamp();
         }
@@ -175,7 +176,7 @@ internal sealed class PreloadedSession(
             // This only formats the values as the request sees them.
             await Inner.CommitAsync(cancellationToken).ConfigureAwait(false);
             var options = new DistributedCacheEntryOptions { SlidingExpiration = idleTimeout };
-            using var timeout = LimitTime(cancellationToken);
+            using var timeout = new TimeLimit(ioTimeout, linked: cancellationToken);
             if (!isNew || _renewedAt is not null)
             {
                 if (await store.MergeAsync(sessionKey, changes, _entry!.Value, options, timeout.Token).ConfigureAwait(false))
@@ -203,14 +204,5 @@ internal sealed class PreloadedSession(
             _isFailureReported = true;
             throw;
         }
-    }
-
-    private CancellationTokenSource LimitTime(CancellationToken cancellationToken)
-    {
-        var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-#pragma warning disable RS0030 // ASP.NET Core measures this time-out in real time, and the simulation has no requests.
-        timeout.CancelAfter(ioTimeout);
-#pragma warning restore RS0030
-        return timeout;
     }
 }

@@ -25,6 +25,9 @@ internal sealed class SessionStore(
     ILogger logger
 ) : ISessionStore
 {
+    /// <summary>Each attempt at a silent primary takes <c>Replication.Timeout</c>, and its replica leads after about two.</summary>
+    private const int MaximumAttempts = 5;
+
     public IDistributedCache Cache => cache;
 
     public TimeProvider Time => time;
@@ -76,19 +79,24 @@ internal sealed class SessionStore(
         // A session that is written after a false miss would replace the real one when its owners return. A Clear is meant to do that.
         using var certain = CertainRead.Begin(refusesDoubtfulMiss: !changes.Clears);
         var isOvertaken = false;
-        if (versioned is not null)
+        for (var attempt = 0; versioned is not null && attempt < MaximumAttempts; attempt++)
         {
             try
             {
                 await versioned.UpdateBytesAsync(key, Apply, options, cancellationToken).ConfigureAwait(false);
                 return !isOvertaken;
             }
-            catch (DistCacheUnavailableException)
+            catch (DistCacheUnavailableException exception)
             {
-                // Atomic operations are refused in more situations than plain writes, for instance beside a node of release 0.1.
+                // Requests that have timed out together must not go on without compare-and-set: they would overwrite each other.
+                if (!exception.IsTimeOut)
+                {
+                    break;
+                }
             }
         }
 
+        // Atomic operations are refused in more situations than plain writes, for instance beside a node of release 0.1.
         var merged = Apply(await cache.GetAsync(key, cancellationToken).ConfigureAwait(false));
         if (!isOvertaken)
         {
