@@ -1,14 +1,19 @@
 using System.Collections.Concurrent;
+using System.Security.Claims;
 using DistCache.Entries;
 using DistCache.Hosting;
 using DistCache.Protocol;
 using DistCache.Tests.Membership;
 using Medallion.Threading;
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.OutputCaching;
 using Microsoft.AspNetCore.SignalR;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using static DistCache.Tests.Hosting.NodeRegistration;
 
 namespace DistCache.Tests.Hosting;
@@ -67,6 +72,16 @@ internal sealed class ProgramShapeTests
             {
                 MayForget = true,
             },
+            ["DistCacheSignIns"] = new(
+                async (own, key) =>
+                {
+                    var user = new ClaimsPrincipal(new ClaimsIdentity([new("sub", key)], "test"));
+                    var cookie = Other<IOptionsMonitor<CookieAuthenticationOptions>>().Get("Cookies");
+                    await cookie.SessionStore!.StoreAsync(new AuthenticationTicket(user, "Cookies"));
+                    await own.GetRequiredService<DistCacheSignIns>().EndAllAsync(key);
+                },
+                async key => !await Other<DistCacheSignIns>().EndAllAsync(key)
+            ),
             ["Publish"] = new((own, key) => Cluster(own).PublishAsync(Channel, Bytes(key)).AsTask(), IsReceivedAsync),
             ["Send"] = new((own, key) => Cluster(own).SendAsync(OtherName, Channel, Bytes(key)).AsTask(), IsReceivedAsync),
             ["Request"] = new((own, key) => Cluster(own).RequestAsync(OtherName, Channel, Bytes(key), Patience.Time), IsReceivedAsync),
@@ -228,6 +243,8 @@ internal sealed class ProgramShapeTests
     {
         services.AddKeyedDistCache("catalog", "catalog:").AddDistCacheHybridCache().AddDistCacheOutputCache();
         services.AddDistCacheRateLimiter().AddDistCacheDistributedLock().AddSignalR().AddDistCache();
+        services.AddDistCacheTicketStore().AddDataProtection().UseEphemeralDataProtectionProvider();
+        services.AddAuthentication().AddCookie();
         services.AddSourcedCache<string, string>("rows", static (_, _, _) => default, static (_, _, _, _, _) => default);
     }
 
@@ -337,6 +354,7 @@ internal sealed class ProgramShapeTests
                 typeof(SourcedCache<string, string>),
                 typeof(DistCacheRateLimiters),
                 typeof(DistCacheCluster),
+                typeof(DistCacheSignIns),
                 typeof(IHubContext<News>),
             ];
             Array.ForEach(types, type => _services[type] = provider.GetRequiredService(type));
