@@ -7,7 +7,7 @@ using NUnit.Framework.Internal;
 
 namespace DistCache.Simulation;
 
-/// <summary>Runs seeds of one swarm without a test runner, as in <c>cache 3 6</c>, and prints what tells each run from another.</summary>
+/// <summary>Runs seeds of swarms without a test runner, as in <c>cache 3 6</c>, and prints the fingerprint of each run.</summary>
 internal static class Program
 {
     public static readonly Dictionary<string, Func<int, string>> Swarms = new()
@@ -20,28 +20,35 @@ internal static class Program
         ["tier"] = Tier.TierSwarm.Run,
         ["near"] = NearSwarm.Run,
         ["blue-green"] = BlueGreenSwarm.Run,
+        ["counter"] = Changes.CounterSwarm.Run,
+        ["lock"] = Locks.LockSwarm.Run,
+        ["rate-limit"] = RateLimiting.RateLimitSwarm.Run,
+        ["publish"] = MessageScenarios.PublishUnderFaults,
+        ["watch"] = MessageScenarios.WatchUnderFaults,
     };
 
     private static int Main(string[] arguments)
     {
-        if (arguments is not [var name, _, ..] || !Swarms.TryGetValue(name, out var run))
+        if (arguments is not [var name, _, ..] || !(name == "all" || Swarms.ContainsKey(name)))
         {
-            Console.Error.WriteLine($"Pass one of {string.Join(", ", Swarms.Keys)}, and then the seeds.");
+            Console.Error.WriteLine($"Pass \"all\" or one of {string.Join(", ", Swarms.Keys)}, and then the seeds.");
             return 2;
         }
 
         var failures = 0;
-        foreach (var seed in arguments[1..])
+        var swarms = Swarms.Where(swarm => name == "all" || name == swarm.Key);
+        foreach (var (swarm, seed) in swarms.SelectMany(swarm => arguments[1..].Select(seed => (swarm, seed))))
         {
             using var _ = new TestExecutionContext.IsolatedContext();
+            var label = name == "all" ? $"{swarm.Key}, " : "";
             try
             {
-                Console.WriteLine(run(int.Parse(seed, CultureInfo.InvariantCulture)));
+                Console.WriteLine(label + swarm.Value(int.Parse(seed, CultureInfo.InvariantCulture)));
             }
             catch (AssertionException failure)
             {
                 failures++;
-                Console.WriteLine($"seed {seed} fails: {failure.Message.TrimStart()}");
+                Console.WriteLine($"{label}seed {seed} fails: {failure.Message.TrimStart()}");
             }
         }
 

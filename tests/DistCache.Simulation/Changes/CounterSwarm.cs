@@ -57,7 +57,7 @@ public sealed class CounterSwarm
         Assert.That(callers.Made - made, Is.GreaterThan(10 * cluster.Nodes.Count), cluster.Simulation.Describe);
         cluster.CheckErrors();
         callers.Check();
-        return $"seed {seed}: {callers.Describe()}";
+        return $"{cluster.Simulation.Fingerprint}, {callers.Describe()}";
     }
 }
 

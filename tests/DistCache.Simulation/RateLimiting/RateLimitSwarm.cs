@@ -17,8 +17,7 @@ public sealed class RateLimitSwarm
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(4);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
-    public void Permits_WhileTheMembersAreStable_StayWithinTheBound(int batch) =>
-        Seeds.Run(batch, static seed => Run(seed, clients: 0), unlessSet: 12);
+    public void Permits_WhileTheMembersAreStable_StayWithinTheBound(int batch) => Seeds.Run(batch, Run, unlessSet: 12);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Permits_WithClients_StayWithinTheBound(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 6);
@@ -29,7 +28,9 @@ public sealed class RateLimitSwarm
         return new(new PermitSource(engine.Entries, engine.Topology, engine.Options.Replication, seams.LifetimeTime, seams.Logger));
     }
 
-    private static void Run(int seed, int clients)
+    internal static string Run(int seed) => Run(seed, clients: 0);
+
+    private static string Run(int seed, int clients)
     {
         var shape = new Random(seed);
         var nodes = shape.Next(3, 6);
@@ -72,6 +73,7 @@ public sealed class RateLimitSwarm
         simulation.Run(Recovery);
         Assert.That(loads.SelectMany(static load => load.Unfinished), Is.Empty, simulation.Describe);
         cluster.CheckErrors();
+        return simulation.Fingerprint;
     }
 
     /// <summary>The callers of one partition. They ask for less than the limit, which builds up batches, and then for far more.</summary>

@@ -244,7 +244,7 @@ public sealed class MessageScenarios
         void Note() => missed.Add(cluster.Simulation.Elapsed);
     }
 
-    private static void PublishUnderFaults(int seed)
+    internal static string PublishUnderFaults(int seed)
     {
         using var cluster = new CacheCluster(Publishers, seed, keys: 4).Form();
         var random = cluster.Simulation.Random;
@@ -303,13 +303,14 @@ public sealed class MessageScenarios
             "most are received, so the rule is not kept by saying that all are missed"
         );
         Assert.That(cluster.Simulation.Trace.Errors, Is.Empty, () => cluster.Simulation.Describe());
+        return cluster.Simulation.Fingerprint;
     }
 
     /// <summary>In this seed a write fails, and its paused owners store it more than two seconds later.</summary>
     [Test]
     public void Watch_OfAFailedWriteThatLandsLate_ReportsTheKeyAgain() => WatchUnderFaults(seed: 320);
 
-    private static void WatchUnderFaults(int seed)
+    internal static string WatchUnderFaults(int seed)
     {
         using var cluster = new CacheCluster(4, seed, keys: 12).Form();
         var faults = new CacheFaults(cluster, withCuts: seed % 2 == 0);
@@ -354,6 +355,7 @@ public sealed class MessageScenarios
             Is.GreaterThan(1_000),
             "copies are used, so they are not right only because they are read each time"
         );
+        return cluster.Simulation.Fingerprint;
 
         void ReadAll()
         {
