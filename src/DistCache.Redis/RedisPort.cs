@@ -95,7 +95,7 @@ internal sealed class RedisPort : IAsyncDisposable
             listener.Listen();
 
             // The clients' commands do not belong to the caller who starts the host.
-            using var flow = ExecutionContext.SuppressFlow();
+            using var detached = Guard.DetachFromCaller();
             var port = new RedisPort(node, channels, listener, settings.Options, certificate, applicationTime);
             if (!settings.Options.SingleServer)
             {

@@ -53,8 +53,7 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
             _isRunning = true;
         }
 
-        // The work does not belong to the request: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             new GuardedJob(RunAsync).Queue();
         }

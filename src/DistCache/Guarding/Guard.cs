@@ -26,6 +26,25 @@ internal static class Guard
         FailureLog? log = null
     ) => new GuardedTimer(time, callback, state, dueTime, period, part, log ?? FailureLog.Shared);
 
+    /// <summary>Creates a guarded timer that is not set yet, and that does not keep the caller's execution context.</summary>
+    public static ITimer CreateDetachedTimer(
+        this TimeProvider time,
+        TimerCallback callback,
+        object? state = null,
+        [CallerFilePath] string part = ""
+    )
+    {
+        using var detached = DetachFromCaller();
+        return time.CreateGuardedTimer(callback, state, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan, part);
+    }
+
+    /// <summary>
+    /// Begins a scope for starting work that does not belong to the caller. Timers, work items and continuations from this scope do not
+    /// get the caller's execution context. Otherwise they would keep its request alive, and run in its trace and its transaction.
+    /// </summary>
+    /// <remarks>Code that runs synchronously in the scope still sees the caller's context. The scope must not span an await.</remarks>
+    public static AsyncFlowControl DetachFromCaller() => ExecutionContext.SuppressFlow();
+
     /// <summary>Starts a background thread without the caller's execution context. If the body throws, it starts again.</summary>
     public static void StartThread(string name, Action body, int stackBytes = 0, [CallerFilePath] string part = "")
     {

@@ -88,7 +88,7 @@ internal sealed class GuardedJob : IThreadPoolWorkItem
     private static ITimer CreateRetryTimer()
     {
         HeapShortage.Prepare();
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         return TimeProvider.System.CreateTimer(static _ => RetryAll(), null, TimeSpan.Zero, Timeout.InfiniteTimeSpan);
     }
 

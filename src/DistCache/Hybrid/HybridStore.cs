@@ -177,11 +177,11 @@ internal sealed class HybridStore(
     }
 
     /// <summary>Whether the node that has the claim still is a member, and has renewed it lately.</summary>
-    public bool IsClaimed(in HybridEntry entry, TimeSpan lease)
+    public bool IsClaimed(in HybridEntry entry)
     {
         var (claimant, now) = (entry.Claimant, entries.Clock.Current >> HybridClock.CounterBits);
         return entry.Claim != 0
-            && now - Math.Min(now, entry.Version.Clock >> HybridClock.CounterBits) < lease.TotalMilliseconds
+            && now - Math.Min(now, entry.Version.Clock >> HybridClock.CounterBits) < Claim.LeaseOf(Options).TotalMilliseconds
             && topology.Current.LiveMembers.Any(member => member.Record.Identity.Origin == claimant);
     }
 

@@ -129,12 +129,7 @@ internal sealed class Lookup<T>(
             }
         }
 
-        if (
-            trust < 0
-            && settings.StoresResult
-            && fresh is { HasObject: true } ending
-            && !_store.IsClaimed(ending, Claim.LeaseOf(_store.Options))
-        )
+        if (trust < 0 && settings.StoresResult && fresh is { HasObject: true } ending && !_store.IsClaimed(ending))
         {
             Refresh(ending);
         }

@@ -40,7 +40,7 @@ internal sealed class CallbackQueue(TimeProvider time)
     private void Hop()
     {
         // The subscriber's code does not belong to the caller who publishes.
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             ThreadPoolHop.Run(time, Run);
         }

@@ -82,8 +82,7 @@ internal sealed class LossDetector(
             }
         }
 
-        // The polling does not belong to the caller who subscribes: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             if (started is not null || isFirstWatch)
             {

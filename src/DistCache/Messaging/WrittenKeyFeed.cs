@@ -80,7 +80,7 @@ internal sealed class WrittenKeyFeed(RoutingManager routingManager, PeerClient p
             _isSending = true;
         }
 
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             sending.Run();
         }

@@ -84,7 +84,7 @@ internal sealed class ClearLease(RoutingManager routingManager, PeerClient peerC
             Volatile.Write(ref _renewAt, time.After(timeouts.Lease / 2));
         }
 
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         AskAllAsync(done).Forget();
     }
 

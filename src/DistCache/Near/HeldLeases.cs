@@ -149,8 +149,7 @@ internal sealed class HeldLeases(
             return;
         }
 
-        // The request does not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             RenewAsync(lease, primary, routing).Forget();
         }

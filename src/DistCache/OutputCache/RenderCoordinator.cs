@@ -31,9 +31,6 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
     /// </summary>
     private const int MaximumWaits = 2;
 
-    private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
-
     /// <summary>
     /// The renders running on this instance, by the key of the page's entry. Any request that shared the look-up may store the page.
     /// </summary>
@@ -89,7 +86,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
                 return claim is null ? null : await ReadUnderClaimAsync(name).ConfigureAwait(false);
             }
 
-            await Task.Delay(FirstPoll, hybrid.Time).ConfigureAwait(false);
+            await Task.Delay(ClaimWait.Pauses.First, hybrid.Time).ConfigureAwait(false);
             (isKnown, held) = await ReadClaimAsync(key).ConfigureAwait(false);
         }
     }
@@ -113,7 +110,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
     private ValueTask<(bool IsKnown, HybridEntry? Entry)> ReadClaimAsync(byte[] key) =>
         CertainRead.RunAsync(() => hybrid.TryReadAsync(key, CancellationToken.None));
 
-    private bool IsClaimed(HybridEntry? held) => held is { } entry && hybrid.IsClaimed(entry, Claim.LeaseOf(hybrid.Options));
+    private bool IsClaimed(HybridEntry? held) => held is { } entry && hybrid.IsClaimed(entry);
 
     /// <summary>Waits until the claim with this number has ended or the time is over, and returns the claim's entry.</summary>
     private async ValueTask<(bool IsKnown, HybridEntry? Entry)> WaitAsync(byte[] key, ulong number, CancellationToken limit)
@@ -121,9 +118,10 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
         Interlocked.Increment(ref _waiting);
         try
         {
-            for (var poll = FirstPoll; ; poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll)
+            var wait = new ClaimWait(hybrid.Time);
+            while (true)
             {
-                await Task.Delay(poll, hybrid.Time, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await wait.PauseAsync(timeLeft: null, limit).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 var read = await ReadClaimAsync(key).ConfigureAwait(false);
                 if (!IsClaimed(read.Entry) || read.Entry?.Claim != number || limit.IsCancellationRequested)
                 {

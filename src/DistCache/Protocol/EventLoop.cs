@@ -91,4 +91,21 @@ internal static class EventLoop
             return await task.ConfigureAwait(false);
         }
     }
+
+    /// <summary>
+    /// Gives one waiter of a shared task a task of its own, so that the waiter continues on the thread that completes the shared task.
+    /// If several callers await the same task, the runtime continues all but the first on the thread pool.
+    /// </summary>
+    /// <remarks>
+    /// The runtime completes every <c>WhenAll</c> and <c>WhenAny</c> on that thread. <c>WhenAll</c> needs a second task, because it would
+    /// return a single task unchanged. Unlike <see cref="Rejoin"/>, this method does the same in production and in the simulation.
+    /// </remarks>
+    public static Task ForOneWaiter(this Task shared) => Task.WhenAll(shared, Task.CompletedTask);
+
+    /// <inheritdoc cref="ForOneWaiter"/>
+    public static async ValueTask<T> ForOneWaiter<T>(this Task<T> shared)
+    {
+        await Task.WhenAny(shared).ConfigureAwait(false);
+        return await shared.ConfigureAwait(false);
+    }
 }

@@ -45,8 +45,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
     {
         if (AnsweredWithin(routing, members, _lease) < routing.MinimumMembers(options))
         {
-            // Each caller awaits its own task. If several callers await the same task, the runtime continues all but one on other threads.
-            await Task.WhenAll(AskAsync(routing), Task.CompletedTask).ConfigureAwait(false);
+            await AskAsync(routing).ForOneWaiter().ConfigureAwait(false);
         }
 
         return AnsweredWithin(routing, members, _lease);
@@ -85,7 +84,7 @@ internal sealed class AnsweringMembers(PeerClient peerClient, TimeProvider time,
         }
 
         var left = routing.OtherServers.Length;
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             foreach (var member in routing.OtherServers)
             {

@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Guarding;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Routing;
@@ -7,8 +8,7 @@ namespace DistCache.Routing;
 /// <summary>Repeats the background tasks of the replication until the node stops.</summary>
 internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
 {
-    private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(1);
+    private static readonly BackOff RetryDelays = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(1));
 
     private readonly CancellationTokenSource _stopping = new();
 
@@ -29,8 +29,7 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     /// </summary>
     public Task RepeatAsync(string part, TimeSpan interval, Func<Task> round, Func<bool>? isDone = null)
     {
-        // The rounds do not belong to the caller that happens to start them: do not pass on its execution context.
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         return RunAsync(part, interval, round, isDone);
     }
 
@@ -47,14 +46,14 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
     /// </summary>
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt)
     {
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         RetryAsync(part, within, attempt).Forget();
     }
 
     /// <summary>Calls <paramref name="tick"/> on the timer's own thread, without waiting for the previous call to end.</summary>
     public void Tick(string part, TimeSpan interval, Action tick, TimeProvider timers)
     {
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         Stopping.OnCancel(timers.CreateGuardedTimer(_ => tick(), null, interval, interval, part, Failures).Dispose);
     }
 
@@ -63,11 +62,11 @@ internal sealed class BackgroundTasks(TimeProvider time, ILogger logger)
         var startedAt = time.GetTimestamp();
         try
         {
-            var delay = FirstRetryDelay;
+            var retries = 0;
             while (!Stopping.IsCancellationRequested && !await attempt().ConfigureAwait(false) && time.GetElapsedTime(startedAt) < within)
             {
-                await Task.Delay(delay, time).ConfigureAwait(false);
-                delay = 2 * delay < LongestRetryDelay ? 2 * delay : LongestRetryDelay;
+                await Task.Delay(RetryDelays.DelayAfter(retries), time).ConfigureAwait(false);
+                retries++;
             }
         }
         catch (OperationCanceledException) when (Stopping.IsCancellationRequested)

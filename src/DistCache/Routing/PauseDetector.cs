@@ -1,3 +1,5 @@
+using DistCache.Guarding;
+
 namespace DistCache.Routing;
 
 /// <summary>
@@ -108,8 +110,7 @@ internal sealed class PauseDetector(
     /// <summary>If several threads notice a pause, one starts the revalidation; the others find the pause recorded.</summary>
     private void RequireRevalidation()
     {
-        // The revalidation does not belong to the caller: do not pass on its execution context.
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
 
         // Read the clocks before the revalidation, not after it: the process may be paused in the middle of it.
         var (now, wall) = (0L, 0L);

@@ -41,8 +41,7 @@ internal sealed class MissedKeys(Func<string, ulong, CancellationToken, Task> re
             _loaders++;
         }
 
-        // The loads do not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             new GuardedJob(() => time.RunAsync(LoadWaitingAsync)).Run();
         }

@@ -106,7 +106,7 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
     private static ITimer StartTimer(WeakReference<EntryStore> store, TimeProvider time)
     {
         // Otherwise the timer would keep the async locals of the first writer.
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         ITimer? timer = null;
         return timer = time.CreateGuardedTimer(Tick, null, EntryStore.SweepInterval, EntryStore.SweepInterval);
 

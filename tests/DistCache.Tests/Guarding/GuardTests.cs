@@ -34,6 +34,19 @@ internal sealed class GuardTests : IDisposable
     }
 
     [Test]
+    public async Task DetachedTimer_OfACallerWithAContext_FiresWithoutIt()
+    {
+        var local = new AsyncLocal<string?> { Value = "request" };
+        var seen = new TaskCompletionSource<string?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        using var timer = TimeProvider.System.CreateDetachedTimer(_ => seen.SetResult(local.Value));
+
+        timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+
+        Assert.That(await seen.Task.WaitAsync(Patience.Time), Is.Null);
+        Assert.That(local.Value, Is.EqualTo("request"));
+    }
+
+    [Test]
     public async Task Work_ThatThrows_RunsAgain([Values("thread", "job", "loop")] string kind)
     {
         Action start = kind switch

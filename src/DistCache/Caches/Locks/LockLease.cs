@@ -22,11 +22,11 @@ internal sealed class LockLease : ILockLease
     private const double RenewedAfter = 1.0 / 3;
 
     private static readonly TimeSpan Century = TimeSpan.FromDays(36_500);
-    private static readonly TimeSpan FirstRetry = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan LongestRetry = TimeSpan.FromMilliseconds(200);
+    private static readonly BackOff Retries = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(200));
 
     private readonly Lock _lock = new();
     private readonly CancellationTokenSource _lost = new();
+    private readonly TurnQueue _steps = new();
     private readonly LockCalls _calls;
     private readonly TimeProvider _time;
     private readonly LockQuorum _quorum;
@@ -46,7 +46,6 @@ internal sealed class LockLease : ILockLease
     private Moment _start;
     private TimeSpan _duration;
 
-    private Task _lastStep = Task.CompletedTask;
     private ITimer? _renewal;
     private bool _isLost;
     private bool _isReleased;
@@ -92,7 +91,7 @@ internal sealed class LockLease : ILockLease
     {
         LockLimits.CheckLease(lease);
         cancellationToken.ThrowIfCancellationRequested();
-        var step = InTurnAsync(() => ExtendInTurnAsync(lease));
+        var step = _steps.RunAsync(() => ExtendInTurnAsync(lease));
         var failure = await _time.Rejoin(step.WaitAsync(cancellationToken)).ConfigureAwait(false);
         return IsHeld() && (failure is null ? true : throw failure);
     }
@@ -115,7 +114,7 @@ internal sealed class LockLease : ILockLease
 
         if (IsEndless)
         {
-            await InTurnAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+            await _steps.RunAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
         }
 
         return IsHeld();
@@ -140,7 +139,8 @@ internal sealed class LockLease : ILockLease
             _calls.CountEnd();
         }
 
-        await InTurnAsync(async () =>
+        await _steps
+            .RunAsync<Exception?>(async () =>
             {
                 if (!await _calls.ReleaseAsync(_acquire, _version, _isVersionInDoubt, _claim).ConfigureAwait(false) && !wasLost)
                 {
@@ -158,7 +158,7 @@ internal sealed class LockLease : ILockLease
     /// </summary>
     private async Task<bool> TryClaimAsync(CancellationToken cancellationToken)
     {
-        for (var retry = FirstRetry; IsHeld(); retry = 2 * retry < LongestRetry ? 2 * retry : LongestRetry)
+        for (var retries = 0L; IsHeld(); retries++)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var claim = _quorum.NewClaim(_acquire.Key.Span);
@@ -184,16 +184,17 @@ internal sealed class LockLease : ILockLease
                 return confirmation == Confirmation.Held ? false : throw _calls.FailureOf(confirmation);
             }
 
-            if (isUnanswered && retry == LongestRetry)
+            var delay = Retries.DelayAfter(retries);
+            if (isUnanswered && delay == Retries.Longest)
             {
                 // This node may reach the lock's leader and too few others. A waiter on another node may do better.
                 return false;
             }
 
-            await _time.DelayAsync(retry, cancellationToken).ConfigureAwait(false);
+            await _time.DelayAsync(delay, cancellationToken).ConfigureAwait(false);
             if (_start.AgeBy(_time) > RenewedAfter * Period)
             {
-                await InTurnAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+                await _steps.RunAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
             }
         }
 
@@ -210,12 +211,12 @@ internal sealed class LockLease : ILockLease
             return;
         }
 
-        var failure = await InTurnAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
+        var failure = await _steps.RunAsync(() => ExtendInTurnAsync(_lease)).ConfigureAwait(false);
         lock (_lock)
         {
             if (!_isLost && !_isReleased)
             {
-                Set(_renewal!, failure is null ? (RenewedAfter * Period) - _start.AgeBy(_time) : LongestRetry / 2);
+                Set(_renewal!, failure is null ? (RenewedAfter * Period) - _start.AgeBy(_time) : Retries.Longest / 2);
             }
         }
 
@@ -380,21 +381,6 @@ internal sealed class LockLease : ILockLease
         }
     }
 
-    /// <summary>Runs a step after all earlier steps have ended.</summary>
-    private async Task<Exception?> InTurnAsync(Func<Task<Exception?>> step)
-    {
-        var done = new TaskCompletionSource();
-        await Interlocked.Exchange(ref _lastStep, done.Task).ConfigureAwait(false);
-        try
-        {
-            return await step().ConfigureAwait(false);
-        }
-        finally
-        {
-            done.SetResult();
-        }
-    }
-
     private void StopTimersLocked()
     {
         _end.Dispose();
@@ -402,11 +388,7 @@ internal sealed class LockLease : ILockLease
     }
 
     /// <summary>The timer does not keep the caller's execution context, which may refer to the handle or to a finished request.</summary>
-    private ITimer CreateTimer(Action tick)
-    {
-        using var flow = ExecutionContext.SuppressFlow();
-        return _time.CreateGuardedTimer(static tick => ((Action)tick!)(), tick, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-    }
+    private ITimer CreateTimer(Action tick) => _time.CreateDetachedTimer(static tick => ((Action)tick!)(), tick);
 
     private static void Set(ITimer timer, TimeSpan due) =>
         timer.Change(TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(due.TotalMilliseconds))), Timeout.InfiniteTimeSpan);

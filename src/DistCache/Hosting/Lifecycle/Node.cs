@@ -26,13 +26,13 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private static readonly TimeSpan PortRetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly TimeProvider _time;
+    private readonly TurnQueue _stops = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PeerTransport _transport;
     private readonly SeedHashes _seedHashes;
     private readonly OperationRecorder _operations;
     private readonly string? _folderPattern;
     private volatile string? _folder;
     private volatile string? _tierFolder;
-    private Task _lastStop = Task.CompletedTask;
     private long? _stopBeganAt;
     private TimeSpan _timeBeforeLeave;
 
@@ -185,18 +185,11 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <param name="limit">The longest time to wait for running operations.</param>
     public async Task StopAsync(TimeSpan limit)
     {
-        var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await Interlocked.Exchange(ref _lastStop, stop.Task).ConfigureAwait(false);
-        try
-        {
-            Imbalance.Stop();
-            await Engine.Lifecycle.StopAsync(limit).ConfigureAwait(false);
-            await _transport.DisposeAsync().ConfigureAwait(false);
-        }
-        finally
-        {
-            stop.SetResult();
-        }
+        using var turn = _stops.Join();
+        await turn.Reached.ConfigureAwait(false);
+        Imbalance.Stop();
+        await Engine.Lifecycle.StopAsync(limit).ConfigureAwait(false);
+        await _transport.DisposeAsync().ConfigureAwait(false);
     }
 
     /// <summary>Makes a stopped node an empty local cache in memory. The node that replaces it needs the disk tier's folder.</summary>

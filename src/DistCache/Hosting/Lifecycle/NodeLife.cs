@@ -366,7 +366,7 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     /// </summary>
     private Task Begin(Func<Task> step)
     {
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             _step = Task.Run(step)
                 .ContinueWith(

@@ -44,8 +44,7 @@ internal sealed class SingletonHost : IHostedLifecycleService, IDisposable, IAsy
     {
         Array.ForEach(_runners, static runner => runner.WarnIfAlsoHosted());
 
-        // The runners do not belong to the caller that starts the host: do not pass on its execution context.
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         _running = Task.WhenAll(
             _runners
                 .Select(runner => Guard.KeepRunningAsync(() => Task.Run(() => runner.RunAsync(_stopping.Token), CancellationToken.None)))

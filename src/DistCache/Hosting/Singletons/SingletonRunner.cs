@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using DistCache.Diagnostics;
+using DistCache.Protocol;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -20,8 +21,7 @@ internal sealed class SingletonRunner
     private static readonly TimeSpan UsualRefusal = TimeSpan.FromSeconds(10);
 
     // The back-off after the service has thrown. It doubles while the service keeps failing within the longest back-off of its start.
-    private static readonly TimeSpan FirstBackOff = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan LongestBackOff = TimeSpan.FromMinutes(1);
+    private static readonly BackOff Restarts = new(TimeSpan.FromSeconds(1), TimeSpan.FromMinutes(1));
 
     private readonly IDistCache _locks;
     private readonly IServiceProvider _services;
@@ -52,7 +52,7 @@ internal sealed class SingletonRunner
     public string? Problem =>
         _problem
         ?? (
-            Volatile.Read(ref _failedAt) is not 0 and var at && Stopwatch.GetElapsedTime(at) < 2 * LongestBackOff
+            Volatile.Read(ref _failedAt) is not 0 and var at && Stopwatch.GetElapsedTime(at) < 2 * Restarts.Longest
                 ? "has thrown an exception on this node within the last 2 minutes"
                 : null
         );
@@ -71,16 +71,21 @@ internal sealed class SingletonRunner
     {
         try
         {
-            for (var backOff = FirstBackOff; ; )
+            var restarts = 0;
+            while (true)
             {
                 var held = await WaitForLockAsync(stopping).ConfigureAwait(false);
                 var startedAt = Stopwatch.GetTimestamp();
                 var hasFailed = !await RunTermAsync(held, stopping).ConfigureAwait(false);
-                backOff = Stopwatch.GetElapsedTime(startedAt) > LongestBackOff ? FirstBackOff : backOff;
+                if (Stopwatch.GetElapsedTime(startedAt) > Restarts.Longest)
+                {
+                    restarts = 0;
+                }
+
                 if (hasFailed)
                 {
-                    await Task.Delay(backOff, stopping).ConfigureAwait(false);
-                    backOff = 2 * backOff < LongestBackOff ? 2 * backOff : LongestBackOff;
+                    await Task.Delay(Restarts.DelayAfter(restarts), stopping).ConfigureAwait(false);
+                    restarts++;
                 }
             }
         }

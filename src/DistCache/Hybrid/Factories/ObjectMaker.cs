@@ -20,9 +20,6 @@ internal sealed class ObjectMaker<T>(
     CancellationToken abandoned
 )
 {
-    private static readonly TimeSpan FirstPoll = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan LongestPoll = TimeSpan.FromMilliseconds(100);
-
     private readonly CacheScope _scope = request.Scope;
     private readonly HybridStore _store = request.Scope.Store;
 
@@ -40,7 +37,9 @@ internal sealed class ObjectMaker<T>(
                 .ConfigureAwait(false);
         }
 
-        var (began, poll, readsCluster) = (_store.Time.GetTimestamp(), FirstPoll, request.Settings.ReadsCluster);
+        var began = _store.Time.GetTimestamp();
+        var readsCluster = request.Settings.ReadsCluster;
+        var wait = new ClaimWait(_store.Time);
         while (isKnown && _store.Options.MaximumWait - _store.Time.GetElapsedTime(began) is { Ticks: > 0 } left)
         {
             if (held is { } present && NumberToBorrow(present) is not 0 and var number)
@@ -48,10 +47,9 @@ internal sealed class ObjectMaker<T>(
                 return await MakeAsync(Claim.Borrow(_store, request.EntryKey, present, number), held).ConfigureAwait(false);
             }
 
-            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed, Claim.LeaseOf(_store.Options)))
+            if (readsCluster && held is { } claimed && _store.IsClaimed(claimed))
             {
-                await _store.Time.DelayAsync(poll < left ? poll : left, abandoned).ConfigureAwait(false);
-                poll = 2 * poll < LongestPoll ? 2 * poll : LongestPoll;
+                await wait.PauseAsync(left, abandoned).ConfigureAwait(false);
             }
             else
             {
@@ -99,7 +97,7 @@ internal sealed class ObjectMaker<T>(
         if (!request.Settings.ReadsCluster)
         {
             return _scope.IsFresh(held) ? held.Origin
-                : _store.IsClaimed(held, Claim.LeaseOf(_store.Options)) ? held.Claim
+                : _store.IsClaimed(held) ? held.Claim
                 : 0;
         }
 

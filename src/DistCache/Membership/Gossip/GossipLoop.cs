@@ -56,15 +56,7 @@ internal sealed class GossipLoop : IMembership
         _views = new ViewPublisher(_swim.BuildView(Now()), logger);
         _seedConnector = new SeedConnector(seeds, time, logger);
         _exchanges = new PushPullCoalescer(time, ExchangeOnceAsync);
-        using (ExecutionContext.SuppressFlow())
-        {
-            _timer = time.CreateGuardedTimer(
-                static loop => ((GossipLoop)loop!).Tick(),
-                this,
-                Timeout.InfiniteTimeSpan,
-                Timeout.InfiniteTimeSpan
-            );
-        }
+        _timer = time.CreateDetachedTimer(static loop => ((GossipLoop)loop!).Tick(), this);
 
         transport.Broken += Broke;
         transport.Connected += Connected;

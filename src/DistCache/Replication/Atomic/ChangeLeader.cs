@@ -61,8 +61,7 @@ internal sealed class ChangeLeader(
             change.SetResult(new ChangeReply(refusal, routingManager.Current.SlotMap.Hash));
         }
 
-        // Each caller awaits its own task. If several callers await the same task, only one continues on the thread that completes it.
-        return await (await Task.WhenAny(first).ConfigureAwait(false)).ConfigureAwait(false);
+        return await first.ForOneWaiter().ConfigureAwait(false);
     }
 
     /// <summary>Makes a change for a caller on this node.</summary>

@@ -35,7 +35,7 @@ internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
             }
             else if (line.Watch is null)
             {
-                using var flow = ExecutionContext.SuppressFlow();
+                using var detached = Guard.DetachFromCaller();
                 line.Watch = time.CreateGuardedTimer(_ => SkipIfStalled(line), null, LongestAttempt, LongestAttempt);
             }
 

@@ -84,7 +84,7 @@ internal sealed class OwnerLease(PeerClient peerClient, TimeProvider time, Timeo
             }
         }
 
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             RenewAsync(term, arbiters, answered).Forget();
         }

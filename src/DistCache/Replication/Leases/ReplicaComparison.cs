@@ -28,6 +28,8 @@ internal sealed class ReplicaComparison(
     /// <summary>A page costs each side about a millisecond, so this limits the work to a tenth of a core.</summary>
     private static readonly TimeSpan PagePause = TimeSpan.FromMilliseconds(10);
 
+    private static readonly BackOff RepairPauses = BackOff.Unlimited(PagePause);
+
     /// <summary>False if the replica lacks an entry or does not answer, or as soon as the result is not wanted any more.</summary>
     public async Task<bool> RunAsync(Member replica, RoutingSnapshot routing, Func<bool> isWanted)
     {
@@ -61,9 +63,9 @@ internal sealed class ReplicaComparison(
         }
 
         // A recent version usually arrives by itself. Otherwise it is sent when it is old enough.
-        for (var pause = PagePause; lacking is [_, ..] && isWanted() && pause < timeouts.LongestInFlight; pause *= 2)
+        for (var retries = 0; lacking is [_, ..] && isWanted() && RepairPauses.DelayAfter(retries) < timeouts.LongestInFlight; retries++)
         {
-            await Task.Delay(pause, time).ConfigureAwait(false);
+            await Task.Delay(RepairPauses.DelayAfter(retries), time).ConfigureAwait(false);
             lacking = await RepairAsync(replica, lacking, routing).ConfigureAwait(false);
         }
 

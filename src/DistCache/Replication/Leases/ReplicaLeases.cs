@@ -23,8 +23,8 @@ internal sealed class ReplicaLeases(
     Timeouts timeouts
 )
 {
-    /// <summary>The pause after a failed comparison doubles this often, from <c>Timeouts.LeaseBan</c> on.</summary>
-    private const int MostDoublings = 4;
+    /// <summary>The pauses after failed comparisons.</summary>
+    private readonly BackOff _pauses = new(timeouts.LeaseBan, 16 * timeouts.LeaseBan);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeName, Replica> _replicas = [];
@@ -155,7 +155,8 @@ internal sealed class ReplicaLeases(
                 }
                 else if (IsWanted())
                 {
-                    replica.NextComparison = time.After(timeouts.LeaseBan * (1 << Math.Min(replica.Failures++, MostDoublings)));
+                    replica.NextComparison = time.After(_pauses.DelayAfter(replica.Failures));
+                    replica.Failures++;
                 }
             }
         }

@@ -253,12 +253,7 @@ internal sealed class LockQueues(
 
     private void LookAgainLocked(LockQueue queue, TimeSpan delay)
     {
-        if (queue.Timer is null)
-        {
-            using var flow = ExecutionContext.SuppressFlow();
-            queue.Timer = time.CreateGuardedTimer(_ => Advance(queue.Name), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        }
-
+        queue.Timer ??= time.CreateDetachedTimer(_ => Advance(queue.Name));
         var milliseconds = Math.Clamp(Math.Ceiling(delay.TotalMilliseconds), 1, LockWaiters.Poll.TotalMilliseconds);
         queue.Timer.Change(TimeSpan.FromMilliseconds(milliseconds), Timeout.InfiniteTimeSpan);
     }

@@ -32,8 +32,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
     public static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
 
     // The back-off while no leader will wake the waiter: the leader has failed, or runs release 0.2.
-    private static readonly TimeSpan FirstRetry = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan LongestRetry = TimeSpan.FromMilliseconds(100);
+    private static readonly BackOff RetryPauses = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(100));
 
     /// <summary>A longer wait takes several sleeps, because a timer cannot be set to any length.</summary>
     private static readonly TimeSpan LongestSleep = TimeSpan.FromHours(1);
@@ -102,10 +101,10 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             var isAnswered = reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected;
             (line.IsAnswered, line.Failure, line.AskedAt) = (isAnswered, isAnswered ? null : reply, time.GetTimestamp());
             line.IsQueued = isAnswered && reply.IsQueued;
-            line.Retry = line.IsQueued ? FirstRetry : Shorter(2 * line.Retry, LongestRetry);
+            line.Retries = line.IsQueued ? 0 : line.Retries + 1;
 
             // The jitter keeps nodes that poll from all asking at the same moment.
-            line.Pause = line.IsQueued ? Poll : line.Retry * (0.25 + (random.NextDouble() / 4));
+            line.Pause = line.IsQueued ? Poll : RetryPauses.DelayAfter(line.Retries) * (0.25 + (random.NextDouble() / 4));
 
             // The waiters that have had no answer yet are at the end of the line. They share this one.
             var (endsAll, endsNone) = (!isAnswered && reach == FailureReach.All, isAnswered || reach == FailureReach.None);
@@ -290,6 +289,7 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         /// <summary>The time from <see cref="AskedAt"/> to the next request.</summary>
         public TimeSpan Pause { get; set; }
 
-        public TimeSpan Retry { get; set; } = FirstRetry;
+        /// <summary>The number of requests in a row that got no place in the leader's queue.</summary>
+        public long Retries { get; set; }
     }
 }

@@ -194,8 +194,7 @@ internal sealed class AccessSync
         }
         else if (count == 1)
         {
-            // The message does not belong to the caller that happened to be the first: do not pass on its execution context.
-            using (ExecutionContext.SuppressFlow())
+            using (Guard.DetachFromCaller())
             {
                 new GuardedJob(SendLaterAsync).Run();
             }

@@ -31,9 +31,8 @@ internal sealed class PendingReads
     public PendingReads(TimeProvider time, HedgeDelay hedgeDelay)
     {
         HedgeDelay = hedgeDelay;
-        using var flow = ExecutionContext.SuppressFlow();
         _time = time;
-        _timer = time.CreateGuardedTimer(_ => OnTick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer = time.CreateDetachedTimer(_ => OnTick());
     }
 
     public HedgeDelay HedgeDelay { get; }

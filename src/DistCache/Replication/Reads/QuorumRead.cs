@@ -37,8 +37,8 @@ internal sealed class QuorumRead(
     /// <summary>How often a read is tried again because the nodes that it asked use another slot map.</summary>
     private const int MaximumRetries = 2;
 
-    /// <summary>The first wait for the slot maps to agree. Each later wait is twice as long, because each round asks all members.</summary>
-    private static readonly TimeSpan FirstAgreementDelay = TimeSpan.FromMilliseconds(25);
+    /// <summary>The waits for the slot maps to agree. They grow, because each round asks all members.</summary>
+    private static readonly BackOff AgreementDelays = BackOff.Unlimited(TimeSpan.FromMilliseconds(25));
 
     private readonly List<(Member Owner, Task<PeerReply> Reply)> _asked = [];
     private readonly List<(Member Owner, EntryVersion Version)> _heard = [];
@@ -74,7 +74,7 @@ internal sealed class QuorumRead(
 
         try
         {
-            for (var delay = FirstAgreementDelay; ; delay *= 2)
+            for (var retries = 0; ; retries++)
             {
                 var best = await AskAsync().ConfigureAwait(false);
                 while (best is null && peerClient.Overload.AllowsAnotherAttempt(pending.StartedAt, _startedAt))
@@ -85,6 +85,7 @@ internal sealed class QuorumRead(
                 }
 
                 // A quarter of the remaining time is kept for the next round. By default there are six rounds, the last after 775 ms.
+                var delay = AgreementDelays.DelayAfter(retries);
                 if (best is not null || !_doSlotMapsDiffer || delay > TimeLeft * 0.75)
                 {
                     return best;

@@ -137,17 +137,8 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
         }
 
         _isTicking = true;
-        _timer ??= CreateTimer();
+        _timer ??= time.CreateDetachedTimer(_ => Tick());
         _timer.Change(TickInterval, Timeout.InfiniteTimeSpan);
-    }
-
-    private ITimer CreateTimer()
-    {
-        // The timer does not belong to the caller that happened to be the first: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
-        {
-            return time.CreateGuardedTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        }
     }
 
     private void Tick()

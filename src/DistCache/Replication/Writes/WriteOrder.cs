@@ -1,5 +1,6 @@
 using DistCache.Entries;
 using DistCache.Guarding;
+using DistCache.Protocol;
 
 namespace DistCache.Replication;
 
@@ -56,7 +57,7 @@ internal sealed class WriteOrder
     {
         lock (_lock)
         {
-            return Task.WhenAll([Task.CompletedTask, .. _lastTurns.Values.Select(static turn => turn.Task)]);
+            return Task.WhenAll(_lastTurns.Values.Select(static turn => turn.Task)).ForOneWaiter();
         }
     }
 

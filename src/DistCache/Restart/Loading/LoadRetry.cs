@@ -1,5 +1,6 @@
 using DistCache.Diagnostics;
 using DistCache.Persistence;
+using DistCache.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Restart;
@@ -10,8 +11,7 @@ internal sealed class LoadRetry(SavedFolder folder, TimeProvider time, ILogger l
     /// <summary>After this many failures in a row the start no longer waits for the files.</summary>
     private const int AttemptsAtStart = 3;
 
-    private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(1);
+    private static readonly BackOff Pauses = new(TimeSpan.FromSeconds(2), TimeSpan.FromMinutes(1));
 
     private (long Since, TimeSpan Length) _pause;
     private int _failures;
@@ -23,13 +23,13 @@ internal sealed class LoadRetry(SavedFolder folder, TimeProvider time, ILogger l
     public string? Problem => _problem;
 
     /// <summary>Pauses briefly, after an attempt that costs next to nothing.</summary>
-    public void Pause() => _pause = IsPaused ? _pause : (time.GetTimestamp(), ShortestPause);
+    public void Pause() => _pause = IsPaused ? _pause : (time.GetTimestamp(), Pauses.First);
 
     /// <summary>Pauses twice as long as the last time, after an attempt that may have read all files.</summary>
     public void BackOff()
     {
-        var seconds = Math.Min(ShortestPause.TotalSeconds * Math.Pow(2, _failures++), LongestPause.TotalSeconds);
-        _pause = (time.GetTimestamp(), TimeSpan.FromSeconds(seconds));
+        _pause = (time.GetTimestamp(), Pauses.DelayAfter(_failures));
+        _failures++;
     }
 
     /// <summary>Backs off and logs an error that is not the disk's.</summary>

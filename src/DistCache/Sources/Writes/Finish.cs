@@ -16,7 +16,8 @@ internal sealed class Finish
     /// <summary>Completes for the writes that need another attempt.</summary>
     public TaskCompletionSource? Later { get; private set; }
 
-    public TimeSpan Delay { get; set; } = UnfinishedWrites.FirstDelay;
+    /// <summary>The number of waits since the last successful attempt, or since the stop began.</summary>
+    public int Retries { get; set; }
 
     /// <summary>Ends the wait between two attempts.</summary>
     public ITimer? Sleep { get; set; }
@@ -54,7 +55,11 @@ internal sealed class Finish
     /// </summary>
     public void EndAttemptLocked(bool isDone)
     {
-        Delay = isDone || IsOvertaken ? UnfinishedWrites.FirstDelay : Delay;
+        if (isDone || IsOvertaken)
+        {
+            Retries = 0;
+        }
+
         if (isDone || (IsOvertaken && Version >= _awaited))
         {
             Current?.SetResult();

@@ -27,8 +27,7 @@ internal sealed class KeyReminders(Func<string, Task<bool>> remind, TimeSpan fir
                     return false;
                 }
 
-                // The calls do not belong to the caller: do not pass on its execution context.
-                using var flow = ExecutionContext.SuppressFlow();
+                using var detached = Guard.DetachFromCaller();
                 _reminders[key] = reminder = new(
                     time.CreateGuardedTimer(_ => RemindAsync(key).Forget(), null, firstDelay, Timeout.InfiniteTimeSpan)
                 );

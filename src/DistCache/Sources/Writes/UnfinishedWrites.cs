@@ -19,13 +19,11 @@ internal sealed class UnfinishedWrites(
     int maximumAtOnce
 )
 {
-    public static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(50);
-
     /// <summary>The delay between a write and its first attempt.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(1);
 
-    private static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan LongestDelayAtStop = TimeSpan.FromSeconds(1);
+    private static readonly BackOff Delays = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(10));
+    private static readonly BackOff DelaysAtStop = Delays with { Longest = TimeSpan.FromSeconds(1) };
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Finish> _unfinished = [];
@@ -71,8 +69,7 @@ internal sealed class UnfinishedWrites(
 
         Metrics.PendingWritesChanged(name, 1);
 
-        // The work does not belong to the caller: do not pass on its execution context.
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             new GuardedJob(() => RunAsync(key, finish)).Run();
         }
@@ -100,7 +97,7 @@ internal sealed class UnfinishedWrites(
             _isStopping = true;
             foreach (var finish in _unfinished.Values)
             {
-                finish.Delay = FirstDelay;
+                finish.Retries = 0;
                 finish.Sleep?.Change(Rest, Timeout.InfiniteTimeSpan);
             }
         }
@@ -177,9 +174,9 @@ internal sealed class UnfinishedWrites(
         var woken = new TaskCompletionSource();
         lock (_lock)
         {
-            finish.Sleep = time.CreateGuardedTimer(_ => woken.TrySetResult(), null, finish.Delay, Timeout.InfiniteTimeSpan);
-            var longest = _isStopping ? LongestDelayAtStop : LongestDelay;
-            finish.Delay = 2 * finish.Delay < longest ? 2 * finish.Delay : longest;
+            var delay = (_isStopping ? DelaysAtStop : Delays).DelayAfter(finish.Retries);
+            finish.Sleep = time.CreateGuardedTimer(_ => woken.TrySetResult(), null, delay, Timeout.InfiniteTimeSpan);
+            finish.Retries++;
         }
 
         await woken.Task.ConfigureAwait(false);

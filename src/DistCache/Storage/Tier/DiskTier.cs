@@ -61,7 +61,7 @@ internal sealed class DiskTier : IDisposable
         _room = new TierRoom(state, Reservations, settings.SizeLimit);
         _mover = new ValueMover(state, writer, _ring, _reads, _health, time);
         Loader = new ValueLoader(state, writer, _reads, new ReturnPolicy(state, _ring, _room, _mover), _health, NoteWrite, time);
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         _timer = time.CreateGuardedTimer(_ => Tick(), null, TickInterval, TickInterval);
     }
 
@@ -188,7 +188,7 @@ internal sealed class DiskTier : IDisposable
         }
 
         Volatile.Write(ref _addedBytes, 0);
-        using var flow = ExecutionContext.SuppressFlow();
+        using var detached = Guard.DetachFromCaller();
         _time.RunAsync(RunAsync).Forget();
         return true;
     }

@@ -21,9 +21,7 @@ internal sealed class PeerConnection(
     public static readonly PeerFault Closing = new(FaultKind.Unreachable, "This node is closing.");
 
     private static readonly PeerFault Interrupted = new(FaultKind.Unreachable, "The connection failed in this process.");
-    private static readonly TimeSpan SmallestBackOff = TimeSpan.FromMilliseconds(50);
-
-    private static readonly TimeSpan LargestBackOff = TimeSpan.FromSeconds(1);
+    private static readonly BackOff Redials = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(1));
 
     /// <summary>A channel that nothing needs is not dialled again, so its last refusal must not count for ever.</summary>
     private static readonly TimeSpan RefusalMemory = TimeSpan.FromMinutes(1);
@@ -235,7 +233,7 @@ internal sealed class PeerConnection(
             }
 
             // A stream that lasted at least 1 s may be dialled again at once. A stream that broke sooner counts as a failed dial.
-            var wasSound = stood >= LargestBackOff;
+            var wasSound = stood >= Redials.Longest;
             calls = Pending.Close(id => wasSound || _latecomers.Contains(id), out var isEmpty);
             (_stream, IsIdle, _failures) = (null, true, wasSound ? 0 : _failures);
             if (!isEmpty)
@@ -300,8 +298,8 @@ internal sealed class PeerConnection(
 
     private void BackOffLocked(PeerFault fault)
     {
-        var longest = SmallestBackOff * (1 << Math.Min(_failures++, 5));
-        var backOff = (longest < LargestBackOff ? longest : LargestBackOff) * (0.5 + (Random.Shared.NextDouble() / 2));
+        var backOff = Redials.DelayAfter(_failures) * (0.5 + (Random.Shared.NextDouble() / 2));
+        _failures++;
         _fault = fault;
         _retryAt = context.Time.GetTimestamp() + (long)(backOff.TotalSeconds * context.Time.TimestampFrequency);
     }

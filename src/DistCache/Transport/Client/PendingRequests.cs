@@ -301,12 +301,7 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
 
     private void RingAtLocked(long timestamp)
     {
-        if (_timer is null)
-        {
-            using var detached = ExecutionContext.SuppressFlow();
-            _timer = time.CreateGuardedTimer(_ => OnTimer(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        }
-
+        _timer ??= time.CreateDetachedTimer(_ => OnTimer());
         _ringsAt = timestamp;
         var milliseconds = Math.Ceiling((timestamp - time.GetTimestamp()) * 1_000.0 / time.TimestampFrequency);
         _timer.Change(TimeSpan.FromMilliseconds(Math.Clamp(milliseconds, 0, int.MaxValue)), Timeout.InfiniteTimeSpan);

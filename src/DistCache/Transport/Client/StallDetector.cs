@@ -102,15 +102,7 @@ internal sealed class StallDetector(TimeProvider time, TimeSpan longest, Func<lo
     {
         _isLooking = true;
         _lookingSince = now;
-        using (ExecutionContext.SuppressFlow())
-        {
-            _timer ??= time.CreateGuardedTimer(
-                static silence => ((StallDetector)silence!).Look(),
-                this,
-                Timeout.InfiniteTimeSpan,
-                Timeout.InfiniteTimeSpan
-            );
-        }
+        _timer ??= time.CreateDetachedTimer(static silence => ((StallDetector)silence!).Look(), this);
 
         _timer.Change(TransportLimits.LastLook, Timeout.InfiniteTimeSpan);
     }

@@ -134,7 +134,7 @@ internal sealed class PeerServer : IAsyncDisposable
     /// </summary>
     private static Task<PeerServer> CreateAsync(TransportContext context, IPEndPoint endPoint, string host)
     {
-        using (ExecutionContext.SuppressFlow())
+        using (Guard.DetachFromCaller())
         {
             return Task.Run(() => new PeerServer(context, endPoint, host), CancellationToken.None);
         }

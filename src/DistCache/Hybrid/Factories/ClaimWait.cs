@@ -1,0 +1,24 @@
+using DistCache.Protocol;
+
+namespace DistCache.Hybrid;
+
+/// <summary>
+/// One caller's wait for the <see cref="Claim"/> of another node. No message announces the end of a claim, so the caller polls: it reads
+/// the entry again after each pause.
+/// </summary>
+internal sealed class ClaimWait(TimeProvider time)
+{
+    public static readonly BackOff Pauses = new(TimeSpan.FromMilliseconds(5), TimeSpan.FromMilliseconds(100));
+
+    private long _polls;
+
+    /// <summary>Waits until the next read is due.</summary>
+    /// <param name="timeLeft">Shortens the pause; null if only the token ends the caller's wait.</param>
+    /// <param name="cancellationToken">Cancels the pause.</param>
+    public Task PauseAsync(TimeSpan? timeLeft, CancellationToken cancellationToken)
+    {
+        var pause = Pauses.DelayAfter(_polls);
+        _polls++;
+        return time.DelayAsync(timeLeft < pause ? timeLeft.Value : pause, cancellationToken);
+    }
+}
