@@ -103,7 +103,10 @@ internal sealed class ClientConnection(HubConnectionContext context, long maximu
         Queue<QueuedMessage> dropped;
         lock (_lock)
         {
-            (dropped, _waiting, _waitingBytes, _isClosed) = (_waiting, new(), 0, true);
+            dropped = _waiting;
+            _waiting = new();
+            _waitingBytes = 0;
+            _isClosed = true;
         }
 
         _closed.Cancel();
@@ -159,7 +162,12 @@ internal sealed class ClientConnection(HubConnectionContext context, long maximu
                 return message;
             }
 
-            (_waiting, _isWriting) = (_waiting.Capacity > KeptCapacity ? new() : _waiting, false);
+            if (_waiting.Capacity > KeptCapacity)
+            {
+                _waiting = new();
+            }
+
+            _isWriting = false;
             return null;
         }
     }

@@ -178,8 +178,12 @@ internal static class MoveCommands
             if (call.IsFirstOf(i, "REPLACE", "DB"))
             {
                 replaces = true;
+                continue;
             }
-            else if ((++i < call.Count ? call.Number(i) : throw RedisException.Syntax) != 0)
+
+            i++;
+            var database = i < call.Count ? call.Number(i) : throw RedisException.Syntax;
+            if (database != 0)
             {
                 throw new RedisException("ERR DB index is out of range");
             }

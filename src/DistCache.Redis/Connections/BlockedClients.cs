@@ -104,7 +104,8 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
                 var line = alike.Find(line => line.Type == waiter.Pop.Type && line.Key.Span.SequenceEqual(key.Span));
                 if (line is null)
                 {
-                    alike.Add(line = new Line(key, waiter.Pop.Type));
+                    line = new Line(key, waiter.Pop.Type);
+                    alike.Add(line);
                 }
 
                 waiter.Places.Add((line, line.Waiters.AddLast(waiter)));
@@ -224,7 +225,8 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         {
             if ((read.Failure is not null || read.IsInDoubt) && line.RetryPause.IsCompleted)
             {
-                WakeAfterAsync(line, line.RetryPause = Task.Delay(RetryDelay)).Forget();
+                line.RetryPause = Task.Delay(RetryDelay);
+                WakeAfterAsync(line, line.RetryPause).Forget();
             }
 
             return false;

@@ -100,7 +100,11 @@ internal sealed class ClientInput(ClientSocket socket, BufferBudget budget)
     {
         try
         {
-            _aheadRoom = _aheadRoom.IsEmpty ? new byte[Math.Clamp(_aheadBytes, FirstAheadBytes, BusyBytes)] : _aheadRoom;
+            if (_aheadRoom.IsEmpty)
+            {
+                _aheadRoom = new byte[Math.Clamp(_aheadBytes, FirstAheadBytes, BusyBytes)];
+            }
+
             return await socket.Stream.ReadAsync(_aheadRoom).ConfigureAwait(false);
         }
         catch (Exception exception) when (ClientSocket.IsDisconnection(exception))

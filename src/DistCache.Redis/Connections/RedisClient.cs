@@ -75,7 +75,10 @@ internal sealed class RedisClient(ClientSocket socket, RedisPort port, long id)
             _deadline.CancelAfter(port.Options.AuthenticationTimeout);
         }
 
-        (IsResp3, Name, KnowsCluster, IsAuthenticated) = (false, "", false, port.Options.Password is null);
+        IsResp3 = false;
+        Name = "";
+        KnowsCluster = false;
+        IsAuthenticated = port.Options.Password is null;
     }
 
     /// <summary>Ends a transaction, and returns it.</summary>

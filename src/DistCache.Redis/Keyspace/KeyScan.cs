@@ -100,7 +100,8 @@ internal sealed class KeyScan(NodeEntrance node) : IDisposable
             await foreach (var page in ReadAsync(view, owner, default, KeyFilter.All with { Pattern = pattern }).ConfigureAwait(false))
             {
                 keys.UnionWith(page.Keys);
-                if ((bytes += page.Keys.Sum(static key => key.Length + KeyBytes)) > limitBytes)
+                bytes += page.Keys.Sum(static key => key.Length + KeyBytes);
+                if (bytes > limitBytes)
                 {
                     throw new RedisException($"ERR the keys take more than {limitBytes >> 20} MiB: use SCAN");
                 }

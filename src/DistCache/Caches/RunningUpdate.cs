@@ -39,7 +39,11 @@ internal sealed class RunningUpdate : IDisposable
             }
 
             // An update that was dismissed from its line and has lost a race since then knows that the cluster answers, and lines up again.
-            _place = _place is { Turn.IsDismissed: false } ? _place : (turns, turns.Join(key));
+            if (_place is not { Turn.IsDismissed: false })
+            {
+                _place = (turns, turns.Join(key));
+            }
+
             turn = _place.Value.Turn;
         }
 

@@ -96,7 +96,8 @@ internal sealed class DashboardFeed(NodeEntrance node, TimeProvider time, ILogge
     {
         lock (_lock)
         {
-            return _isRunning = _viewers > 0;
+            _isRunning = _viewers > 0;
+            return _isRunning;
         }
     }
 

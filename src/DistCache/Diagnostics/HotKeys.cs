@@ -77,7 +77,11 @@ internal sealed class HotKeys
                 _table.Halve();
             }
 
-            _oneIn = _samples < MostSamples / 8 ? Math.Max(1, _oneIn / 4) : _oneIn;
+            if (_samples < MostSamples / 8)
+            {
+                _oneIn = Math.Max(1, _oneIn / 4);
+            }
+
             _samples = 0;
             return hottest;
         }

@@ -40,7 +40,11 @@ internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : ID
         {
             var now = time.GetTimestamp();
             hottest = _isDisposed || omitsHotKeys ? [] : hotKeys.Read(time.GetElapsedTime(_keysAskedAt, now));
-            _keysAskedAt = omitsHotKeys ? _keysAskedAt : now;
+            if (!omitsHotKeys)
+            {
+                _keysAskedAt = now;
+            }
+
             _askedAt = now;
             if (_listener is null && !_isDisposed)
             {
@@ -124,13 +128,21 @@ internal sealed class OperationRecorder(HotKeys hotKeys, TimeProvider time) : ID
         else if (UseIn(tags) is not CacheUse.Internal and var use)
         {
             ref var results = ref _results[(int)use];
-            _ = tags[1].Value switch
+            switch (tags[1].Value)
             {
-                "hit" => Interlocked.Add(ref results.Hits, count),
-                "miss" => Interlocked.Add(ref results.Misses, count),
-                "failed" => Interlocked.Add(ref results.Failures, count),
-                _ => Interlocked.Add(ref results.Others, count),
-            };
+                case "hit":
+                    Interlocked.Add(ref results.Hits, count);
+                    break;
+                case "miss":
+                    Interlocked.Add(ref results.Misses, count);
+                    break;
+                case "failed":
+                    Interlocked.Add(ref results.Failures, count);
+                    break;
+                default:
+                    Interlocked.Add(ref results.Others, count);
+                    break;
+            }
         }
     }
 

@@ -24,7 +24,16 @@ internal sealed class OwnAddress(PeerAddress bound, bool isGuess)
     /// Called when the node starts to dial its seeds. The first connection of a round decides the address, because all seeds of a round
     /// must be told the same address.
     /// </summary>
-    public void BeginRound() => _isDecided = _rounds++ > 0 && _isDecided;
+    public void BeginRound()
+    {
+        // A round that overlaps a running round keeps its decision.
+        if (_rounds == 0)
+        {
+            _isDecided = false;
+        }
+
+        _rounds++;
+    }
 
     public void EndRound() => _rounds--;
 

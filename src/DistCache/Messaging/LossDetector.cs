@@ -224,7 +224,13 @@ internal sealed class LossDetector(
             (_import, _unsettledRounds) = (import, 2);
         }
 
-        return _unsettledRounds > 0 && _unsettledRounds-- > 0;
+        if (_unsettledRounds == 0)
+        {
+            return false;
+        }
+
+        _unsettledRounds--;
+        return true;
     }
 
     /// <summary>The sender may be one that this node does not know as a member yet.</summary>

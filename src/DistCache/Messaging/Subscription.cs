@@ -92,17 +92,21 @@ internal sealed class Subscription<T>(
                 if (item.IsThere && _waitingBytes > 0 && _waitingBytes + item.Bytes > MaximumWaitingBytes)
                 {
                     // Replace all queued items, and this item, with one notification of a loss.
-                    (dropped, item) = ([.. TakeAllLocked(), item], default);
-                    (warns, _hasOverflowed) = (!_hasOverflowed, true);
+                    dropped = [.. TakeAllLocked(), item];
+                    item = default;
+                    warns = !_hasOverflowed;
+                    _hasOverflowed = true;
                 }
 
                 if (item.IsThere || !_endsWithLoss)
                 {
                     _waiting.Enqueue(item);
-                    (_waitingBytes, _endsWithLoss) = (_waitingBytes + item.Bytes, !item.IsThere);
+                    _waitingBytes += item.Bytes;
+                    _endsWithLoss = !item.IsThere;
                 }
 
-                (starts, _isRunning) = (!_isRunning, true);
+                starts = !_isRunning;
+                _isRunning = true;
             }
         }
 
@@ -212,7 +216,8 @@ internal sealed class Subscription<T>(
             var isThere = _waiting.TryDequeue(out item);
             _waitingBytes -= item.Bytes;
             _endsWithLoss &= _waiting.Count > 0;
-            return _isRunning = isThere;
+            _isRunning = isThere;
+            return isThere;
         }
     }
 

@@ -61,7 +61,11 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
             var hasLostDrop = _waiting is not null && reply.Drops > (ulong)_drops.UpTo;
             if (reply.Session > _session || (hasLostDrop && At(now) is null))
             {
-                _drops = reply.Session > _session ? new() : _drops;
+                if (reply.Session > _session)
+                {
+                    _drops = new();
+                }
+
                 _drops.Settle((long)reply.Drops);
                 (_session, _generation) = (reply.Session, 0);
             }
@@ -71,7 +75,10 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
             _replicaSession = reply.ReplicaSession;
             if (_generation == 0 || now >= _generationEnd || wasRevoked)
             {
-                (_generation, _generationEnd, _term, _waiting) = (nextGeneration(), now + longestLife, null, null);
+                _generation = nextGeneration();
+                _generationEnd = now + longestLife;
+                _term = null;
+                _waiting = null;
             }
 
             end = Math.Min(Math.Max(end, _term?.End ?? 0), _generationEnd);
@@ -99,7 +106,8 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
 
             if (_waiting is var (drops, term) && drops <= (ulong)_drops.UpTo)
             {
-                (_term, _waiting) = (term with { End = Math.Max(term.End, _term?.End ?? 0) }, null);
+                _term = term with { End = Math.Max(term.End, _term?.End ?? 0) };
+                _waiting = null;
             }
         }
     }
@@ -109,7 +117,10 @@ internal sealed class PeerLease(NodeIdentity owner, Func<uint> nextGeneration, l
     {
         lock (_lock)
         {
-            (_term, _waiting, _generation, _blockedUntil) = (null, null, 0, Math.Max(_blockedUntil, until));
+            _term = null;
+            _waiting = null;
+            _generation = 0;
+            _blockedUntil = Math.Max(_blockedUntil, until);
         }
     }
 

@@ -86,9 +86,17 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     {
         lock (_lock)
         {
-            return _isClosed || folder.Listing is null
-                ? Task.CompletedTask
-                : time.Rejoin(_round.IsCompleted ? _round = RunRoundAsync() : _round);
+            if (_isClosed || folder.Listing is null)
+            {
+                return Task.CompletedTask;
+            }
+
+            if (_round.IsCompleted)
+            {
+                _round = RunRoundAsync();
+            }
+
+            return time.Rejoin(_round);
         }
     }
 
@@ -287,7 +295,11 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
     {
         // Read the state before taking the records, so that the log has everything that happened up to the state's clock.
         var state = content.ReadState();
-        _completeUntil = _buffer.HasKeptForgotten ? _completeUntil : state.Heartbeat.Clock;
+        if (!_buffer.HasKeptForgotten)
+        {
+            _completeUntil = state.Heartbeat.Clock;
+        }
+
         state = state with { Heartbeat = state.Heartbeat with { Clock = _completeUntil } };
         if (!_writer.HasLog && !_buffer.HasGap)
         {
@@ -374,7 +386,8 @@ internal sealed class DiskLog(SavedFolder folder, ILogContent content, string ap
         catch (Exception exception) when (DiskError.Is(exception) || exception is OutOfMemoryException)
         {
             var pause = Interval + (2 * _snapshotPause);
-            (_snapshotPause, _snapshotAt) = (pause < LongestSnapshotPause ? pause : LongestSnapshotPause, time.GetTimestamp());
+            _snapshotPause = pause < LongestSnapshotPause ? pause : LongestSnapshotPause;
+            _snapshotAt = time.GetTimestamp();
             Report(ref _snapshotProblem, DiskError.Describe(exception));
             return;
         }

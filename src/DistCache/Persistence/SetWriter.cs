@@ -40,7 +40,9 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
         var next = await CreateAsync(FileNames.Of(Number + 1, FileNames.Log), [.. Header(origin, state, []), .. RecordsOf(state)])
             .ConfigureAwait(false);
         _log?.Dispose();
-        (_log, _logCount, _isLogUnused) = (next, _logCount + 1, origin == LogOrigin.Start);
+        _log = next;
+        _logCount++;
+        _isLogUnused = origin == LogOrigin.Start;
         await folder.Disk.SyncAsync().ConfigureAwait(false);
     }
 
@@ -126,7 +128,12 @@ internal sealed class SetWriter(SavedFolder folder, ILogContent content, string 
     public void AbandonLog()
     {
         _log?.Dispose();
-        (_log, _logCount, _isLogUnused) = (null, _isLogUnused ? _logCount - 1 : _logCount, false);
+        _log = null;
+        if (_isLogUnused)
+        {
+            _logCount--;
+            _isLogUnused = false;
+        }
     }
 
     public void Dispose() => _log?.Dispose();

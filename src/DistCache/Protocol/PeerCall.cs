@@ -52,7 +52,10 @@ internal abstract class PeerCall : ICancellable
         // Waits for a running callback. After this no cancellation token refers to the call.
         _registration.Dispose();
         _registration = default;
-        (var result, _result, Carrier, CancellationToken) = (_result, null, null, default);
+        var result = _result;
+        _result = null;
+        Carrier = null;
+        CancellationToken = default;
         OnEnded(result as PeerReply, result as Exception);
     }
 

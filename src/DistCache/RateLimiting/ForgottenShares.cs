@@ -43,7 +43,11 @@ internal sealed class ForgottenShares(TimeProvider time)
         lock (_lock)
         {
             var now = AdvanceLocked();
-            _common = _common?.AllFullAt > now ? _common : null;
+            if (_common?.AllFullAt <= now)
+            {
+                _common = null;
+            }
+
             foreach (var (limit, sketch) in _sketches)
             {
                 if (sketch.AllFullAt <= now)
@@ -66,7 +70,8 @@ internal sealed class ForgottenShares(TimeProvider time)
     private long AdvanceLocked()
     {
         var wallClock = time.GetUtcNow().UtcTicks;
-        (_now, _wallClock) = (_now + Math.Max(0, wallClock - _wallClock), wallClock);
+        _now += Math.Max(0, wallClock - _wallClock);
+        _wallClock = wallClock;
         return _now;
     }
 }

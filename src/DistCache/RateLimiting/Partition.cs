@@ -96,7 +96,9 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
             if (decision is null)
             {
                 isFirst = _waiting is null;
-                (_waiting ??= []).Add(waiter = new Waiter(count));
+                _waiting ??= [];
+                waiter = new Waiter(count);
+                _waiting.Add(waiter);
             }
         }
 
@@ -140,7 +142,8 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
         var age = now - _recentCallsAt;
         if (age is < 0 or >= BatchTime)
         {
-            (_recentCalls, _recentCallsAt) = (age is > 0 and < 2 * BatchTime ? _recentCalls / 2 : 0, now);
+            _recentCalls = age is > 0 and < 2 * BatchTime ? _recentCalls / 2 : 0;
+            _recentCallsAt = now;
         }
 
         _recentCalls = Math.Min(_recentCalls + 1, 2 * LargestBatch);
@@ -159,7 +162,11 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
 
     private bool HasBatchLocked(int count, long now)
     {
-        _batch = now - _batchAt is >= 0 and < BatchLifetime ? _batch : 0;
+        if (now - _batchAt is < 0 or >= BatchLifetime)
+        {
+            _batch = 0;
+        }
+
         return _batch >= Math.Max(count, 1);
     }
 
@@ -312,7 +319,8 @@ internal sealed class Partition(PartitionId id, DistCacheRateLimit limit, Permit
 
         if (request.TakeBatch(ref amount) is > 0 and var batch)
         {
-            (_batch, _batchAt) = (_batch + batch, now);
+            _batch += batch;
+            _batchAt = now;
         }
 
         _known = new Bucket(amount, now);

@@ -175,7 +175,11 @@ internal sealed class PermitSource : IDisposable
         lock (_lock)
         {
             var count = _topology.Current.LiveMembers.Length;
-            _fewerSince = _hasFewerMembers ? _fewerSince : Time.GetTimestamp();
+            if (!_hasFewerMembers)
+            {
+                _fewerSince = Time.GetTimestamp();
+            }
+
             (_hasFewerMembers, _mostMembers) = (count < _mostMembers, Math.Max(count, _mostMembers));
         }
     }

@@ -209,7 +209,11 @@ internal sealed class DepartedMembers(TimeProvider time, TimeSpan lifetime, bool
 
             // The shortest lifetime applies to the whole cluster.
             var sendersLifetime = report.TombstoneLifetime > TimeSpan.Zero ? report.TombstoneLifetime : _lifetime;
-            _lifetime = sendersLifetime < _lifetime && sendersLifetime >= _shortestLifetime ? sendersLifetime : _lifetime;
+            if (sendersLifetime < _lifetime && sendersLifetime >= _shortestLifetime)
+            {
+                _lifetime = sendersLifetime;
+            }
+
             if (
                 report.Missing.Any(absence =>
                     absence.IsTooLate && absence.Identity != from && IsOfThisSideLocked(absence.Identity, from, routing, view)

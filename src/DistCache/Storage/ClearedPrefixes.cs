@@ -71,7 +71,8 @@ internal sealed class ClearedPrefixes(long lifetime, int maximum = ClearedPrefix
 
             _lengths = [.. _lengths.Union([prefix.Length])];
             _clears[prefix] = new Clear(clear.Version, ++LastNumber, _now + lifetime);
-            return _isChanged = true;
+            _isChanged = true;
+            return true;
         }
     }
 

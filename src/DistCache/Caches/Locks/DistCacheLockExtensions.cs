@@ -91,9 +91,13 @@ public static class DistCacheLockExtensions
                 return held;
             }
 
-            if (waitAtMost != Timeout.InfiniteTimeSpan && (waitAtMost = held.Lease.WaitLeft) <= TimeSpan.Zero)
+            if (waitAtMost != Timeout.InfiniteTimeSpan)
             {
-                break;
+                waitAtMost = held.Lease.WaitLeft;
+                if (waitAtMost <= TimeSpan.Zero)
+                {
+                    break;
+                }
             }
         }
 

@@ -36,7 +36,10 @@ internal sealed class NodePlace
     {
         lock (_lock)
         {
-            _early = _early == node ? null : _early;
+            if (_early == node)
+            {
+                _early = null;
+            }
         }
     }
 }

@@ -27,7 +27,8 @@ internal static unsafe partial class PageCache
         }
         catch (Exception exception) when (exception is EntryPointNotFoundException or DllNotFoundException)
         {
-            return _isAvailable = false;
+            _isAvailable = false;
+            return false;
         }
         catch (ObjectDisposedException)
         {

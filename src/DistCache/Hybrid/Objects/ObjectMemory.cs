@@ -35,7 +35,16 @@ internal sealed class ObjectMemory(long sizeLimit)
     /// Whether a serialized object that was read from the cluster is worth keeping. It saves its next reader little, and if more objects
     /// are in use than fit, keeping each would only give the garbage collector work. A popular object still gets in after some reads.
     /// </summary>
-    public bool Admits(long bytes) => Bytes + bytes <= sizeLimit || ++_refusals % AdmissionInterval == 0;
+    public bool Admits(long bytes)
+    {
+        if (Bytes + bytes <= sizeLimit)
+        {
+            return true;
+        }
+
+        _refusals++;
+        return _refusals % AdmissionInterval == 0;
+    }
 
     /// <summary>Puts an object into its table, in the place of whatever the key has.</summary>
     public void Add(KeptObject added)

@@ -34,7 +34,8 @@ internal sealed class GossipMessageBuilder(MemberTable memberTable, SwimTiming t
         foreach (var broadcast in told)
         {
             broadcast.Attempts++;
-            if (++broadcast.Told >= limit || broadcast.Attempts >= limit * MaximumAttemptsFactor)
+            broadcast.Told++;
+            if (broadcast.Told >= limit || broadcast.Attempts >= limit * MaximumAttemptsFactor)
             {
                 broadcast.Entry.Broadcast = null;
             }

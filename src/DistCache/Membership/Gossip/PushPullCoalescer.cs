@@ -34,7 +34,8 @@ internal sealed class PushPullCoalescer(TimeProvider time, Func<PeerAddress, Tas
             // which the simulation cannot replay.
             if (_running.TryGetValue(address, out var others))
             {
-                others.Add(mine = new TaskCompletionSource());
+                mine = new TaskCompletionSource();
+                others.Add(mine);
             }
             else if (_endedAt.TryGetValue(address, out var at) && time.GetElapsedTime(at) < Pause)
             {

@@ -64,7 +64,11 @@ internal sealed class RecordMerger(
     /// <param name="sent">The request; null if this node sent it as the helper of an indirect probe.</param>
     public void MergeReply(PeerReply reply, SwimTime now, SwimRequest? sent = null)
     {
-        _askedAgain = sent is { Kind: SendKind.Exchange } && sent.To == _askedAgain ? null : _askedAgain;
+        if (sent is { Kind: SendKind.Exchange } && sent.To == _askedAgain)
+        {
+            _askedAgain = null;
+        }
+
         if (RecordsOf(reply) is not [var speaker, ..] records)
         {
             return;
@@ -79,7 +83,15 @@ internal sealed class RecordMerger(
             Reachability.Answered(member);
         }
 
-        _ = reply is ExchangeReply ? MergeExchange(records, speaker.Identity, now) : Merge(records, speaker.Identity, now);
+        if (reply is ExchangeReply)
+        {
+            MergeExchange(records, speaker.Identity, now);
+        }
+        else
+        {
+            Merge(records, speaker.Identity, now);
+        }
+
         if (sent is not null && RecordsOf(sent.Request) is [var told, ..] && records.Any(record => IsDeadBefore(record, told)))
         {
             memberTable.Reachability.NotBelieved(now.Elapsed);

@@ -57,7 +57,11 @@ internal sealed class Reachability(MemberTable memberTable, SwimTiming timing, S
             && entry.Misses >= Misses
             && record.Address == entry.Record.Address
             && record.State is not (MemberState.Leaving or MemberState.Left);
-        entry.HeldBackAt = isHeldBack ? now : entry.HeldBackAt;
+        if (isHeldBack)
+        {
+            entry.HeldBackAt = now;
+        }
+
         return isHeldBack;
     }
 

@@ -419,7 +419,10 @@ internal sealed class MemberTable
         var (from, isRestart) = (entry.State, record.Identity != entry.Record.Identity);
         if (record.Address != entry.Record.Address)
         {
-            (entry.HasAnswered, entry.Misses, entry.HeldBackAt, entry.IsReported) = (false, 0, long.MinValue, false);
+            entry.HasAnswered = false;
+            entry.Misses = 0;
+            entry.HeldBackAt = long.MinValue;
+            entry.IsReported = false;
         }
 
         entry.Record = Clean(record);

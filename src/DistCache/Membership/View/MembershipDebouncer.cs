@@ -61,13 +61,21 @@ internal sealed class MembershipDebouncer(IEnumerable<MemberEntry> entries, Swim
     public void Adopt(MemberEntry self, IReadOnlyCollection<(MemberEntry Entry, MemberRecord Record)> told, long now)
     {
         // The first call discards the time of earlier membership changes, because this node did not see when those members joined.
-        _lastChange = _hasAdopted ? _lastChange : long.MinValue;
-        _hasAdopted = true;
+        if (!_hasAdopted)
+        {
+            _lastChange = long.MinValue;
+            _hasAdopted = true;
+        }
+
         var longest = told.Select(static member => member.Record.UnsettledMilliseconds)
             .Where(unsettled => unsettled <= LongestWait)
             .DefaultIfEmpty()
             .Max();
-        _lastChange = longest > 0 ? Math.Max(_lastChange, now + longest - timing.SettleWindow) : _lastChange;
+        if (longest > 0)
+        {
+            _lastChange = Math.Max(_lastChange, now + longest - timing.SettleWindow);
+        }
+
         foreach (var (entry, record) in told)
         {
             // A live member waits to be added to the slot map, a dead one to be removed from it.

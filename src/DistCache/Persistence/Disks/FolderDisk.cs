@@ -61,7 +61,8 @@ internal sealed class FolderDisk(Func<string> findPath, ILogger logger, Func<str
             // Only the last level of a path gets the permissions, so each level is created by itself.
             foreach (var level in newName.Split(Path.DirectorySeparatorChar)[..^1])
             {
-                PrivateFiles.CreateFolder(folder = Path.Combine(folder, level));
+                folder = Path.Combine(folder, level);
+                PrivateFiles.CreateFolder(folder);
             }
 
             for (var copy = 2; File.Exists(target); copy++)

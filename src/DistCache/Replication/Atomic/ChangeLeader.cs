@@ -133,10 +133,18 @@ internal sealed class ChangeLeader(
 
             foreach (var change in done)
             {
-                _ =
-                    failure is OperationCanceledException ? change.TrySetCanceled()
-                    : failure is not null ? change.TrySetException(failure)
-                    : change.TrySetResult(change.Reply!);
+                if (failure is OperationCanceledException)
+                {
+                    change.TrySetCanceled();
+                }
+                else if (failure is not null)
+                {
+                    change.TrySetException(failure);
+                }
+                else
+                {
+                    change.TrySetResult(change.Reply!);
+                }
             }
         }
     }

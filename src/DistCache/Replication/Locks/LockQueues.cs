@@ -193,7 +193,11 @@ internal sealed class LockQueues(
                 return;
             }
 
-            queue.FailedAt = endsRest ? null : queue.FailedAt;
+            if (endsRest)
+            {
+                queue.FailedAt = null;
+            }
+
             if (queue.WakeUp is not null)
             {
                 return;

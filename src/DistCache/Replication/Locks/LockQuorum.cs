@@ -172,8 +172,13 @@ internal sealed class LockQuorum(
             Votes? result;
             lock (gate)
             {
-                votes = reply is WitnessReply vote ? votes.With(vote) : votes;
-                result = --unanswered == 0 || isEnough(votes) ? votes : null;
+                if (reply is WitnessReply vote)
+                {
+                    votes = votes.With(vote);
+                }
+
+                unanswered--;
+                result = unanswered == 0 || isEnough(votes) ? votes : null;
             }
 
             if (result is { } final)

@@ -99,7 +99,9 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
         {
             var line = first.Line;
             var isAnswered = reply.Outcome is ChangeOutcome.Changed or ChangeOutcome.NotExpected;
-            (line.IsAnswered, line.Failure, line.AskedAt) = (isAnswered, isAnswered ? null : reply, time.GetTimestamp());
+            line.IsAnswered = isAnswered;
+            line.Failure = isAnswered ? null : reply;
+            line.AskedAt = time.GetTimestamp();
             line.IsQueued = isAnswered && reply.IsQueued;
             line.Retries = line.IsQueued ? 0 : line.Retries + 1;
 
@@ -110,7 +112,12 @@ internal sealed class LockWaiters(HybridClock clock, TimeProvider time, Random r
             var (endsAll, endsNone) = (!isAnswered && reach == FailureReach.All, isAnswered || reach == FailureReach.None);
             for (var place = line.Waiters.Last; place?.Value is { } waiter && (endsAll || !waiter.HasHeard); place = place.Previous)
             {
-                (waiter.HasHeard, waiter.Failure) = (endsNone, waiter.Failure ?? (endsNone ? null : reply));
+                waiter.HasHeard = endsNone;
+                if (!endsNone)
+                {
+                    waiter.Failure ??= reply;
+                }
+
                 if (waiter != first && (!endsNone || LeftOf(waiter) <= TimeSpan.Zero))
                 {
                     signals.Add(waiter.Signal);

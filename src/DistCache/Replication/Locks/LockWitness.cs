@@ -210,7 +210,11 @@ internal sealed class LockWitness(
 
     private void RemoveLocked(ulong name, ulong holder)
     {
-        _withdrawn = _withdrawn.Young.Count < WithdrawalsPerGeneration ? _withdrawn : ([], _withdrawn.Young);
+        if (_withdrawn.Young.Count >= WithdrawalsPerGeneration)
+        {
+            _withdrawn = ([], _withdrawn.Young);
+        }
+
         _withdrawn.Young.Add(holder);
         if (_records.TryGetValue(name, out var records) && records.RemoveAll(record => record.Holder == holder) > 0 && records.Count == 0)
         {

@@ -89,7 +89,8 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
         {
             (_filter ??= new ulong[FilterWords])[word] |= bits;
             _keyBytes += key.Length;
-            _isFull = ++_uses >= MaximumRoundUses || _keyBytes >= MaximumRoundKeyBytes;
+            _uses++;
+            _isFull = _uses >= MaximumRoundUses || _keyBytes >= MaximumRoundKeyBytes;
             KeepTickingLocked();
             return true;
         }
@@ -107,7 +108,8 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
                     return;
                 }
 
-                _queued.Enqueue(_open = new Batch());
+                _open = new Batch();
+                _queued.Enqueue(_open);
             }
 
             _open.Add(key, version, at);
@@ -151,8 +153,15 @@ internal sealed class UseRounds(TimeProvider time, Action<List<EntryUse>> send)
                 due.Add(batch);
             }
 
-            (_open, _isHurried, _isTicking) = (_queued.Count > 0 ? _open : null, false, false);
-            if (++_ticks >= LeastTicksPerRound && _queued.Count == 0)
+            if (_queued.Count == 0)
+            {
+                _open = null;
+            }
+
+            _isHurried = false;
+            _isTicking = false;
+            _ticks++;
+            if (_ticks >= LeastTicksPerRound && _queued.Count == 0)
             {
                 BeginRoundLocked();
             }

@@ -46,7 +46,8 @@ internal sealed class OwnerRoom
 
             if (first != _reservedFor)
             {
-                (_credit, _admittedBytes) = (_credit - first.Bytes, _admittedBytes + first.Bytes);
+                _credit -= first.Bytes;
+                _admittedBytes += first.Bytes;
             }
 
             first.Admit(isReserved: first == _reservedFor);
@@ -62,7 +63,8 @@ internal sealed class OwnerRoom
     {
         if (!claim.IsReservedAt(this))
         {
-            (_endedBytes, _waitsForEnds) = (_endedBytes + claim.Bytes, false);
+            _endedBytes += claim.Bytes;
+            _waitsForEnds = false;
         }
         else if (!claim.IsStored)
         {
@@ -104,7 +106,8 @@ internal sealed class OwnerRoom
             return;
         }
 
-        (_credit, _lastingBytes) = (reply.Bytes - (_admittedBytes - _endedAtRequest), reply.LastingBytes);
+        _credit = reply.Bytes - (_admittedBytes - _endedAtRequest);
+        _lastingBytes = reply.LastingBytes;
         if (!reply.IsReserved)
         {
             _waitsForEnds = waiting is not null && _endedBytes == _endedAtRequest && _admittedBytes > _endedBytes;

@@ -135,7 +135,14 @@ internal sealed class PendingWrite(
 
         // A write whose caller has cancelled gets no new version. So an owner's higher version counts as success, and the reply does not
         // prove that this write was stored.
-        _ = token.IsCancellationRequested ? TrySetCanceled(token) : TrySetFromTask(led);
+        if (token.IsCancellationRequested)
+        {
+            TrySetCanceled(token);
+        }
+        else
+        {
+            TrySetFromTask(led);
+        }
     }
 
     private sealed class CopyCall(PendingWrite write, Member owner, bool isPrimary, OwnerWatch? watch) : PeerCall

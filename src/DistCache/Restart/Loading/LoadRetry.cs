@@ -23,7 +23,13 @@ internal sealed class LoadRetry(SavedFolder folder, TimeProvider time, ILogger l
     public string? Problem => _problem;
 
     /// <summary>Pauses briefly, after an attempt that costs next to nothing.</summary>
-    public void Pause() => _pause = IsPaused ? _pause : (time.GetTimestamp(), Pauses.First);
+    public void Pause()
+    {
+        if (!IsPaused)
+        {
+            _pause = (time.GetTimestamp(), Pauses.First);
+        }
+    }
 
     /// <summary>Pauses twice as long as the last time, after an attempt that may have read all files.</summary>
     public void BackOff()
@@ -42,5 +48,12 @@ internal sealed class LoadRetry(SavedFolder folder, TimeProvider time, ILogger l
     }
 
     /// <summary>Notes that a step has ended without an exception.</summary>
-    public void EndStep() => (_problem, _failures) = (null, IsPaused ? _failures : 0);
+    public void EndStep()
+    {
+        _problem = null;
+        if (!IsPaused)
+        {
+            _failures = 0;
+        }
+    }
 }

@@ -44,7 +44,8 @@ internal sealed class RoomWatch(EntryStore store, StoreRoom? saved)
     public void Add(int bytes)
     {
         _count++;
-        if ((_unseenBytes += bytes) >= BytesPerLook)
+        _unseenBytes += bytes;
+        if (_unseenBytes >= BytesPerLook)
         {
             Look();
         }

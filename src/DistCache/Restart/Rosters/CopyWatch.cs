@@ -75,7 +75,12 @@ internal sealed class CopyWatch(int copies, TimeProvider time)
     {
         if (!view.IsComplete)
         {
-            (Intact, _intactEpoch) = (Intact.IsEmpty ? Intact : [], null);
+            if (!Intact.IsEmpty)
+            {
+                Intact = [];
+            }
+
+            _intactEpoch = null;
         }
         else if (_intactEpoch != routing.Epoch && (isWhole || !Intact.IsEmpty))
         {
@@ -85,7 +90,8 @@ internal sealed class CopyWatch(int copies, TimeProvider time)
                 own.IntersectWith(Intact);
             }
 
-            (Intact, _intactEpoch) = (own, isWhole ? routing.Epoch : null);
+            Intact = own;
+            _intactEpoch = isWhole ? routing.Epoch : null;
         }
     }
 }

@@ -41,8 +41,18 @@ internal sealed class Roster
     public void RaiseHorizon(ulong clock) => Horizon = Math.Max(Horizon, clock);
 
     /// <summary>Resets the horizon and the forgotten clocks, if they came from a clock that has proved wrong.</summary>
-    public void ResetWrongClocks(Func<ulong, bool> isWrong) =>
-        (Horizon, Forgotten) = (isWrong(Horizon) ? 0 : Horizon, isWrong(Forgotten.Highest) ? default : Forgotten);
+    public void ResetWrongClocks(Func<ulong, bool> isWrong)
+    {
+        if (isWrong(Horizon))
+        {
+            Horizon = 0;
+        }
+
+        if (isWrong(Forgotten.Highest))
+        {
+            Forgotten = default;
+        }
+    }
 
     /// <summary>Merges the roster of another member, or that of saved files, which is never complete.</summary>
     public void Merge(IReadOnlyList<RosterEntry> theirs, ulong horizon, bool isComplete)

@@ -72,7 +72,18 @@ internal sealed class RosterKeeper(
             : null;
 
     /// <summary>The id of this run's file set. It is drawn at its first use, so a cluster without folders uses no randomness.</summary>
-    private ulong Set => _set == 0 ? _set = NewId() : _set;
+    private ulong Set
+    {
+        get
+        {
+            if (_set == 0)
+            {
+                _set = NewId();
+            }
+
+            return _set;
+        }
+    }
 
     private ulong Folder => _folder == 0 ? Set : _folder;
 
@@ -148,7 +159,11 @@ internal sealed class RosterKeeper(
         lock (_lock)
         {
             var isAnyNew = found.Any(set => !_found.Any(known => known.Set == set.Set));
-            _foundNumber = isAnyNew ? (_report?.Number ?? 0) + 1 : _foundNumber;
+            if (isAnyNew)
+            {
+                _foundNumber = (_report?.Number ?? 0) + 1;
+            }
+
             (_found, _isChecking, _hasUnknownSets) = (found, isChecking, hasUnknownSets);
         }
 
@@ -204,7 +219,9 @@ internal sealed class RosterKeeper(
                 Forgotten = _roster.Forgotten,
                 SettledMap = _isOpen ? CopyWatch.SettledMapOf(routing) : 0,
             };
-            return _report = _report is not null && ReportChange.IsNone(_report, next) ? next : next with { Number = next.Number + 1 };
+            var isUnchanged = _report is not null && ReportChange.IsNone(_report, next);
+            _report = isUnchanged ? next : next with { Number = next.Number + 1 };
+            return _report;
         }
     }
 
@@ -337,7 +354,8 @@ internal sealed class RosterKeeper(
     {
         var now = time.GetTimestamp();
         var passed = _refreshedAt is { } last && time.GetElapsedTime(last, now) is var step && step < LongestStep ? step : TimeSpan.Zero;
-        (_refreshedAt, _runTime) = (now, _runTime + passed);
+        _refreshedAt = now;
+        _runTime += passed;
         _reports.Follow(routing.View);
         foreach (var report in routing.OtherServers.Select(_reports.Of).OfType<RosterReport>())
         {

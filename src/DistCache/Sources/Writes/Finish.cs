@@ -43,10 +43,14 @@ internal sealed class Finish
 
     public void BeginAttemptLocked()
     {
-        (IsOvertaken, MustForget, _mustForgetNext) = (false, MustForget || _mustForgetNext, false);
+        IsOvertaken = false;
+        MustForget |= _mustForgetNext;
+        _mustForgetNext = false;
         if (Current is null)
         {
-            (Current, Later, _awaited) = (Later, null, _highest);
+            Current = Later;
+            Later = null;
+            _awaited = _highest;
         }
     }
 

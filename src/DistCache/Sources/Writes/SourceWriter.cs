@@ -354,10 +354,15 @@ internal sealed class SourceWriter(
         var held = await records.TryLockAsync(key, options.SaveTimeout).ConfigureAwait(false);
         if (held is null)
         {
+            if (!Unfinished.IsStopping)
+            {
+                return false;
+            }
+
+            finish.LocksMissed++;
+
             // If the holder is alive after all, the versions order the two saves.
-            return Unfinished.IsStopping
-                && ++finish.LocksMissed >= LockAttemptsAtStop
-                && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
+            return finish.LocksMissed >= LockAttemptsAtStop && await TrySaveAsync(key, finish, held: null).ConfigureAwait(false);
         }
 
         await using (held.ConfigureAwait(false))
@@ -388,7 +393,8 @@ internal sealed class SourceWriter(
             return false;
         }
 
-        (finish.Version, finish.Attempts) = (item.Version, item.Version == finish.Version ? finish.Attempts + 1 : 1);
+        finish.Attempts = item.Version == finish.Version ? finish.Attempts + 1 : 1;
+        finish.Version = item.Version;
         var isGivenUp = false;
         try
         {

@@ -20,7 +20,11 @@ internal struct ReuseMeter
     public readonly long Interval => _hits + _hitsBefore == 0 ? long.MaxValue : (_waited + _waitedBefore) / (_hits + _hitsBefore);
 
     /// <summary>Records that this many entries have waited since the last call.</summary>
-    public void Wait(int entries, long now) => (_waited, _updatedAt) = (_waited + (entries * (now - _updatedAt)), now);
+    public void Wait(int entries, long now)
+    {
+        _waited += entries * (now - _updatedAt);
+        _updatedAt = now;
+    }
 
     public void Hit()
     {

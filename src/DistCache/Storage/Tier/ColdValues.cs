@@ -30,7 +30,9 @@ internal sealed class ColdValues(StoreState state, SequenceLock shardLock, Shard
     public (double Age, ulong WriteAge) MeasureIdleTime(MoveBatch batch)
     {
         using var change = shardLock.Change();
-        (_recentTicks, _measuredAtTick, _chosenProtectedBytes) = ((0.98 * _recentTicks) + (store.Tick - _measuredAtTick), store.Tick, 0);
+        _recentTicks = (0.98 * _recentTicks) + (store.Tick - _measuredAtTick);
+        _measuredAtTick = store.Tick;
+        _chosenProtectedBytes = 0;
         var handle = FindOldestClass(batch) is (>= 0 and var sizeClass, _) ? Eldest(sizeClass, batch) : 0;
         return handle == 0 ? (-1, 0) : (Math.Max(0, store.AgeOf(handle) - 1L) / (1 + _recentTicks), ~_memory.Header(handle).Clock);
     }

@@ -166,7 +166,10 @@ internal sealed class PeerConnection(
     private void DialLocked(bool isWoken)
     {
         var dial = Dial;
-        (IsIdle, _fault, _wasWoken, _wakeAgain) = (false, null, isWoken, false);
+        IsIdle = false;
+        _fault = null;
+        _wasWoken = isWoken;
+        _wakeAgain = false;
         _latecomers.Clear();
         dial.Queue();
     }
@@ -235,7 +238,13 @@ internal sealed class PeerConnection(
             // A stream that lasted at least 1 s may be dialled again at once. A stream that broke sooner counts as a failed dial.
             var wasSound = stood >= Redials.Longest;
             calls = Pending.Close(id => wasSound || _latecomers.Contains(id), out var isEmpty);
-            (_stream, IsIdle, _failures) = (null, true, wasSound ? 0 : _failures);
+            _stream = null;
+            IsIdle = true;
+            if (wasSound)
+            {
+                _failures = 0;
+            }
+
             if (!isEmpty)
             {
                 DialLocked(isWoken: false);

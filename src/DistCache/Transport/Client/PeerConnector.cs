@@ -241,9 +241,14 @@ internal sealed class PeerConnector(TransportContext context, PeerAddress addres
         // Close the socket explicitly, or the HTTP client would keep it in its pool.
         _lifetime.Token.OnCancel(static stream => ((Stream)stream!).Dispose(), _socket);
         context.Connected?.Invoke(((IPEndPoint)socket.LocalEndPoint!).Address, true);
-        return context.Settings.Tls is { } tls
-            ? _tls = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false)
-            : _socket;
+        if (context.Settings.Tls is not { } tls)
+        {
+            return _socket;
+        }
+
+        var secured = await TlsHandshake.DialAsync(tls, _socket, address, either.Token).ConfigureAwait(false);
+        _tls = secured;
+        return secured;
     }
 
     /// <summary>

@@ -91,7 +91,8 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
                     break;
                 }
 
-                WriteLocked(written = _writer, call);
+                written = _writer;
+                WriteLocked(written, call);
             }
         }
 
@@ -207,7 +208,10 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
 
     private void AddLocked(PeerCall call)
     {
-        while (!_calls.TryAdd(call.Id = ++_lastId, call)) { }
+        do
+        {
+            call.Id = ++_lastId;
+        } while (!_calls.TryAdd(call.Id, call));
 
         if (call.Deadline < _ringsAt)
         {
@@ -219,7 +223,9 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
     {
         sends.BeginRequest();
         var weight = WeightOf(call.Request);
-        (call.Weight, _requestsInFlight, _bytesInFlight) = (weight, _requestsInFlight + 1, _bytesInFlight + weight);
+        call.Weight = weight;
+        _requestsInFlight++;
+        _bytesInFlight += weight;
         try
         {
             if (!writer.Append(call.Id, call.Request))
@@ -240,7 +246,8 @@ internal sealed class PendingRequests(TimeProvider time, SendScheduler sends, Ac
         if (call.Weight is { } weight)
         {
             sends.EndRequest();
-            (_requestsInFlight, _bytesInFlight) = (_requestsInFlight - 1, _bytesInFlight - weight);
+            _requestsInFlight--;
+            _bytesInFlight -= weight;
         }
 
         if (sendOnBulk is null)

@@ -24,7 +24,11 @@ internal sealed class RequestContent : HttpContent
         CancellationToken cancellationToken
     ) => _inner.CopyToAsync(_wrap(stream), context, cancellationToken);
 
-    protected override bool TryComputeLength(out long length) => (length = -1) >= 0;
+    protected override bool TryComputeLength(out long length)
+    {
+        length = -1;
+        return false;
+    }
 }
 
 /// <summary>

@@ -207,7 +207,8 @@ internal sealed class ServerStream
             if (!handling.IsCompleted)
             {
                 // A request that completes asynchronously retains its whole batch. Only the first such request of a batch counts the bytes.
-                (pinnedBytes, _pinned) = (memory == _pinned ? 0 : memory.Bytes.Length, memory);
+                pinnedBytes = memory == _pinned ? 0 : memory.Bytes.Length;
+                _pinned = memory;
                 memory.Retain();
                 Interlocked.Add(ref _pinnedBytes, pinnedBytes.Value);
                 Interlocked.Increment(ref _inFlight);
