@@ -3,7 +3,8 @@ using NUnit.Framework.Internal;
 namespace DistCache.Simulation;
 
 /// <summary>
-/// Divides the seeds of a swarm into test cases. The first seeds are in the quick tier, the others in the slow one. <see cref="Seeds"/> says which seeds run.
+/// Divides the seeds of a swarm into test cases. The first seeds are in the quick tier, the others in the slow tier. DISTCACHE_SEEDS sets
+/// the number of seeds, and DISTCACHE_FIRST_SEED the first seed. DISTCACHE_SEED runs a single seed.
 /// </summary>
 internal static class Seeds
 {

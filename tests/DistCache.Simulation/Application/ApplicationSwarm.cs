@@ -12,7 +12,7 @@ public sealed class ApplicationSwarm
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Calm = TimeSpan.FromSeconds(3);
 
-    /// <summary>After this time owners that could not be reached for a moment have got what they missed.</summary>
+    /// <summary>The wait before the checks resume, in which briefly unreachable owners receive the writes that they missed.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
@@ -22,7 +22,7 @@ public sealed class ApplicationSwarm
     public void Calls_WithClients_KeepThePromisesAndLeaveNothingBehind(int batch) =>
         Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 10);
 
-    /// <summary>Returns what tells one run from another.</summary>
+    /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
     internal static string Run(int seed, int clients, bool hasTier = false)

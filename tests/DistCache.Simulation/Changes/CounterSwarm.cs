@@ -4,8 +4,8 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Changes;
 
 /// <summary>
-/// Increments, compare-and-sets and removals of a few keys by callers on every node, under random faults but cuts: the history of each key must be linearizable.
-/// Seeds as in <see cref="CacheSwarm"/>.
+/// Callers on every node increment, compare-and-set and remove a few keys, under random faults without cut or lossy links. The history of
+/// each key must be linearizable. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class CounterSwarm
 {
@@ -14,7 +14,7 @@ public sealed class CounterSwarm
     private static readonly TimeSpan War = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(3);
 
-    /// <summary>After so long callers change other keys, so that each history stays short enough to be judged.</summary>
+    /// <summary>The callers move to new keys at this interval, so that each history stays short enough to check.</summary>
     private static readonly TimeSpan Era = TimeSpan.FromSeconds(4);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
@@ -61,7 +61,7 @@ public sealed class CounterSwarm
     }
 }
 
-/// <summary>Two callers on every node, each of which changes a key at random, again and again.</summary>
+/// <summary>Runs two callers on every node. Each caller keeps running random atomic operations on random keys.</summary>
 internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era, bool sendsPatches = false)
 {
     private readonly List<KeyHistory> _histories = [];
@@ -88,7 +88,7 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
         }
     }
 
-    /// <summary>Other keys from now on. What was done with the present ones until that time counts.</summary>
+    /// <summary>Moves the callers to new keys. The histories of the current keys are checked only up to the given time.</summary>
     private void BeginAgain(TimeSpan at)
     {
         foreach (var history in _current)
@@ -116,7 +116,10 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
     public string Describe() =>
         $"{_histories.Sum(static history => history.Acknowledged)} known outcomes, {_histories.Sum(static history => history.Unknown)} others";
 
-    /// <summary>One change after another, as long as the process lives. Whose process has ended never hears of its last one.</summary>
+    /// <summary>
+    /// Starts a caller's next operation if its last operation has ended. After a restart of the node the caller does not wait, because an
+    /// operation of the old process never completes.
+    /// </summary>
     private void Change(SimulatedNode node, TimeSpan pause, IProcess? process = null, Task? last = null)
     {
         if (!_isOn)
@@ -176,7 +179,7 @@ internal sealed class ChangeCallers(CacheCluster cluster, int keys, TimeSpan era
             1 => await history.CompareAndSetAsync(node, history.Newest, remove: true),
             2 or 3 => await history.CompareAndSetAsync(node, history.Newest),
 
-            // Different amounts, so that a sum tells of which unknown ones it consists.
+            // The amounts differ, so that a sum shows which increments with an unknown outcome have taken effect.
             _ => await history.IncrementAsync(node, _simulation.Random.Next(1, 1_000)),
         };
 }

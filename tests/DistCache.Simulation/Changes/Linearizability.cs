@@ -4,28 +4,30 @@ namespace DistCache.Simulation.Changes;
 
 /// <summary>An operation of a history.</summary>
 /// <typeparam name="TState">The state of the one object that all operations are about; compared by value.</typeparam>
-/// <param name="Start">When its caller began.</param>
-/// <param name="End">When its caller had the result; null if the outcome is unknown: then it may have taken effect at any time since its start, or never.</param>
-/// <param name="Apply">The state after it; null if it cannot have had its result in this state.</param>
-/// <param name="Text">For the report.</param>
+/// <param name="Start">When the call began.</param>
+/// <param name="End">
+/// When the caller got the result. Null for an unknown outcome: the operation may take effect at any time after its start, or never.
+/// </param>
+/// <param name="Apply">Returns the next state; null if the operation's result is impossible in the given state.</param>
+/// <param name="Text">Describes the operation in the report of a failure.</param>
 internal sealed record Operation<TState>(TimeSpan Start, TimeSpan? End, Func<TState, TState?> Apply, string Text)
     where TState : struct;
 
 /// <summary>
-/// Whether a history is linearizable: whether the operations can be put in one order, in which each has the result that its caller got, and none comes before one
-/// that had ended when it began. Wing and Gong's search ("Testing and Verifying Concurrent Objects", 1993) with Lowe's memory of states that were tried
-/// ("Testing for linearizability", 2017).
+/// Checks that a history is linearizable. There must be an order of the operations in which each has the result that its caller got. In
+/// that order, an operation follows all operations that had ended before it began. The search is that of Wing and Gong ("Testing and
+/// Verifying Concurrent Objects", 1993), with Lowe's cache of visited states ("Testing for linearizability", 2017).
 /// </summary>
 internal static class Linearizability
 {
-    /// <summary>More steps than any sound history of a simulation needs.</summary>
+    /// <summary>The search gives up after this many steps. A correct history of a simulation needs fewer.</summary>
     private const int MaximumSteps = 2_000_000;
 
-    /// <summary>Null if the history is linearizable, else the furthest that an order came.</summary>
+    /// <summary>Returns null if the history is linearizable. Otherwise describes where the longest valid order ends.</summary>
     public static string? FindFault<TState>(IReadOnlyList<Operation<TState>> history, TState initial)
         where TState : struct
     {
-        // Those of known outcome first: an unknown one is only tried where none of them fits.
+        // Operations with a known outcome come first, so that the search tries the others only when it is stuck.
         var operations = history.OrderBy(static operation => operation.End is null).ThenBy(static operation => operation.Start).ToArray();
         var known = operations.Count(static operation => operation.End is not null);
         var tried = new HashSet<(BigInteger Done, TState State)>();

@@ -2,12 +2,12 @@ using DistCache.Membership;
 
 namespace DistCache.Simulation;
 
-/// <summary>Something that must hold. Says what it found, in one sentence, and fails the run.</summary>
+/// <summary>Observes a run. If an invariant is broken, the checker fails the run and says what it found.</summary>
 internal interface IChecker
 {
-    /// <summary>A node's view changed.</summary>
+    /// <summary>Called when a node's view of the members has changed.</summary>
     void CheckView(SimulatedNode node, MembershipView before, MembershipView after) { }
 
-    /// <summary>All faults are over and the cluster had time.</summary>
+    /// <summary>Called when all faults have ended and the cluster has had time to recover.</summary>
     void CheckQuiet(Simulation simulation) { }
 }

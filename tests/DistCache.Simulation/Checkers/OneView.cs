@@ -3,12 +3,15 @@ using DistCache.Protocol;
 
 namespace DistCache.Simulation.Checkers;
 
-/// <summary>After quiet, every running node sees all running ones alive, nobody else, and counts the same of them for the table.</summary>
+/// <summary>
+/// Checks that the views agree after the faults. Each running node sees exactly the running nodes as alive, and all nodes build their slot
+/// maps from the same members.
+/// </summary>
 internal sealed class OneView : IChecker
 {
     public void CheckQuiet(Simulation simulation) => Assert.That(Difference(simulation), Is.Null, () => simulation.Describe());
 
-    /// <summary>What differs, in words; null if nothing does.</summary>
+    /// <summary>Describes the first difference between the views; null if they agree.</summary>
     public static string? Difference(Simulation simulation)
     {
         var running = simulation.RunningNodes.ToArray();

@@ -3,8 +3,8 @@ using DistCache.Membership;
 namespace DistCache.Simulation.Checkers;
 
 /// <summary>
-/// Within what a node remembers, no member goes back to an earlier life, refutation or, within one, state. But for the node itself, if its life began by a clock so
-/// wrong that nobody took it in.
+/// Checks that a member's record never gets older from one view to the next. Records are ordered by incarnation, then by refutation, then
+/// by state. A node may lower its own incarnation if a wrong clock had put it too far into the future for other nodes to accept.
 /// </summary>
 internal sealed class OnlyForward : IChecker
 {

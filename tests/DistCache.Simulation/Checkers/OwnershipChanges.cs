@@ -2,7 +2,7 @@ using DistCache.Membership;
 
 namespace DistCache.Simulation.Checkers;
 
-/// <summary>Counts who was taken out of whose table, and put back: each is data that moves.</summary>
+/// <summary>Records each time that a node removes a member from its slot map, or adds one. Each such change moves entries.</summary>
 internal sealed class OwnershipChanges : IChecker
 {
     private readonly List<(string Observer, string Member, bool IsSettled, TimeSpan At)> _changes = [];
@@ -32,10 +32,10 @@ internal sealed class OwnershipChanges : IChecker
     public int Returns(SimulatedNode member, IEnumerable<SimulatedNode> observers, TimeSpan since = default) =>
         Most(member, observers, true, since);
 
-    /// <summary>When the first table changed.</summary>
+    /// <summary>When the first slot map changed, from the given time on; null if none has changed.</summary>
     public TimeSpan? FirstChangeSince(TimeSpan since) => _changes.Where(change => change.At >= since).Min(change => (TimeSpan?)change.At);
 
-    /// <summary>All changes in the tables of <paramref name="observers"/> that concern anybody but the given.</summary>
+    /// <summary>Counts how often the observers added or removed members other than <paramref name="member"/>.</summary>
     public int ChangesOfOthers(SimulatedNode member, IEnumerable<SimulatedNode> observers)
     {
         var names = observers.Select(node => node.Name).ToHashSet(StringComparer.Ordinal);

@@ -2,7 +2,10 @@ using DistCache.Membership;
 
 namespace DistCache.Simulation.Checkers;
 
-/// <summary>A view is ordered by name, has each once and this node among them, and somebody who is there counts for the table.</summary>
+/// <summary>
+/// Checks that each view is sorted by name, has no name twice, and contains its own node. The slot map must have no client. It must have a
+/// live member, unless the node has left or is a client without a live server.
+/// </summary>
 internal sealed class SoundViews : IChecker
 {
     public void CheckView(SimulatedNode node, MembershipView before, MembershipView after)

@@ -2,7 +2,7 @@ using DistCache.Membership;
 
 namespace DistCache.Simulation.Checkers;
 
-/// <summary>Which states each member was ever seen in.</summary>
+/// <summary>Records all states in which any node has seen each member.</summary>
 internal sealed class StatesSeen : IChecker
 {
     private readonly Dictionary<string, HashSet<MemberState>> _seen = new(StringComparer.Ordinal);

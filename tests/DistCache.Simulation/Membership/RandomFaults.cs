@@ -1,6 +1,6 @@
 namespace DistCache.Simulation.Membership;
 
-/// <summary>Breaks something, or mends it, as the simulation's seed says.</summary>
+/// <summary>Injects and ends faults of nodes and links at random. The simulation's seed decides the sequence.</summary>
 internal sealed class RandomFaults(Cluster cluster)
 {
     private readonly Random _random = cluster.Simulation.Random;
@@ -65,7 +65,7 @@ internal sealed class RandomFaults(Cluster cluster)
             node.Resume();
         }
 
-        // Whoever is leaving shall have left.
+        // Let the nodes that are leaving finish, so that they can be started again.
         cluster.Simulation.Run(TimeSpan.FromSeconds(5));
         foreach (var node in cluster.Nodes.Where(node => !node.IsRunning))
         {

@@ -1,13 +1,14 @@
 namespace DistCache.Simulation.Membership;
 
 /// <summary>
-/// Random faults for two virtual minutes, then peace: whatever happened, one view must be the end of it. <see cref="Seeds"/> says which seeds run.
+/// Injects random faults for two virtual minutes. After the faults, all nodes must reach the same view of the members. <see cref="Seeds"/>
+/// says which seeds run.
 /// </summary>
 public sealed class Swarm
 {
     private static readonly TimeSpan Duration = TimeSpan.FromMinutes(2);
 
-    /// <summary>The long peace that the worst may need: a wrong suspicion in a sick cluster, a redial, the settle windows.</summary>
+    /// <summary>The time limit for the views to agree. It allows for a false suspicion, a new dial and the settle windows.</summary>
     private static readonly TimeSpan Peace = TimeSpan.FromMinutes(3);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
@@ -33,7 +34,7 @@ public sealed class Swarm
         cluster.Converge(Peace);
         cluster.Simulation.Run(TimeSpan.FromSeconds(5));
 
-        // The end of a quarantine may be seen a second apart, nothing else may differ.
+        // The views may differ briefly, because nodes can end a member's quarantine a second apart.
         cluster.Simulation.RunUntil(cluster.IsOne, TimeSpan.FromSeconds(2), "the one view lasts");
     }
 }

@@ -2,7 +2,7 @@ using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Sources;
 
-/// <summary>Nodes with one database behind their caches, and what must be true of it after quiet.</summary>
+/// <summary>A cluster with one database behind its caches, its callers, and the checks that follow the faults.</summary>
 internal sealed class SourceCluster : IDisposable
 {
     /// <summary>Old records are found by a scan each minute.</summary>
@@ -38,7 +38,7 @@ internal sealed class SourceCluster : IDisposable
     /// <summary>The application on these nodes does not register the source when it starts.</summary>
     public HashSet<SimulatedNode> WithoutSource { get; } = [];
 
-    /// <summary>How many keys had to be right.</summary>
+    /// <summary>The number of keys that <see cref="Check"/> has checked.</summary>
     public int Judged { get; private set; }
 
     public SourceCluster Form()
@@ -70,7 +70,10 @@ internal sealed class SourceCluster : IDisposable
         return read.Result;
     }
 
-    /// <summary>Each caller writes a key of its own on any node, one write after the other, until <see cref="StopCallers"/>. Others read the key meanwhile, and some of all calls are cancelled.</summary>
+    /// <summary>
+    /// Starts callers that run until <see cref="StopCallers"/>. Each caller writes its own key on random nodes, one write at a time. A
+    /// random node reads the key during each write. Some calls are cancelled.
+    /// </summary>
     public void StartCallers(int callers)
     {
         _isOn = true;
@@ -86,7 +89,10 @@ internal sealed class SourceCluster : IDisposable
         Simulation.Run(3 * Caches.Options.Timeout);
     }
 
-    /// <summary>After quiet the database has the last acknowledged value of each key, each node reads the same, and nothing waits any more.</summary>
+    /// <summary>
+    /// Checks that all pending writes finish, and that every node reads what the database has. For each key, the database must have the
+    /// last acknowledged value, or the value of a later write with an unknown outcome.
+    /// </summary>
     public void Check()
     {
         var isQuiet = Simulation.RunUntil(
@@ -112,7 +118,7 @@ internal sealed class SourceCluster : IDisposable
         Caches.CheckErrors();
     }
 
-    /// <summary>Whether the database has what it must have; for when no node runs any more.</summary>
+    /// <summary>Checks only the database, for tests in which all nodes have stopped.</summary>
     public void CheckDatabase()
     {
         Assert.That(_items.Where(item => !IsRight(item)).Select(static item => item.Key), Is.Empty, Simulation.Describe);
@@ -124,11 +130,13 @@ internal sealed class SourceCluster : IDisposable
     private bool IsRight(Item item) =>
         Database[item.Key] == item.Acknowledged || item.Unknown.Contains(Database[item.Key]) || IsForgiven(item);
 
-    /// <summary>Since then more nodes were away at once than the promise covers, or there were two clusters.</summary>
+    /// <summary>
+    /// Whether the key's writes may be lost: since its first write, too many nodes were away at once or the cluster was split.
+    /// </summary>
     private bool IsForgiven(Item item) =>
         item.Begun <= _disturbedUntil || (item.Begun <= Caches.History.ForgivenUntil && Caches.History.ForgivenUntil > TimeSpan.Zero);
 
-    /// <summary>One node at a time may be away, and all others must know of what it did.</summary>
+    /// <summary>Whether several servers are away or the cluster is split, or the cluster has not settled since then.</summary>
     private bool IsDisturbed() =>
         Caches.Servers.Count(static node => !node.IsRunning || node.IsPaused) > 1
         || Caches.HasTwoClusters()

@@ -3,7 +3,8 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Sources;
 
 /// <summary>
-/// Callers on all nodes write through or behind to one database that is away at times, under random faults but cuts. <see cref="Seeds"/> says which seeds run.
+/// Callers on all nodes use write-through or write-behind with one database, which is sometimes down. The random faults include no cut or
+/// lossy links. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class SourceSwarm
 {

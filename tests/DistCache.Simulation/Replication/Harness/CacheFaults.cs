@@ -3,12 +3,12 @@ using DistCache.Routing;
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// Breaks something, or mends it, as the simulation's seed says. Knows what the promise covers: where more copies go at once than it does,
-/// the history is told.
+/// Injects and ends faults at random. The simulation's seed decides the sequence. If a fault loses more copies than the guarantee covers,
+/// the <see cref="History"/> is told to allow the loss.
 /// </summary>
 internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool withLateRequests = false)
 {
-    /// <summary>After the last fault ended, what it left behind is offered, fetched and released within this.</summary>
+    /// <summary>The time that the nodes get after the last fault to finish their hand-offs and imports.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     private readonly Random _random = cluster.Simulation.Random;
@@ -38,7 +38,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
                 Unsettle(node);
                 break;
             case 2 when node.IsRunning && !node.IsPaused && (node.IsClient || IsAllowedToLose()):
-                // What it takes until it is gone, it may hand over to nobody as well.
+                // If this stop may lose entries, it may also lose the writes that the node accepts while it leaves.
                 node.Leave(ended: IsForgivenNow ? Forgive : null);
                 Unsettle(node);
                 break;
@@ -127,7 +127,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         cluster.CheckErrors();
     }
 
-    /// <summary>Everything runs, and every message arrives.</summary>
+    /// <summary>Heals the network, resumes the paused nodes, and starts the stopped nodes.</summary>
     public void EndAll()
     {
         NoteStartBehindLossyLinks();
@@ -137,7 +137,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
             Resume(node);
         }
 
-        // Whoever is leaving shall have left.
+        // Let the nodes that are leaving finish, so that they can be started again.
         cluster.Simulation.Run(TimeSpan.FromSeconds(11));
         foreach (var node in cluster.Nodes.Where(node => !node.IsRunning))
         {
@@ -145,14 +145,17 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         }
     }
 
-    /// <summary>Nothing is broken, and everybody has got over what was.</summary>
+    /// <summary>Whether no fault is active, and the cluster has recovered from the earlier faults.</summary>
     private bool IsCalm =>
         !_isNetworkBad
         && cluster.Nodes.All(node => node.IsRunning && !node.IsPaused)
         && cluster.Simulation.Elapsed - _calmSince >= Recovery
         && cluster.IsSettled();
 
-    /// <summary>One node at a time, where there are copies beside its own; else only now and then, and what was written before may be gone.</summary>
+    /// <summary>
+    /// Decides whether a server may end now. It always may if the cluster is calm and each write has a second copy. Otherwise it may in one
+    /// case of four, and the history then allows earlier writes to be lost.
+    /// </summary>
     private bool IsAllowedToLose()
     {
         var copies = Math.Min(cluster.Servers.Count, Quorum.CopiesNeeded(cluster.Options.WriteAck, cluster.Options.ReplicaCount));
@@ -220,7 +223,7 @@ internal sealed class CacheFaults(CacheCluster cluster, bool withCuts, bool with
         }
     }
 
-    /// <summary>Everybody who can hear of this node, over others or directly.</summary>
+    /// <summary>The nodes that can exchange messages with this node, directly or through other nodes.</summary>
     private HashSet<SimulatedNode> Reached(SimulatedNode from)
     {
         HashSet<SimulatedNode> reached = [from];

@@ -2,37 +2,44 @@ using DistCache.Entries;
 
 namespace DistCache.Simulation.Replication;
 
-/// <summary>A write: its place in time, and whether it was acknowledged. <see cref="End"/> is the end of time for one that was not.</summary>
-/// <param name="Key">What was written.</param>
+/// <summary>
+/// One write of a caller. <see cref="End"/> is the time of its acknowledgement, or <see cref="TimeSpan.MaxValue"/> without one.
+/// </summary>
+/// <param name="Key">The key.</param>
 /// <param name="Value">A number that no other write has; null for a removal.</param>
-/// <param name="Start">When its caller began.</param>
-/// <param name="Lifetime">After so long it is expired; null for never.</param>
-/// <param name="IsSliding">Each use begins the lifetime anew.</param>
+/// <param name="Start">When the call began.</param>
+/// <param name="Lifetime">The time after which the entry expires; null for never.</param>
+/// <param name="IsSliding">Whether each use restarts the lifetime.</param>
 internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? Lifetime = null, bool IsSliding = false)
 {
     public TimeSpan End { get; private set; } = TimeSpan.MaxValue;
 
-    /// <summary>The highest that any node which ran, and the writer knew of, held of the key when this was acknowledged: its own, or that of a later write.</summary>
+    /// <summary>
+    /// The key's highest version at the acknowledgement, on the running nodes that the writer knew as live. It is the version of this write
+    /// or of a later write.
+    /// </summary>
     public EntryVersion? Version { get; private set; }
 
-    /// <summary>It goes some day, and may be forgotten then.</summary>
+    /// <summary>Whether the write is a removal or expires, so that the cluster may forget it in the end.</summary>
     public bool HasEnd => Value is null || Lifetime is not null;
 
     public bool IsAcknowledged => End < TimeSpan.MaxValue;
 
-    /// <summary>All nodes worked by one table when it was acknowledged, and answered each other in time.</summary>
+    /// <summary>
+    /// Whether all nodes had the same slot map at the acknowledgement, and the network was fast enough for timely replies.
+    /// </summary>
     public bool WasSettled { get; private set; }
 
-    /// <summary>The process of its caller, with that process's hybrid clock when it began.</summary>
+    /// <summary>The caller's process, and the hybrid clock of that process at the start of the write.</summary>
     public (CacheProcess Process, ulong Clock)? Caller { get; init; }
 
-    /// <summary>When its caller got an exception; the end of time if it got none.</summary>
+    /// <summary>When the caller got an exception; <see cref="TimeSpan.MaxValue"/> if it got none.</summary>
     public TimeSpan FailedAt { get; private set; } = TimeSpan.MaxValue;
 
-    /// <summary>The hybrid clock of its process when it failed, if a clock was wrong by then; else 0.</summary>
+    /// <summary>The caller's hybrid clock at the failure, if any node had had a wrong clock by then; otherwise 0.</summary>
     public ulong WrongClock { get; private set; }
 
-    /// <summary>When its caller cancelled it; the end of time if it did not.</summary>
+    /// <summary>When the caller cancelled the write; <see cref="TimeSpan.MaxValue"/> if it did not.</summary>
     public TimeSpan CancelledAt { get; private set; } = TimeSpan.MaxValue;
 
     public void Fail(TimeSpan now, ulong wrongClock) => (FailedAt, WrongClock) = (now, wrongClock);
@@ -43,8 +50,8 @@ internal sealed record Write(string Key, int? Value, TimeSpan Start, TimeSpan? L
 }
 
 /// <summary>
-/// Everything that callers wrote, and what of it a read may give. A write is over when it was acknowledged. One that was not may take
-/// effect at any time, but not in place of a write that began after it had failed.
+/// Records all writes, and decides which values a read may return. A write ends with its acknowledgement. An unacknowledged write may take
+/// effect at any time, but must not replace a write that began after its failure.
 /// </summary>
 internal sealed class History
 {
@@ -58,30 +65,36 @@ internal sealed class History
     public int Acknowledged => _writes.Values.Sum(writes => writes.Count(write => write.IsAcknowledged));
 
     /// <summary>
-    /// Versions are ordered by milliseconds: two writes on different sides of a split that are closer than this may win either way, and expiry
-    /// is no finer.
+    /// The tolerance for comparing times, because versions and expiration count in milliseconds. If two writes are closer than this, either
+    /// may win.
     /// </summary>
     private static readonly TimeSpan Resolution = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>The same while tables differ or answers are late: a node whose clock is behind the others' has what the last message told it.</summary>
+    /// <summary>
+    /// The tolerance while slot maps differ or replies are late. A node with a slow clock then knows only the time of the last message that
+    /// it received.
+    /// </summary>
     public TimeSpan UnsettledResolution { get; set; } = Resolution;
 
-    /// <summary>Messages take their time, and what remains of a lifetime is told in them; one that a paused node found late lives longer by that.</summary>
+    /// <summary>
+    /// How long an entry may outlive its expiration. Messages carry the remaining lifetime, so a delayed message or a paused receiver
+    /// extends the lifetime.
+    /// </summary>
     public TimeSpan ExpirySlack { get; set; } = TimeSpan.FromSeconds(2);
 
     public bool IsAcknowledged(string key) => _writes[key].Exists(write => write.IsAcknowledged);
 
-    /// <summary>Uses that were not told to an owner which was away may make it end earlier there than elsewhere.</summary>
+    /// <summary>Whether the key had a sliding expiration. Such an entry may expire earlier on an owner that missed usage reports.</summary>
     public bool HasSliding(string key) => _writes[key].Exists(write => write.IsSliding);
 
-    /// <summary>More copies were lost at once than the promise covers: what was written before may be gone, in whole or in part.</summary>
+    /// <summary>Allows all earlier writes to be lost, because more copies were lost at once than the guarantee covers.</summary>
     public void Forgive(TimeSpan now) => ForgivenUntil = now;
 
     public TimeSpan ForgivenUntil { get; private set; }
 
     /// <summary>
-    /// From here on to <see cref="Reconcile"/> a node that started anew is cut off from others that do not know of it: what ends on one side, and
-    /// is confirmed there, does not hide what the other side has.
+    /// Begins a period in which a restarted node is cut off from nodes that do not know of it. <see cref="Reconcile"/> ends the period. One
+    /// side may forget a removal or an expired entry meanwhile, so an older value from the other side may return.
     /// </summary>
     public void Estrange(TimeSpan now)
     {
@@ -118,7 +131,7 @@ internal sealed class History
         return write;
     }
 
-    /// <summary>A read of this key ended: whoever answered it counted a use no later than this.</summary>
+    /// <summary>Records the end of a read, which is the latest time at which the read can have renewed a sliding expiration.</summary>
     public void Use(string key, TimeSpan now) => _used[key] = now;
 
     /// <summary>
@@ -161,9 +174,9 @@ internal sealed class History
         write.IsSliding && _used.TryGetValue(write.Key, out var used) && used > write.End ? used : write.End;
 
     /// <summary>
-    /// Whether a read may give <paramref name="source"/> although <paramref name="write"/> was acknowledged: it is no older; or it was out of sight, in a
-    /// process that stood still or on the other side of a cut, and bears the higher version because the clocks are wrong; or its side was unknown. What such
-    /// a write superseded is gone with it.
+    /// Whether a read may return <paramref name="source"/> although <paramref name="write"/> was acknowledged. That is allowed in three
+    /// cases. The source had neither ended nor been given up when the write began. Or the source has the higher version, which wrong clocks
+    /// can cause during a pause or a partition. Or the write may have been forgotten: see <see cref="MayBeUndone"/>.
     /// </summary>
     private bool MayHide(Write source, Write write) =>
         (source.End >= write.Start - (write.WasSettled ? Resolution : UnsettledResolution) && !WasGivenUpBefore(source, write))
@@ -171,8 +184,8 @@ internal sealed class History
         || MayBeUndone(write);
 
     /// <summary>
-    /// The source threw or was cancelled before the write began in the same process, or it threw before the write began in another one. There
-    /// the node whose clock is ahead still wins, as long as the other one has not heard that clock.
+    /// Whether the source's caller had given up before the write began. Within one process, a failure or a cancellation counts. Between
+    /// processes only a failure counts, and with wrong clocks only if the writer's clock had caught up with the source's clock.
     /// </summary>
     private static bool WasGivenUpBefore(Write source, Write write) =>
         write.Caller is var (process, clock)
@@ -182,6 +195,6 @@ internal sealed class History
                 : source.FailedAt <= write.Start - Resolution && source.WrongClock <= clock
         );
 
-    /// <summary>It ends, or ends another one, and was made while a side was unknown.</summary>
+    /// <summary>Whether the write is a removal or expires, and began in a period of <see cref="Estrange"/>.</summary>
     private bool MayBeUndone(Write write) => write.HasEnd && _estranged.Exists(time => write.Start >= time.From && write.Start <= time.To);
 }

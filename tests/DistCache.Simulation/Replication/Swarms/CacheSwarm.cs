@@ -1,15 +1,16 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// Whole caches under random load and random faults, with times of peace in which every read is judged. <see cref="Seeds"/> says which seeds run.
+/// Runs whole caches under random load. Phases of random faults alternate with calm phases, in which the reads are checked.
+/// <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class CacheSwarm
 {
     private const int Keys = 8;
 
     /// <summary>
-    /// Two short wars with many faults; or a long one with few, in which members stay away for rounds of anti-entropy, watermarks
-    /// rise without them, and tombstones go.
+    /// A run has either two short phases with many faults, or one long phase with few. In the long phase, members miss several rounds of
+    /// anti-entropy, while the other members raise their watermarks and delete tombstones.
     /// </summary>
     private static readonly (int Count, TimeSpan Length, TimeSpan LongestGap, TimeSpan LongestLifetime)[] Wars =
     [
@@ -17,10 +18,10 @@ public sealed class CacheSwarm
         (1, TimeSpan.FromSeconds(150), TimeSpan.FromSeconds(25), TimeSpan.FromSeconds(60)),
     ];
 
-    /// <summary>Nothing is evicted of what a run with large values writes.</summary>
+    /// <summary>This budget is large enough that a run with large values evicts nothing.</summary>
     private const long LargeSizeLimit = 64 << 20;
 
-    /// <summary>Reads are as promised from here on: owners that could not be reached for a moment have got what they missed.</summary>
+    /// <summary>The wait before the checks resume, in which briefly unreachable owners receive the writes that they missed.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
@@ -31,7 +32,7 @@ public sealed class CacheSwarm
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
     public void Faults_WithClients_BreakNoPromise(int batch) => Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 20);
 
-    /// <summary>Gives what tells one run from another.</summary>
+    /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
     internal static string Run(int seed, int clients, bool hasTier = false)
@@ -49,7 +50,8 @@ public sealed class CacheSwarm
         var war = Wars[shape.Next(Wars.Length)];
         var withCuts = shape.Next(3) > 0;
 
-        // Every eighth: they go by the bulk channel, the acting primary leads each write, and a transfer takes a batch for each.
+        // Every eighth seed uses large values. They travel on the bulk channel, the acting primary coordinates each write, and each value
+        // fills a batch of a transfer.
         var isLarge = seed % 8 == 0;
         using var cluster = new CacheCluster(
             shape.Next(5) == 0 ? shape.Next(1, 3) : shape.Next(3, 6),
@@ -71,7 +73,7 @@ public sealed class CacheSwarm
             cluster.Nodes[0].ClockError = TimeSpan.FromHours(shape.Next(-1, 2));
         }
 
-        // Every fourth is hurt before its members count.
+        // In one run of four, the faults begin without waiting for the members' first settle window to end.
         if (shape.Next(4) == 0)
         {
             cluster.StartNodes();

@@ -4,9 +4,9 @@ using DistCache.Simulation.Membership;
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// Nodes start, join, leave, crash and come back at random, one at a time, and each that goes as soon as all say that it may. Links are good; or, with every
-/// third seed, messages are late, overtake each other and come twice, and nodes stand still, all of it for less than anybody is passed over for. Every write on
-/// every node is acknowledged, and every read as promised, from the first moment on. Seeds as in <see cref="CacheSwarm"/>, 40 unless set.
+/// Nodes join, leave, crash and restart at random, one at a time. A node leaves or crashes only when all nodes report that it is safe to
+/// stop. With every third seed, messages are also delayed, reordered and duplicated, and nodes pause briefly. Throughout the run, every
+/// write must be acknowledged, and every read must keep its guarantee. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class ChurnSwarm
 {
@@ -17,11 +17,11 @@ public sealed class ChurnSwarm
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LongestGap = TimeSpan.FromSeconds(2);
 
-    /// <summary>There and back, with a hiccup between, in less than a quarter of the default timeout: so long a writer waits for a copy.</summary>
+    /// <summary>A round trip on this link plus the longest hiccup takes less than the 250 ms that a writer waits for a replica.</summary>
     private static readonly Link SlowLink = Link.Good with { MaximumDelay = TimeSpan.FromMilliseconds(30), Duplication = 0.3 };
     private static readonly TimeSpan LongestHiccup = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Copies are restored, and what was passed over has got what it missed, within this.</summary>
+    /// <summary>The time limit for restoring lost copies, and for sending skipped owners the writes that they missed.</summary>
     private static readonly TimeSpan SafeWithin = TimeSpan.FromMinutes(1);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
@@ -41,7 +41,8 @@ public sealed class ChurnSwarm
         var nodes = shape.Next(2, MostNodes - 1);
         var isSlow = seed % 3 == 0;
 
-        // Not both: a large value that others have superseded twice is not stamped on where an owner is silent, and links that are slow make that likely.
+        // Runs with slow links use no large values. A large write tries only three versions against competing writes, and may then fail if
+        // an owner is silent. Slow links make that likely.
         var isLarge = !isSlow && seed % 4 == 0;
         using var cluster = new CacheCluster(nodes, seed, Keys, options, hasTier: hasTier)
         {

@@ -2,10 +2,13 @@ using DistCache.TestHarness;
 
 namespace DistCache.Simulation.Replication;
 
-/// <summary>A seed is the same run everywhere. Hashes of strings, and with them the order of some collections, are others in each process.</summary>
+/// <summary>
+/// A seed must give the same run in every process, although the hashes of strings, and so the order of some collections, differ between
+/// processes.
+/// </summary>
 public sealed class RepeatTests
 {
-    /// <summary>Short ones in which somebody owes uses to two others at once, so that the order shows.</summary>
+    /// <summary>In these short runs a node has usage reports for two members at once, so the order of its collections matters.</summary>
     private static readonly int[] Seeds = [3, 6, 13, 17];
 
     [Test]
