@@ -41,9 +41,9 @@ internal sealed class ClusterTests
         var (key, primary, other) = (LedBy(nodes, 0), nodes.NodeOf(0), nodes.NodeOf(1));
         var version = await primary.Caches.Items.SetAsync(key, "old"u8.ToArray());
         await Wait.UntilAsync(async () =>
-            await other.Caches.Strict.GetStringAsync(key) == "old" && other.Engine.NearStore!.Statistics.Hits > 5
+            await other.Caches.Strict.GetStringAsync(key) == "old" && other.Engine.Memory.NearStore!.Statistics.Hits > 5
         );
-        Assert.That(primary.Engine.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
+        Assert.That(primary.Engine.Context.Store.Forget(Encoding.UTF8.GetBytes(key), version.Value), Is.True);
         Assert.That(await client.AskAsync(command, key), Does.Not.StartWith("-"));
         Assert.That(await other.Caches.Strict.GetStringAsync(key), Is.Null);
     }
@@ -56,7 +56,7 @@ internal sealed class ClusterTests
         );
         using var client = await nodes.ConnectAsync();
         await client.AskAsync("SET", "k", "v");
-        nodes.NodeOf(0).Engine.Reads.Close();
+        nodes.NodeOf(0).Engine.Data.Reads.Close();
         Assert.That(await client.AskAsync("GET", "k"), Is.EqualTo("$-1"));
         foreach (var command in new[] { "DEL k", "GETDEL k", "DELEX k IFEQ v", "EXPIRE k 0", "SREM k m", "WATCH k" })
         {
@@ -76,13 +76,13 @@ internal sealed class ClusterTests
         using var silent = new TcpListener(IPAddress.Loopback, 0);
         silent.Start();
         var address = new PeerAddress("127.0.0.1", ((IPEndPoint)silent.LocalEndpoint).Port);
-        var routingManager = nodes.NodeOf(1).Engine.Routing;
+        var routingManager = nodes.NodeOf(1).Engine.Context.Routing;
         routingManager.Silent.Merge(
             [new SilentOwner(new NodeIdentity(NodeName.Parse("silent"), 1), address, SlotSet.All(), 0, 300_000)],
             routingManager.Current
         );
 
-        var key = Keys.First(key => nodes.NodeOf(1).Engine.Reads.CanReadLocally(Slot.Of(Encoding.UTF8.GetBytes(key))));
+        var key = Keys.First(key => nodes.NodeOf(1).Engine.Data.Reads.CanReadLocally(Slot.Of(Encoding.UTF8.GetBytes(key))));
         Assert.That(await client.AskAsync("SREM", key, "member"), Does.StartWith("-ERR nothing was changed"));
     }
 
@@ -116,7 +116,7 @@ internal sealed class ClusterTests
         await using var nodes = await RedisNodes.StartAsync(2, register: static (i, services) =>
             services.Configure<DistCacheOptions>(options => options.Cluster.Listen = $"127.0.0.{i + 2}:0")
         );
-        var other = nodes.NodeOf(1).Engine.Routing.Current.View.Self.Record.Identity;
+        var other = nodes.NodeOf(1).Engine.Context.Routing.Current.View.Self.Record.Identity;
         await Wait.UntilAsync(async () =>
             await nodes.NodeOf(0).Caches.Items.NoticesWithPrefix("redis-port:").GetAsync($"{other}") is not null
         );
@@ -172,7 +172,7 @@ internal sealed class ClusterTests
 
     private static string LedBy(RedisNodes nodes, int index)
     {
-        var routing = nodes.NodeOf(index).Engine.Routing.Current;
+        var routing = nodes.NodeOf(index).Engine.Context.Routing.Current;
         return Keys.First(key => routing.SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))[0] == routing.SelfIndex);
     }
 }

@@ -52,7 +52,7 @@ internal sealed class DiskTierTests(int nodeCount)
         await using var plain = await RedisNodes.StartAsync(1);
         using PlainClient client = await nodes.ConnectAsync(),
             expected = await plain.ConnectAsync();
-        EntryStore[] stores = [.. Enumerable.Range(0, nodeCount).Select(i => nodes.NodeOf(i).Engine.Store)];
+        EntryStore[] stores = [.. Enumerable.Range(0, nodeCount).Select(i => nodes.NodeOf(i).Engine.Context.Store)];
         await CompareAsync(static row => row.Create);
         await FloodAsync(nodes);
         Assert.That(
@@ -73,7 +73,7 @@ internal sealed class DiskTierTests(int nodeCount)
 
         // The last case patches a list, which the replica too had on disk.
         await Wait.UntilAsync(() =>
-            stores.All(store => Find(store, Cases.Length - 1) == Find(plain.NodeOf(0).Engine.Store, Cases.Length - 1))
+            stores.All(store => Find(store, Cases.Length - 1) == Find(plain.NodeOf(0).Engine.Context.Store, Cases.Length - 1))
         );
 
         async Task CompareAsync(Func<(string Create, string Use, string Check), string> pick)
@@ -103,7 +103,10 @@ internal sealed class DiskTierTests(int nodeCount)
             Assert.That(await client.AskAsync("SET", $"large:{i}", new string('v', MemoryBytes / 3)), Does.Contain("OK"));
         }
 
-        Assert.That(Enumerable.Range(0, nodeCount).Select(i => nodes.NodeOf(i).Engine.Store.Tier!.Statistics.EvictedUnmoved), Is.All.Zero);
+        Assert.That(
+            Enumerable.Range(0, nodeCount).Select(i => nodes.NodeOf(i).Engine.Context.Store.Tier!.Statistics.EvictedUnmoved),
+            Is.All.Zero
+        );
     }
 
     private static (LookupOutcome Outcome, string Value) Find(EntryStore store, int index)

@@ -25,7 +25,7 @@ internal sealed class HangingClientTests
         await using var hanging = NodeProcess.StartClient(nodes.Seed);
         using var atClient = await PlainClient.ConnectAsync(int.Parse(await hanging.ReadLineAsync(), CultureInfo.InvariantCulture));
         using var atServer = await nodes.ConnectAsync();
-        await Wait.UntilAsync(() => nodes.NodeOf(0).Engine.Routing.Current.Others.Any(), "the server knows the client");
+        await Wait.UntilAsync(() => nodes.NodeOf(0).Engine.Context.Routing.Current.Others.Any(), "the server knows the client");
 
         // With a read the client takes the lease that a clear must wait for.
         await atServer.ExpectAsync("SET key old", "+OK");
@@ -37,6 +37,10 @@ internal sealed class HangingClientTests
             await atServer.ExpectAsync(command, reply);
         }
 
-        Assert.That(nodes.NodeOf(0).Engine.Routing.Current.Others, Is.Not.Empty, "The commands have waited for the death of the client.");
+        Assert.That(
+            nodes.NodeOf(0).Engine.Context.Routing.Current.Others,
+            Is.Not.Empty,
+            "The commands have waited for the death of the client."
+        );
     }
 }

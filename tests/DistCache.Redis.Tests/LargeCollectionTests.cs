@@ -97,7 +97,7 @@ internal sealed class LargeCollectionTests
         string StoredAt(int node, string key)
         {
             var value = new byte[1 << 20];
-            nodes.NodeOf(node).Engine.Store.Read(Encoding.UTF8.GetBytes(key), value, renew: false, out _, out var length);
+            nodes.NodeOf(node).Engine.Context.Store.Read(Encoding.UTF8.GetBytes(key), value, renew: false, out _, out var length);
             return Encoding.Latin1.GetString(value, 0, length);
         }
     }

@@ -65,7 +65,9 @@ internal sealed class RedisNodes : IAsyncDisposable
 
     /// <summary>The node knows so many owners of slots, and has the entries of its own slots.</summary>
     public bool IsSettled(int index, int owners) =>
-        NodeOf(index).Engine.Routing.Current is var routing && routing.Owners.Length == owners && routing.Import.PendingSlots().Count == 0;
+        NodeOf(index).Engine.Context.Routing.Current is var routing
+        && routing.Owners.Length == owners
+        && routing.Import.PendingSlots().Count == 0;
 
     /// <summary>Waits until the node names so many Redis ports.</summary>
     public async Task UntilNamesAsync(int index, int ports)

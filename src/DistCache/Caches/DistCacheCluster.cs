@@ -2,8 +2,11 @@ using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Guarding;
+using DistCache.Messaging;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Restart;
+using DistCache.Routing;
 
 namespace DistCache;
 
@@ -12,19 +15,34 @@ namespace DistCache;
 /// </summary>
 public sealed class DistCacheCluster
 {
-    private readonly CacheEngine _engine;
+    private readonly NodeContext _context;
+    private readonly StartGate _gate;
+    private readonly SafeShutdownCheck _shutdownCheck;
+    private readonly ClusterSave? _save;
+    private readonly MessageBus _bus;
     private readonly MessageCalls _messages;
 
     // The number of view updates whose event has not finished yet. The first update queues the work item that raises the events.
     private readonly GuardedJob _raiseViewChanged;
     private int _viewUpdates;
 
-    internal DistCacheCluster(CacheEngine engine)
+    internal DistCacheCluster(
+        NodeContext context,
+        StartGate gate,
+        RepairPart repair,
+        RestartPart restart,
+        MessagingPart messaging,
+        MessageCalls messages
+    )
     {
-        _engine = engine;
-        _messages = new MessageCalls(engine);
+        _context = context;
+        _gate = gate;
+        _shutdownCheck = repair.ShutdownCheck;
+        _save = restart.Save;
+        _bus = messaging.Bus;
+        _messages = messages;
         _raiseViewChanged = new GuardedJob(RaiseWhileStale);
-        engine.Topology.Changed += QueueViewChanged;
+        context.Routing.RoutingChanged += QueueViewChanged;
     }
 
     /// <summary>
@@ -35,7 +53,7 @@ public sealed class DistCacheCluster
     public event EventHandler<ClusterView>? ViewChanged;
 
     /// <summary>The current view. A node without peers is its only member.</summary>
-    public ClusterView View => new(_engine.Routing.Current);
+    public ClusterView View => new(_context.Routing.Current);
 
     /// <summary>
     /// Checks whether this node could stop or crash now without a loss of entries. Call it before the next step of a rolling restart.
@@ -47,8 +65,7 @@ public sealed class DistCacheCluster
     /// </remarks>
     /// <param name="cancellationToken">Cancels the wait for the other members.</param>
     /// <exception cref="OperationCanceledException">The caller cancelled the check.</exception>
-    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) =>
-        _engine.ShutdownCheck.IsSafeAsync(cancellationToken);
+    public Task<bool> IsSafeToStopAsync(CancellationToken cancellationToken = default) => _shutdownCheck.IsSafeAsync(cancellationToken);
 
     /// <summary>
     /// Makes each node write a snapshot of its entries, for a backup or before a planned stop of the whole cluster. Nodes that stop within
@@ -62,10 +79,8 @@ public sealed class DistCacheCluster
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public async Task SaveAsync(CancellationToken cancellationToken = default)
     {
-        await _engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        var problem = _engine.Save is { } save
-            ? await save.SaveAllAsync(cancellationToken).ConfigureAwait(false)
-            : ClusterSave.NoFolder.Problem;
+        await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        var problem = _save is { } save ? await save.SaveAllAsync(cancellationToken).ConfigureAwait(false) : ClusterSave.NoFolder.Problem;
         if (problem is not null)
         {
             throw new DistCacheUnavailableException($"Not all entries were saved: {problem}");
@@ -160,7 +175,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _engine.Messages.Subscribe(channel, received, missed);
+        var subscription = _bus.Subscribe(channel, received, missed);
         JoinAsync().Forget();
         return subscription;
     }
@@ -185,7 +200,7 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(received);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _engine.Messages.Subscribe(channel, received, missed);
+        var subscription = _bus.Subscribe(channel, received, missed);
         JoinAsync().Forget();
         return subscription;
     }
@@ -209,13 +224,13 @@ public sealed class DistCacheCluster
     {
         ArgumentNullException.ThrowIfNull(changed);
         ArgumentNullException.ThrowIfNull(missed);
-        var subscription = _engine.Messages.Watch(prefix, changed, missed);
+        var subscription = _bus.Watch(prefix, changed, missed);
         JoinAsync().Forget();
         return subscription;
     }
 
     // The next three members are for the Redis port. ChannelListeners and MessageCalls describe them.
-    internal IDisposable Listen(string prefix, Action<byte[], ClusterMessage> received) => _engine.Messages.Listen(prefix, received);
+    internal IDisposable Listen(string prefix, Action<byte[], ClusterMessage> received) => _bus.Listen(prefix, received);
 
     internal ValueTask PublishBytesAsync(byte[] channel, ReadOnlyMemory<byte> message) => _messages.PublishBytesAsync(channel, message);
 
@@ -227,7 +242,7 @@ public sealed class DistCacheCluster
     {
         try
         {
-            await _engine.Gate.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
+            await _gate.WaitToWriteAsync(CancellationToken.None).ConfigureAwait(false);
         }
         catch (DistCacheUnavailableException)
         {
@@ -255,7 +270,7 @@ public sealed class DistCacheCluster
             }
             catch (Exception exception)
             {
-                Log.ViewHandlerFailed(_engine.Seams.Logger, exception);
+                Log.ViewHandlerFailed(_context.Logger, exception);
             }
         }
     }

@@ -18,19 +18,21 @@ namespace DistCache.Caches;
 /// directions.
 /// </summary>
 [SkipLocalsInit] // Each call reserves stack space for the longest key, which need not be cleared.
-internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedCache, IDisposable
+internal sealed class DistributedCache(NodeContext context, DataPath data, IEntries entries, DistCacheOptions cacheOptions)
+    : IBufferDistributedCache,
+        IDisposable
 {
-    private readonly EntryReader _reader = engine.Reader;
-    private readonly ReadCoordinator _reads = engine.Reads;
-    private readonly WriteCoordinator _writes = engine.Writes;
-    private readonly LoneWriter _loneWriter = engine.LoneWriter;
-    private readonly RoutingManager _routing = engine.Routing;
-    private readonly DistCacheOptions _options = engine.Options;
-    private readonly TimeProvider _time = engine.Seams.LifetimeTime;
-    private readonly BlockingWait _blockingWait = new(engine.Options.Replication.Timeout, engine.Seams.LifetimeTime, engine.Seams.Logger);
+    private readonly EntryReader _reader = data.Reader;
+    private readonly ReadCoordinator _reads = data.Reads;
+    private readonly WriteCoordinator _writes = data.Writes;
+    private readonly LoneWriter _loneWriter = data.LoneWriter;
+    private readonly RoutingManager _routing = context.Routing;
+    private readonly DistCacheOptions _options = cacheOptions;
+    private readonly TimeProvider _time = context.Time;
+    private readonly BlockingWait _blockingWait = new(context.Replication.Timeout, context.Time, context.Logger);
     private volatile bool _disposed;
 
-    public HotKeys HotKeys => engine.Entries.HotKeys;
+    public HotKeys HotKeys => entries.HotKeys;
 
     public byte[]? Get(string key)
     {
@@ -215,8 +217,8 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     /// <summary>Reads through the engine's entrance, which knows whether a miss is in doubt.</summary>
     private async Task<byte[]?> GetUndoubtedAsync(byte[] key, CancellationToken token)
     {
-        var read = await engine.Entries.ReadAsync(key, ReadMode.Get, token).ConfigureAwait(false);
-        engine.ReadFailures.Apply(read.Failure);
+        var read = await entries.ReadAsync(key, ReadMode.Get, token).ConfigureAwait(false);
+        entries.ReadFailures.Apply(read.Failure);
         return read.IsHit ? read.Value.ToArray() : null;
     }
 
@@ -280,7 +282,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
     {
         if (reply is null)
         {
-            engine.ReadFailures.Apply(ReadFailure.Unanswered(_reads.WhyUnanswered));
+            entries.ReadFailures.Apply(ReadFailure.Unanswered(_reads.WhyUnanswered));
         }
 
         return reply;
@@ -423,7 +425,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         var calledAt = _time.GetTimestamp();
         for (var attemptedAt = calledAt; !BlockingWait.Wait(task, limit); attemptedAt = _time.GetTimestamp())
         {
-            if (!engine.PeerClient.Overload.AllowsAnotherAttempt(calledAt, attemptedAt))
+            if (!context.PeerClient.Overload.AllowsAnotherAttempt(calledAt, attemptedAt))
             {
                 return false;
             }
@@ -449,7 +451,7 @@ internal sealed class DistributedCache(CacheEngine engine) : IBufferDistributedC
         }
 
         _blockingWait.LogStarved();
-        engine.ReadFailures.Apply(ReadFailure.Unanswered("no thread was free to complete it in time"));
+        entries.ReadFailures.Apply(ReadFailure.Unanswered("no thread was free to complete it in time"));
         return null;
     }
 

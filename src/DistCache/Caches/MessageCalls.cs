@@ -3,13 +3,20 @@ using DistCache.Engine;
 using DistCache.Guarding;
 using DistCache.Messaging;
 using DistCache.Protocol;
+using DistCache.Routing;
 
 namespace DistCache.Caches;
 
 /// <summary>
 /// The calls of <see cref="DistCacheCluster"/> that send messages: they wait for the start, and turn failures into exceptions.
 /// </summary>
-internal sealed class MessageCalls(CacheEngine engine)
+internal sealed class MessageCalls(
+    NodeContext context,
+    MessagingPart messaging,
+    SilentClients silentClients,
+    StartGate gate,
+    TimeProvider time
+)
 {
     /// <summary>The longest time-out that a timer accepts.</summary>
     private static readonly TimeSpan LongestTimeout = TimeSpan.FromDays(49);
@@ -23,7 +30,7 @@ internal sealed class MessageCalls(CacheEngine engine)
         ValueTask<bool> publishing;
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
-            publishing = engine.Messages.PublishAsync(channel, message, cancellationToken);
+            publishing = messaging.Bus.PublishAsync(channel, message, cancellationToken);
         }
 
         if (!await publishing.ConfigureAwait(false))
@@ -44,7 +51,7 @@ internal sealed class MessageCalls(CacheEngine engine)
         Task<Delivery> sending;
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
-            sending = engine.Messages.SendAsync(FindReceiver(nodeName, cancellationToken), channel, message);
+            sending = messaging.Bus.SendAsync(FindReceiver(nodeName, cancellationToken), channel, message);
         }
 
         return await sending.WaitAsync(cancellationToken).ConfigureAwait(false) switch
@@ -78,14 +85,14 @@ internal sealed class MessageCalls(CacheEngine engine)
             );
         }
 
-        using var expired = new TimeLimit(timeout, engine.Seams.Time);
+        using var expired = new TimeLimit(timeout, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(expired.Token, cancellationToken);
         try
         {
             Task<RequestResult> requesting;
             using (await TakeTurnAsync(either.Token).ConfigureAwait(false))
             {
-                requesting = engine.Messages.RequestAsync(FindReceiver(nodeName, either.Token), channel, message, either.Token);
+                requesting = messaging.Bus.RequestAsync(FindReceiver(nodeName, either.Token), channel, message, either.Token);
             }
 
             return ReplyOf(await requesting.ConfigureAwait(false), nodeName);
@@ -103,7 +110,7 @@ internal sealed class MessageCalls(CacheEngine engine)
     public async ValueTask PublishBytesAsync(byte[] channel, ReadOnlyMemory<byte> message)
     {
         MessageBus.CheckLength(message.Length, nameof(message));
-        if (!await engine.Messages.PublishBytesAsync(channel, message, CancellationToken.None).ConfigureAwait(false))
+        if (!await messaging.Bus.PublishBytesAsync(channel, message, CancellationToken.None).ConfigureAwait(false))
         {
             throw new DistCacheUnavailableException("The message was not published: this node has stopped.");
         }
@@ -112,16 +119,16 @@ internal sealed class MessageCalls(CacheEngine engine)
     /// <summary>A request of a started node. Null if no reply comes within <c>Replication.Timeout</c>, or a client hangs.</summary>
     public async Task<byte[]?> TryRequestAsync(NodeIdentity to, string channel, byte[] message)
     {
-        using var expired = new TimeLimit(engine.Options.Replication.Timeout, engine.Seams.Time);
+        using var expired = new TimeLimit(context.Replication.Timeout, time);
         try
         {
-            var request = engine.Messages.RequestAsync(to, channel, message, expired.Token);
-            if (engine.Routing.Current.Others.FirstOrDefault(member => member.Record.Identity == to) is { IsClient: true } client)
+            var request = messaging.Bus.RequestAsync(to, channel, message, expired.Token);
+            if (context.Routing.Current.Others.FirstOrDefault(member => member.Record.Identity == to) is { IsClient: true } client)
             {
-                await engine.SilentClients.WaitAsync(client, request).ConfigureAwait(false);
+                await silentClients.WaitAsync(client, request).ConfigureAwait(false);
                 if (!request.IsCompleted)
                 {
-                    await engine.Seams.Time.CancelAsync(expired).ConfigureAwait(false);
+                    await time.CancelAsync(expired).ConfigureAwait(false);
                 }
             }
 
@@ -178,9 +185,9 @@ internal sealed class MessageCalls(CacheEngine engine)
     private NodeIdentity FindReceiver(string nodeName, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        return engine.Messages.IsStopped
+        return messaging.Bus.IsStopped
             ? throw new DistCacheUnavailableException("The message was not sent: this node has stopped.")
-            : engine.Messages.FindMember(nodeName)
+            : messaging.Bus.FindMember(nodeName)
                 ?? throw new DistCacheUnavailableException(
                     $"The message was not sent: no live member has the name {nodeName}. "
                         + "Take the name from DistCacheCluster.View or from ClusterMessage.Sender."
@@ -192,7 +199,7 @@ internal sealed class MessageCalls(CacheEngine engine)
     /// its message.
     /// </summary>
     private ValueTask<Turn> TakeTurnAsync(CancellationToken cancellationToken) =>
-        engine.Gate.IsOpen && Volatile.Read(ref _lastTurn).IsCompleted ? default : WaitForTurnAsync(cancellationToken);
+        gate.IsOpen && Volatile.Read(ref _lastTurn).IsCompleted ? default : WaitForTurnAsync(cancellationToken);
 
     private async ValueTask<Turn> WaitForTurnAsync(CancellationToken cancellationToken)
     {
@@ -200,7 +207,7 @@ internal sealed class MessageCalls(CacheEngine engine)
         var before = Interlocked.Exchange(ref _lastTurn, ended.Task);
         try
         {
-            await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+            await gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
             await before.WaitAsync(cancellationToken).ConfigureAwait(false);
             return new Turn(ended);
         }

@@ -6,12 +6,17 @@ using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
+using DistCache.Routing;
 using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Caches;
 
 /// <summary>The <see cref="IDistCache"/> of a node, or a part of it whose keys begin with a prefix.</summary>
-/// <param name="engine">The node.</param>
+/// <param name="context">What the classes of the node share.</param>
+/// <param name="data">Clears prefixes, and orders the updates of a key.</param>
+/// <param name="locks">Acquires locks.</param>
+/// <param name="nodeEntries">Reads entries and runs atomic operations.</param>
+/// <param name="startGate">Makes calls wait until the node has joined.</param>
 /// <param name="plain">The same entries as <see cref="IDistributedCache"/>, for writes without a condition.</param>
 /// <param name="inner">Checks arguments.</param>
 /// <param name="prefix">The prefix of each key.</param>
@@ -20,7 +25,11 @@ namespace DistCache.Caches;
 /// application's entries.
 /// </param>
 internal sealed class VersionedCache(
-    CacheEngine engine,
+    NodeContext context,
+    DataPath data,
+    LockPart locks,
+    IEntries nodeEntries,
+    StartGate startGate,
     InstrumentedCache plain,
     DistributedCache inner,
     string prefix = "",
@@ -32,24 +41,30 @@ internal sealed class VersionedCache(
 
     private static readonly DistributedCacheEntryOptions Default = new();
 
-    private readonly IEntries _entries = engine.Entries;
-    private readonly TimeProvider _time = engine.Seams.LifetimeTime;
-    private readonly OperationObserver _observer = new(mark is null ? CacheUse.Atomic : CacheUse.Internal, engine.Entries.HotKeys);
+    private readonly IEntries _entries = nodeEntries;
+    private readonly TimeProvider _time = context.Time;
+    private readonly OperationObserver _observer = new(mark is null ? CacheUse.Atomic : CacheUse.Internal, nodeEntries.HotKeys);
 
     // Do not count internal locks, such as the locks of sources.
-    private LockCalls Locks => field ??= new LockCalls(engine, _observer, change => plain.CountLocks(mark is null ? change : 0));
+    private LockCalls Locks =>
+        field ??= new LockCalls(context, locks, data.Changes, _entries, startGate, _observer, change =>
+            plain.CountLocks(mark is null ? change : 0)
+        );
 
     /// <summary>How the typed methods store objects.</summary>
     public TypedValues Values { get; private init; } = TypedValues.Default;
 
     /// <summary>The same cache for keys that begin with a prefix, with the serializers of an application.</summary>
-    public VersionedCache WithPrefix(string added, TypedValues values) => new(engine, plain, inner, added) { Values = values };
+    public VersionedCache WithPrefix(string added, TypedValues values) =>
+        new(context, data, locks, _entries, startGate, plain, inner, added) { Values = values };
 
     /// <summary>Returns a cache for the records of unfinished database writes whose keys begin with a prefix.</summary>
-    public VersionedCache RecordsWithPrefix(string added) => new(engine, plain, inner, added, mark: EntryKey.RecordMark.ToArray());
+    public VersionedCache RecordsWithPrefix(string added) =>
+        new(context, data, locks, _entries, startGate, plain, inner, added, mark: EntryKey.RecordMark.ToArray());
 
     /// <summary>Returns a cache for notices, the internal entries that nodes share.</summary>
-    public VersionedCache NoticesWithPrefix(string added) => new(engine, plain, inner, added, mark: EntryKey.NoticeMark.ToArray());
+    public VersionedCache NoticesWithPrefix(string added) =>
+        new(context, data, locks, _entries, startGate, plain, inner, added, mark: EntryKey.NoticeMark.ToArray());
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
@@ -61,7 +76,7 @@ internal sealed class VersionedCache(
 
         if (RunningUpdate.Current is { } update && CertainRead.IsRunning)
         {
-            await update.WaitForTurnAsync(engine.UpdateTurns, bytes, _time, cancellationToken).ConfigureAwait(false);
+            await update.WaitForTurnAsync(data.UpdateTurns, bytes, _time, cancellationToken).ConfigureAwait(false);
         }
 
         using var operation = _observer.Observe(Operation.Get, bytes);
@@ -230,7 +245,7 @@ internal sealed class VersionedCache(
             entries,
             static entry => entry.Key,
             entry => writer.SetAsync(FullKey(entry.Key), new ReadOnlySequence<byte>(entry.Value), options ?? Default, cancellationToken),
-            engine.Writes.Pressure
+            data.Writes.Pressure
         );
     }
 
@@ -245,18 +260,18 @@ internal sealed class VersionedCache(
     {
         var bytes = Encode(prefix);
         using var operation = _observer.Observe(Operation.Clear);
-        await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        if (engine.Changes.FindOutdatedMember() is not null)
+        await startGate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        if (data.Changes.FindOutdatedMember() is not null)
         {
             throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.NotUpgraded, 0), valueLength: 0);
         }
 
-        if (engine.Changes.LacksServers)
+        if (data.Changes.LacksServers)
         {
             throw FailureOf(Operation.Clear, new ChangeReply(ChangeOutcome.Refused, 0), valueLength: 0);
         }
 
-        var silent = await engine.Cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
+        var silent = await data.Cleaner.ClearAsync(bytes, cancellationToken).ConfigureAwait(false);
         if (silent.Count > 0)
         {
             throw new DistCacheUnavailableException(
@@ -381,7 +396,7 @@ internal sealed class VersionedCache(
                     + "Raise Memory.SizeLimit, or lower SourceOptions.MaximumPending."
             ),
             ChangeOutcome.TooLarge => inner.TooLarge(valueLength),
-            _ => ChangeFailures.Unavailable(operation, reply, engine.Changes),
+            _ => ChangeFailures.Unavailable(operation, reply, data.Changes),
         };
 
     private static async ValueTask WriteManyAsync<T>(

@@ -7,8 +7,8 @@ namespace DistCache.Engine;
 internal delegate PeerReply? RequestGuard(NodeIdentity from);
 
 /// <summary>
-/// Passes each request of another node to the handler for its type, after the guards of that route. <see cref="RequestRoutes"/> has the
-/// routes of the engine. All routes are added before the node opens its port.
+/// Passes each request of another node to the handler for its type, after the guards of that route. Each part of the engine adds its
+/// own routes. All routes are added before the node opens its port.
 /// </summary>
 /// <param name="pauseDetector">Is asked before each request: after a pause the entries here may be stale.</param>
 /// <param name="others">Gets the requests that have no route.</param>

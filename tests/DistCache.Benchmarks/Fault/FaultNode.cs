@@ -20,9 +20,9 @@ internal sealed class FaultNode : IAsyncDisposable
     public ClusterView View => _host.Services.GetRequiredService<DistCacheCluster>().View;
 
     /// <summary>A round of anti-entropy, now.</summary>
-    public Task CompareAsync() => _host.Services.GetRequiredService<Node>().Engine.AntiEntropy.CompareWithAllAsync();
+    public Task CompareAsync() => _host.Services.GetRequiredService<Node>().Engine.Repair.AntiEntropy.CompareWithAllAsync();
 
-    public NodeStatistics Reading => _host.Services.GetRequiredService<Node>().Engine.ReadStatistics();
+    public NodeStatistics Reading => _host.Services.GetRequiredService<Node>().Engine.Topology.ReadStatistics();
 
     public static async Task<FaultNode> StartAsync(int index, string[] addresses, Arguments arguments)
     {

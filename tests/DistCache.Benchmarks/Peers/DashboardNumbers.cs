@@ -36,7 +36,7 @@ internal static class DashboardNumbers
         await using var application = builder.Build();
         application.MapDistCacheDashboard();
         await application.StartAsync();
-        var routingManager = application.Services.GetRequiredService<Node>().Engine.Routing;
+        var routingManager = application.Services.GetRequiredService<Node>().Engine.Context.Routing;
         var self = routingManager.Current.View.Self;
 
         // They own nothing, so that the node has nothing else to do with them.

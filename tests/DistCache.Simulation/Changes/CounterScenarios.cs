@@ -37,7 +37,9 @@ public sealed class CounterScenarios
         using var cluster = new CacheCluster(4, seed).Form();
         var history = new KeyHistory(cluster, "k") { MayBeRenewed = true };
         var owners = cluster
-            .Nodes.Where(node => CacheCluster.CacheOf(node).Engine.Routing.Current.RoleOf(Entries.Slot.Of("k"u8)) != SlotRole.NonOwner)
+            .Nodes.Where(node =>
+                CacheCluster.CacheOf(node).Engine.Context.Routing.Current.RoleOf(Entries.Slot.Of("k"u8)) != SlotRole.NonOwner
+            )
             .ToArray();
         cluster.Simulation.Schedule(Second, null, () => cluster.Members.Cut([owners[0]], [owners[1]]));
         cluster.Simulation.Schedule(1.5 * Second, null, cluster.Members.Network.Heal);
@@ -54,7 +56,7 @@ public sealed class CounterScenarios
         cluster.Nodes[2].Features = PeerFeatures.None;
         var history = new KeyHistory(cluster, "k");
         Assert.That(Run(cluster, history.IncrementAsync(cluster.Nodes[0], 1)).Outcome, Is.EqualTo(ChangeOutcome.NotUpgraded));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Changes.FindOutdatedMember()?.Name.ToString(), Is.EqualTo("n2"));
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Data.Changes.FindOutdatedMember()?.Name.ToString(), Is.EqualTo("n2"));
 
         cluster.Nodes[2].Crash();
         cluster.Nodes[2].Features = PeerFeatures.Changes;

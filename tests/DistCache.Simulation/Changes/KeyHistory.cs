@@ -93,7 +93,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
                 var value = new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes($"{number}"));
                 var written = await CacheCluster
                     .CacheOf(node)
-                    .Engine.Writes.WriteAsync(_key, remove: false, RemainingTime.Unlimited, value, CancellationToken.None);
+                    .Engine.Data.Writes.WriteAsync(_key, remove: false, RemainingTime.Unlimited, value, CancellationToken.None);
                 return new ChangeReply(written.Outcome == WriteOutcome.Acknowledged ? ChangeOutcome.Changed : ChangeOutcome.Unknown, 0);
             },
             (_, _) => new KeyState(number, null),
@@ -144,7 +144,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     ) =>
         RunAsync(
             node,
-            () => CacheCluster.CacheOf(node).Engine.Changes.ChangeAsync(request, CancellationToken.None),
+            () => CacheCluster.CacheOf(node).Engine.Data.Changes.ChangeAsync(request, CancellationToken.None),
             apply,
             describe,
             (request as CompareAndSetRequest)?.Value.ToArray()

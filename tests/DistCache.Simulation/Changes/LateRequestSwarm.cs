@@ -125,7 +125,7 @@ public sealed class LateRequestSwarm
         {
             if (_simulation.Random.Next(3) == 0)
             {
-                var written = await cache.Engine.Writes.WriteAsync(
+                var written = await cache.Engine.Data.Writes.WriteAsync(
                     key,
                     remove: false,
                     RemainingTime.Unlimited,
@@ -136,7 +136,7 @@ public sealed class LateRequestSwarm
             }
 
             var set = new CompareAndSetRequest(key, ChangeCondition.Always, default, false, false, RemainingTime.Unlimited, value, 0);
-            return (await cache.Engine.Changes.ChangeAsync(set, token)).Outcome == ChangeOutcome.Changed;
+            return (await cache.Engine.Data.Changes.ChangeAsync(set, token)).Outcome == ChangeOutcome.Changed;
         }
 
         private Task PauseAsync(int milliseconds)

@@ -75,7 +75,7 @@ public sealed class PatchScenarios : IDisposable
     public void Patch_ThatArrivesTwice_GetsTheSameReply()
     {
         var caller = CacheOf(NodeOf(SlotRole.NonOwner)).Engine;
-        var change = Change("") with { Id = new EntryVersion(caller.Seams.Clock.Next(), caller.Routing.Current.Origin) };
+        var change = Change("") with { Id = new EntryVersion(caller.Seams.Clock.Next(), caller.Context.Routing.Current.Origin) };
         var request = new PatchRequest(change, Patch().Patch!, Length: 7);
 
         Assert.That(new[] { Deliver(), Deliver() }, Is.All.EqualTo(ChangeOutcome.Changed));
@@ -119,10 +119,10 @@ public sealed class PatchScenarios : IDisposable
         };
 
     private SimulatedNode NodeOf(SlotRole role) =>
-        _cluster.Nodes.Single(node => CacheOf(node).Engine.Routing.Current.RoleOf(Slot.Of(Key)) == role);
+        _cluster.Nodes.Single(node => CacheOf(node).Engine.Context.Routing.Current.RoleOf(Slot.Of(Key)) == role);
 
     private ChangeReply Run(ChangeRequest request) =>
-        Await(CacheOf(NodeOf(SlotRole.NonOwner)).Engine.Changes.ChangeAsync(request, default));
+        Await(CacheOf(NodeOf(SlotRole.NonOwner)).Engine.Data.Changes.ChangeAsync(request, default));
 
     private T Await<T>(Task<T> task)
     {

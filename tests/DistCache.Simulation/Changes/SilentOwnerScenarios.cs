@@ -110,7 +110,7 @@ public sealed class SilentOwnerScenarios
             Is.All.EqualTo(ChangeOutcome.Changed),
             cluster.Simulation.Describe
         );
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[1]).Engine.Routing.Silent.Report(), Is.Empty, "no warning names the node");
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[1]).Engine.Context.Routing.Silent.Report(), Is.Empty, "no warning names the node");
     }
 
     [Test]
@@ -131,7 +131,7 @@ public sealed class SilentOwnerScenarios
     public void Lock_ReleasedWhileItsOwnersAreSilent_IsFreeWhenTheyAreBack([Values(1, 3)] int minimumMembers)
     {
         using var cluster = Form(1, out var owners, minimumMembers);
-        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks;
+        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks.Coordinator;
         byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
         var acquire = locks.NewAcquire(name, TimeSpan.FromHours(1));
         var version = Change(cluster, cluster.Nodes[0], acquire).Version;
@@ -154,7 +154,7 @@ public sealed class SilentOwnerScenarios
     public void Lock_WhoseOwnersAreSilent_OutlivesTheCleanUpOfAnotherCall()
     {
         using var cluster = Form(1, out var owners, minimumMembers: 1);
-        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks;
+        var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks.Coordinator;
         byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
         Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, TimeSpan.FromHours(1)));
         Array.ForEach(owners, static owner => owner.Pause());
@@ -297,7 +297,7 @@ public sealed class SilentOwnerScenarios
                     .Select(CacheCluster.CacheOf)
                     .Where(static cache => cache.HasStarted)
                     .Select(static cache =>
-                        cache.Engine.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)
+                        cache.Engine.Data.Changes.ChangeAsync(new IncrementRequest(Key, 0, RemainingTime.Unlimited, 0), default)
                     )
             );
         }
@@ -327,7 +327,7 @@ public sealed class SilentOwnerScenarios
 
     private static ChangeReply Change(CacheCluster cluster, SimulatedNode node, ChangeRequest request)
     {
-        var change = CacheCluster.CacheOf(node).Engine.Changes.ChangeAsync(request, CancellationToken.None);
+        var change = CacheCluster.CacheOf(node).Engine.Data.Changes.ChangeAsync(request, CancellationToken.None);
         cluster.Simulation.RunUntil(() => change.IsCompleted, 3 * Second, "it is answered");
         return change.Result;
     }

@@ -347,12 +347,18 @@ public sealed class LockScenarios
     {
         Form(nodes: 1);
         var engine = CacheCluster.CacheOf(_cluster.Nodes[0]).Engine;
-        var claim = new WitnessRequest(WitnessAction.Claim, engine.Routing.Current.Origin, Lock: 1, Holder: 1, Milliseconds: 30_000);
+        var claim = new WitnessRequest(
+            WitnessAction.Claim,
+            engine.Context.Routing.Current.Origin,
+            Lock: 1,
+            Holder: 1,
+            Milliseconds: 30_000
+        );
 
-        engine.LockWitness.Handle(claim with { Action = WitnessAction.Withdraw });
-        engine.LockWitness.Handle(claim with { Action = isRenewal ? WitnessAction.Renew : WitnessAction.Claim });
+        engine.Locks.Witness.Handle(claim with { Action = WitnessAction.Withdraw });
+        engine.Locks.Witness.Handle(claim with { Action = isRenewal ? WitnessAction.Renew : WitnessAction.Claim });
 
-        Assert.That(((WitnessReply)engine.LockWitness.Handle(claim with { Holder = 2 })).IsAccepted);
+        Assert.That(((WitnessReply)engine.Locks.Witness.Handle(claim with { Holder = 2 })).IsAccepted);
     }
 
     [Test]
@@ -480,7 +486,7 @@ public sealed class LockScenarios
 
     private SimulatedNode[] OwnersOfLock()
     {
-        var routing = CacheCluster.CacheOf(_cluster.Nodes[0]).Engine.Routing.Current;
+        var routing = CacheCluster.CacheOf(_cluster.Nodes[0]).Engine.Context.Routing.Current;
         var owners = routing.SlotMap.Owners(Slot.Of([EntryKey.LockMark, .. Encoding.UTF8.GetBytes(Name)])).ToArray();
         return [.. owners.Select(owner => _cluster.Nodes.First(node => node.Name == routing[owner].Name.ToString()))];
     }

@@ -66,7 +66,7 @@ public sealed class LockSwarm
             return false;
         }
 
-        var routing = CacheCluster.CacheOf(holder).Engine.Routing.Current;
+        var routing = CacheCluster.CacheOf(holder).Engine.Context.Routing.Current;
         var slot = Slot.Of([EntryKey.LockMark, .. System.Text.Encoding.UTF8.GetBytes(name)]);
         var owners = routing.SlotMap.Owners(slot).ToArray().Select(index => routing[index].Name.ToString()).ToArray();
         var random = cluster.Simulation.Random;

@@ -66,7 +66,8 @@ internal abstract class DiskScenarios
     }
 
     public static bool HasNoEarlierSet(SimulatedNode node) =>
-        CacheCluster.CacheOf(node) is { HasStarted: true } cache && cache.Engine.Roster.Report() is { IsChecking: false, Found.Count: 0 };
+        CacheCluster.CacheOf(node) is { HasStarted: true } cache
+        && cache.Engine.Restart.Roster.Report() is { IsChecking: false, Found.Count: 0 };
 
     /// <summary>Callers read everything at the first moment at which a node lets them.</summary>
     protected static void CheckFirstReads(CacheCluster cluster, TimeSpan limit)
@@ -116,7 +117,7 @@ internal abstract class DiskScenarios
     /// <summary>Returns the problem, or null.</summary>
     protected static string? Save(CacheCluster cluster)
     {
-        var saved = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None);
+        var saved = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Restart.Save!.SaveAllAsync(CancellationToken.None);
         cluster.Simulation.RunUntil(() => saved.IsCompleted, StartLimit, "the save ends");
         return saved.Result;
     }

@@ -36,7 +36,7 @@ internal sealed class LastSurvivorScenarios : DiskScenarios
 
         StartAndWait(cluster, [survivor]);
         Assert.That(Read(cluster, survivor), Is.Null);
-        Assert.That(CacheCluster.CacheOf(survivor).Engine.WarmStart!.Wait, Does.EndWith("n0, n1."));
+        Assert.That(CacheCluster.CacheOf(survivor).Engine.Restart.WarmStart!.Wait, Does.EndWith("n0, n1."));
 
         StartAtOnce(others);
         WaitForLoads(cluster);

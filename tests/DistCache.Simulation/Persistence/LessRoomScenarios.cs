@@ -49,7 +49,7 @@ internal sealed class LessRoomScenarios : DiskScenarios
         cluster.Simulation.Run(TimeSpan.FromMinutes(4));
 
         Assert.That(node.Disk.SetAside, Is.Not.Empty);
-        Assert.That(CacheCluster.CacheOf(node).Engine.WarmStart!.Wait, Is.Null);
+        Assert.That(CacheCluster.CacheOf(node).Engine.Restart.WarmStart!.Wait, Is.Null);
     }
 
     private static CacheCluster Cramped(int nodes, int seed)

@@ -53,7 +53,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
         CrashAll(cluster);
         cluster.Nodes[0].Start();
         cluster.Simulation.Run(TimeSpan.FromSeconds(15));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.WarmStart!.Wait, Does.EndWith("n1, n2."));
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Restart.WarmStart!.Wait, Does.EndWith("n1, n2."));
         Assert.That(Increment(cluster, cluster.Nodes[0]), Is.Null, "The counter is in the files.");
 
         cluster.Nodes[1].Start();
@@ -88,7 +88,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
         Assert.That(node.Disk.SetAside, Is.Empty);
         cluster.Simulation.Run(TimeSpan.FromMinutes(4));
         Assert.That(node.Disk.SetAside.Select(node.Disk.Read), Is.SupersetOf(saved));
-        Assert.That(CacheCluster.CacheOf(node).Engine.WarmStart!.Wait, Is.Null);
+        Assert.That(CacheCluster.CacheOf(node).Engine.Restart.WarmStart!.Wait, Is.Null);
         cluster.CheckErrors();
     }
 
@@ -196,7 +196,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
         original.Disk.Names.ToList().ForEach(name => copy.Disk.Write(name, original.Disk.Read(name)));
         StartAtOnce([original, copy]);
         cluster.Simulation.Run(TimeSpan.FromSeconds(30));
-        Assert.That(CacheCluster.CacheOf(copy).Engine.WarmStart!.Wait, Does.EndWith("n1, n2."));
+        Assert.That(CacheCluster.CacheOf(copy).Engine.Restart.WarmStart!.Wait, Does.EndWith("n1, n2."));
         Assert.That(cluster.Simulation.Trace.Events.Keys.Count(static logged => logged.EventId == 814), Is.EqualTo(1));
 
         cluster.Nodes[2].Start();
@@ -343,7 +343,7 @@ internal sealed class MissingMemberScenarios : DiskScenarios
                 cluster.Simulation.RunUntil(
                     () =>
                         cluster.Simulation.RunningNodes.Any(static node =>
-                            CacheCluster.CacheOf(node) is { HasStarted: true, Engine.Roster.Refusal: not null }
+                            CacheCluster.CacheOf(node) is { HasStarted: true, Engine.Restart.Roster.Refusal: not null }
                         ),
                     time
                 ),

@@ -13,7 +13,7 @@ internal sealed class MovingEntryScenarios : DiskScenarios
     public void Entries_ThatReachTheirNewOwnerLate_SurviveALossOfPowerJustAfterTheHandOff([Range(1, 4)] int seed)
     {
         using var cluster = Filled(nodes: 1, seed, new ReplicationOptions { ReplicaCount = 0 }, disks: 2);
-        var handoff = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Handoff;
+        var handoff = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Repair.Handoff;
         cluster.Members.Network.Loses = IsMovingEntries;
         var added = cluster.Members.Add();
         added.Features |= PeerFeatures.Persistence;

@@ -38,7 +38,7 @@ internal sealed class PlannedRestartScenarios : DiskScenarios
     {
         using var cluster = Loaded(2, seed: 1);
         using var cancellation = new CancellationTokenSource();
-        var starts = cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.Save!).ToArray();
+        var starts = cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.Restart.Save!).ToArray();
         var saves = starts
             .Select((start, index) => start.SaveAllAsync(index == cancelled ? cancellation.Token : CancellationToken.None))
             .ToArray();
@@ -46,7 +46,7 @@ internal sealed class PlannedRestartScenarios : DiskScenarios
         cluster.Simulation.RunUntil(() => saves.All(static save => save.IsCompleted), StartLimit, "both end");
         Assert.That(saves[cancelled].IsCanceled, Is.True);
         Assert.That(saves[1 - cancelled].Result, Is.Null);
-        Assert.That(cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.OwnSave!.KeepsEntries), Is.All.True);
+        Assert.That(cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.Restart.OwnSave!.KeepsEntries), Is.All.True);
     }
 
     [Test]
@@ -64,6 +64,6 @@ internal sealed class PlannedRestartScenarios : DiskScenarios
         cluster.Nodes[1].Disk.IsHanging = true;
         Assert.That(Save(cluster), Does.StartWith("n1: the disk has not responded"));
         Assert.That(cluster.Simulation.Trace.Events[("n1", 807)], Is.EqualTo(1));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.OwnSave!.KeepsEntries, Is.False);
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Restart.OwnSave!.KeepsEntries, Is.False);
     }
 }

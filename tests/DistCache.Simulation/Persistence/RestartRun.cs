@@ -83,14 +83,14 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
         var how = shape.Next(4);
         if (how == 0 && Serving is [var saver, ..])
         {
-            Await(CacheCluster.CacheOf(saver).Engine.Save!.SaveAllAsync(CancellationToken.None), StartLimit);
+            Await(CacheCluster.CacheOf(saver).Engine.Restart.Save!.SaveAllAsync(CancellationToken.None), StartLimit);
         }
 
         foreach (var node in nodes)
         {
             if (how < 2)
             {
-                if (CacheCluster.CacheOf(node).Engine.OwnSave!.KeepsEntries)
+                if (CacheCluster.CacheOf(node).Engine.Restart.OwnSave!.KeepsEntries)
                 {
                     NoteEnd(node);
                 }
@@ -117,7 +117,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     /// <summary>The node has loaded what it had to load, and its crash may take the last copy of an entry.</summary>
     private bool MayHaveOnlyTombstone(SimulatedNode node)
     {
-        var roster = CacheCluster.CacheOf(node).Engine.Roster;
+        var roster = CacheCluster.CacheOf(node).Engine.Restart.Roster;
         var report = roster.Report();
         var away = roster.View.Unloaded.Select(static entry => entry.Folder).Distinct().Count();
         return report.Entries.Any(entry => entry.Set == report.Set && entry.Copies <= Math.Max(away, Down.Length) + 1)
@@ -127,9 +127,9 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
     private static bool IsSpreading(SimulatedNode node) =>
         CacheCluster.CacheOf(node).Engine is var engine
         && (
-            engine.Roster.Report().Found.Any(static found => found.Stage >= LoadStage.Reading)
-            || !engine.Handoff.IsDone
-            || !engine.Routing.Current.Import.IsComplete
+            engine.Restart.Roster.Report().Found.Any(static found => found.Stage >= LoadStage.Reading)
+            || !engine.Repair.Handoff.IsDone
+            || !engine.Context.Routing.Current.Import.IsComplete
         );
 
     private void StartSome(int count)
@@ -193,7 +193,7 @@ internal sealed class RestartRun(CacheCluster cluster, Random shape)
             }
 
             _lastWrite = _simulation.Elapsed;
-            _waitingWriters = CacheCluster.CacheOf(node).Engine.Roster.View.IsComplete
+            _waitingWriters = CacheCluster.CacheOf(node).Engine.Restart.Roster.View.IsComplete
                 ? _waitingWriters
                 : [.. _waitingWriters.Union(Serving)];
         }

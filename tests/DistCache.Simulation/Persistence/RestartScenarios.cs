@@ -154,7 +154,7 @@ internal sealed class RestartScenarios : DiskScenarios
     )
     {
         using var cluster = Loaded(3, seed);
-        var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Engine.Save!.SaveAllAsync(CancellationToken.None);
+        var saved = CacheCluster.CacheOf(cluster.Nodes[seed % 3]).Engine.Restart.Save!.SaveAllAsync(CancellationToken.None);
         cluster.Simulation.RunUntil(() => saved.IsCompleted, TimeSpan.FromSeconds(10), "all have saved");
         Assert.That(saved.Result, Is.Null);
         foreach (var node in cluster.Nodes)

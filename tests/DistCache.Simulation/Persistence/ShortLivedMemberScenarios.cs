@@ -33,7 +33,10 @@ internal sealed class ShortLivedMemberScenarios : DiskScenarios
 
         Assert.That(Increment(cluster, "new").Count(static sum => sum != 1), Is.Zero, cluster.Simulation.Describe);
         Assert.That(Increment(cluster, "old"), Is.All.EqualTo(2));
-        Assert.That(cluster.Simulation.RunningNodes.Select(static node => CacheCluster.CacheOf(node).Engine.Roster.Refusal), Is.All.Null);
+        Assert.That(
+            cluster.Simulation.RunningNodes.Select(static node => CacheCluster.CacheOf(node).Engine.Restart.Roster.Refusal),
+            Is.All.Null
+        );
     }
 
     /// <summary>These servers were the only owners of some counters, which are now in their files alone.</summary>

@@ -22,7 +22,7 @@ internal sealed class RateLimitRestartScenarios : DiskScenarios
         Restart(cluster, isMachineOff: true);
         WaitForLoads(cluster);
 
-        var held = cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.Store.Statistics);
+        var held = cluster.Nodes.Select(static node => CacheCluster.CacheOf(node).Engine.Context.Store.Statistics);
         Assert.That(held.Select(static store => store.Entries + store.Tombstones), Is.All.Zero);
         Assert.That(CountAcquired(cluster, Limit, 10), Is.EqualTo(20));
         cluster.CheckErrors();
@@ -50,7 +50,7 @@ internal sealed class RateLimitRestartScenarios : DiskScenarios
     public void Bucket_IsNeitherJournaledNorRestored()
     {
         using var cluster = new CacheCluster(1).Form();
-        var (log, store) = (new LogBuffer(), CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Store);
+        var (log, store) = (new LogBuffer(), CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Store);
         var (key, info) = (PartitionId.Of(Limit, "ann").ToEntryKey(), new EntryInfo(new(1, 1), Expiration.None, 0, EntryFlags.None));
         log.Stored(key, info, ReadOnlySequence<byte>.Empty);
         log.Evicted(key, info.Version, leavesTombstone: true);

@@ -94,7 +94,7 @@ public sealed class AddressScenarios
         cluster.Settle();
         cluster.StopLoad();
         cluster.CheckErrors();
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(3));
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(3));
         cluster.CheckEverything();
     }
 

@@ -210,7 +210,9 @@ public sealed class ApartScenarios
             );
             cluster.Simulation.Schedule(healedAt + TimeSpan.FromMilliseconds(44 + (seed * 0.7)), null, () =>
                 Array.ForEach(sides[1], static node =>
-                    CacheCluster.CacheOf(node).Engine.Routing.RequireRevalidation(static () => TimeSpan.FromSeconds(1), static () => { })
+                    CacheCluster
+                        .CacheOf(node)
+                        .Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromSeconds(1), static () => { })
                 )
             );
         }
@@ -332,7 +334,7 @@ public sealed class ApartScenarios
     private static bool IsOne(CacheCluster cluster) =>
         cluster.IsSettled()
         && cluster.Simulation.RunningNodes.All(node =>
-            CacheCluster.CacheOf(node).Engine.Routing.Current.SlotMap.Nodes.Length == cluster.Simulation.RunningNodes.Count()
+            CacheCluster.CacheOf(node).Engine.Context.Routing.Current.SlotMap.Nodes.Length == cluster.Simulation.RunningNodes.Count()
         );
 
     private static void WriteAll(CacheCluster cluster, SimulatedNode node)

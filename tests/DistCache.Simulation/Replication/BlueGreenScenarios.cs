@@ -54,7 +54,7 @@ public sealed class BlueGreenScenarios
         var left = cache.Engine.Lifecycle.LeaveAsync(TimeSpan.FromSeconds(1), new CancellationToken(canceled: true));
         simulation.RunUntil(() => left.IsCompleted, TimeSpan.FromSeconds(1), "the wait ends");
 
-        Assert.That(cache.Engine.Handoff.IsDone, Is.False, "under the old slot map the node seems to have nothing to hand over");
+        Assert.That(cache.Engine.Repair.Handoff.IsDone, Is.False, "under the old slot map the node seems to have nothing to hand over");
     }
 
     [Test]
@@ -113,7 +113,7 @@ public sealed class BlueGreenScenarios
             cluster.Simulation.Run(cluster.Members.SettleWindow * 4);
         }
 
-        Assert.That(CacheCluster.CacheOf(unstable).Engine.Routing.Current.SelfIndex, Is.Negative, "it is in quarantine");
+        Assert.That(CacheCluster.CacheOf(unstable).Engine.Context.Routing.Current.SelfIndex, Is.Negative, "it is in quarantine");
         deployment.Fill(share: 0.8);
         LeaveFirstNode(deployment);
         Assert.That(cluster.Simulation.Trace.Events.Keys, Does.Not.Contain(("n0", BlueGreenDeployment.NotHandedOver)));

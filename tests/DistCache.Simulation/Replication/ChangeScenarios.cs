@@ -147,7 +147,7 @@ public sealed class ChangeScenarios
         }
 
         cluster.Simulation.RunUntil(() => reads.TrueForAll(static read => read.IsCompleted), TimeSpan.FromSeconds(2), "the reads end");
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.Owners, Has.Length.EqualTo(3));
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current.Owners, Has.Length.EqualTo(3));
         Assert.That(reads.Count(static read => !read.Result), Is.Zero, "unanswered reads");
 
         async Task<bool> IsAnsweredAsync(string key) => (await CacheCluster.CacheOf(cluster.Nodes[0]).ReadAsync(key)).Item1;

@@ -45,7 +45,10 @@ public sealed class ClientScenarios
         Assert.That(sent, Is.Zero, "All reads come from near copies and replicas, and no entry is sent.");
         Assert.That(staying.Select(static node => RoutingOf(node).Epoch), Is.EqualTo(epochs));
         cluster.CheckEverything();
-        Assert.That(cluster.Servers.All(static server => CacheOf(server).Engine.Departed.IsNone), "No tombstone waits for a client.");
+        Assert.That(
+            cluster.Servers.All(static server => CacheOf(server).Engine.Data.Copies.Departed.IsNone),
+            "No tombstone waits for a client."
+        );
 
         void ReadAllFor(TimeSpan time)
         {
@@ -248,7 +251,7 @@ public sealed class ClientScenarios
         using var cluster = new CacheCluster(3, disks: 3, clients: 1).Form();
         var client = cluster.Clients[0];
         WriteAll(cluster, client);
-        Assert.That(Result(cluster, CacheOf(client).Engine.Save!.SaveAllAsync(CancellationToken.None)), Is.Null);
+        Assert.That(Result(cluster, CacheOf(client).Engine.Restart.Save!.SaveAllAsync(CancellationToken.None)), Is.Null);
 
         foreach (var server in cluster.Servers)
         {
@@ -305,7 +308,7 @@ public sealed class ClientScenarios
         }
     }
 
-    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheOf(node).Engine.Routing.Current;
+    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheOf(node).Engine.Context.Routing.Current;
 
     private static T Result<T>(CacheCluster cluster, Task<T> call)
     {

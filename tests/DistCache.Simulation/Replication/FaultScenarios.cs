@@ -416,7 +416,7 @@ public sealed class FaultScenarios
     /// <summary>Who owns the key, with one replica, and one who does not.</summary>
     private static (SimulatedNode Primary, SimulatedNode Replica, SimulatedNode Writer) PlacesOf(CacheCluster cluster, string key)
     {
-        var slotMap = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap;
+        var slotMap = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current.SlotMap;
         var names = slotMap
             .Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))
             .ToArray()

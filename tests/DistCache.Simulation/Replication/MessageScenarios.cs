@@ -373,7 +373,7 @@ public sealed class MessageScenarios
 
     /// <summary>Also as a dead member: it may only be cut off.</summary>
     private static bool Knows(SimulatedNode node, SimulatedNode other) =>
-        CacheCluster.CacheOf(node).Engine.Routing.Members.Members.Any(member => member.Record.Identity == other.Identity);
+        CacheCluster.CacheOf(node).Engine.Context.Routing.Members.Members.Any(member => member.Record.Identity == other.Identity);
 
     private static void Publish(CacheCluster cluster, SimulatedNode node, int number) =>
         cluster.Simulation.Schedule(TimeSpan.Zero, node.Life, () =>

@@ -198,7 +198,7 @@ public sealed class NearScenarios
         }
 
         Assert.That((writer.HeldNear(Key)?.Value, late!.DropsOwnNearCopy), Is.EqualTo((1, true)));
-        Await(cluster, writer.Engine.PeerClient.SendAsync(primary.Address, late, cluster.Options.Timeout, default).AsTask());
+        Await(cluster, writer.Engine.Context.PeerClient.SendAsync(primary.Address, late, cluster.Options.Timeout, default).AsTask());
 
         Assert.That(Await(cluster, writer.ReadAsync(Key)).Value, Is.EqualTo(2));
     }

@@ -196,7 +196,7 @@ public sealed class NewcomerScenarios
         cluster.Nodes[2].Crash(isMachineOff: true);
         cluster.Nodes[3].Start();
         cluster.Simulation.Run(TimeSpan.FromMilliseconds(20));
-        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(4), () =>
+        Assert.That(CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(4), () =>
             cluster.Simulation.Describe()
         );
         Assert.That(CacheCluster.CacheOf(cluster.Nodes[3]).HasStarted, Is.False, () => cluster.Simulation.Describe());
@@ -229,7 +229,7 @@ public sealed class NewcomerScenarios
         }
 
         WriteFor(cluster, TimeSpan.FromSeconds(1));
-        Assert.That(CacheCluster.CacheOf(unstable).Engine.Routing.Current.IsTemporaryReplica, () => cluster.Simulation.Describe());
+        Assert.That(CacheCluster.CacheOf(unstable).Engine.Context.Routing.Current.IsTemporaryReplica, () => cluster.Simulation.Describe());
 
         Assert.That(cluster.IsSafeToStop(unstable), "the owners have all its entries");
         unstable.Crash();
@@ -255,7 +255,7 @@ public sealed class NewcomerScenarios
             JoinLimit,
             "they join"
         );
-        Assert.That(CacheCluster.CacheOf(first).Engine.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(1), () =>
+        Assert.That(CacheCluster.CacheOf(first).Engine.Context.Routing.Current.SlotMap.Nodes, Has.Length.EqualTo(1), () =>
             cluster.Simulation.Describe()
         );
         return cluster;

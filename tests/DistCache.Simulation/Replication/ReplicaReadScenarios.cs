@@ -296,7 +296,7 @@ public sealed class ReplicaReadScenarios : IDisposable
     private Task<PeerReply> SendOnlyToPrimary(int value, bool waitsForAll)
     {
         var sender = CacheOf(_cluster.Nodes.Except(_owners).First());
-        var routing = sender.Engine.Routing.Current;
+        var routing = sender.Engine.Context.Routing.Current;
         var version = new EntryVersion(sender.Clock.Next(), routing.Origin);
         var entry = new EntryRecord(
             Encoding.UTF8.GetBytes(Key),
@@ -306,7 +306,7 @@ public sealed class ReplicaReadScenarios : IDisposable
             BitConverter.GetBytes(value)
         );
         var copy = new ReplicateRequest(entry, routing.SlotMap.Hash, IsTemporary: false) { WaitsForAllOwners = waitsForAll };
-        return sender.Engine.PeerClient.SendAsync(Primary.Address, copy, Second, CancellationToken.None).AsTask();
+        return sender.Engine.Context.PeerClient.SendAsync(Primary.Address, copy, Second, CancellationToken.None).AsTask();
     }
 
     private bool AnswersByItself()

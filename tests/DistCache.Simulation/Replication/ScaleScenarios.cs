@@ -89,7 +89,7 @@ public sealed class ScaleScenarios
         server.Crash(isMachineOff);
         var agreed = cluster.Members.RunUntilAll(cluster.Simulation.RunningNodes, server, MemberState.Dead, 60 * Second);
         var mapped = cluster.Simulation.RunUntil(
-            () => !cluster.Simulation.RunningNodes.Any(static node => CacheOf(node).Engine.Routing.Current.HasDeadOwners),
+            () => !cluster.Simulation.RunningNodes.Any(static node => CacheOf(node).Engine.Context.Routing.Current.HasDeadOwners),
             10 * Second,
             "all have a new slot map"
         );

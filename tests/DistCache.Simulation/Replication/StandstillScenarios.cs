@@ -143,7 +143,7 @@ public sealed class StandstillScenarios
         using var cluster = new CacheCluster(nodes, seed).Form();
         var starved = cluster.Nodes[1];
         var (standstills, doubts, questions) = (0, 0, 0);
-        CacheCluster.CacheOf(starved).Engine.Routing.ImportBegins += _ => doubts++;
+        CacheCluster.CacheOf(starved).Engine.Context.Routing.ImportBegins += _ => doubts++;
         cluster.Members.Network.Sent = (from, message) =>
             questions += from == starved.Address && message is StampedRequest { Request: SlotInventoryRequest or DigestRequest } ? 1 : 0;
         cluster.StartLoad(on: cluster.Nodes.Where(node => node != starved));

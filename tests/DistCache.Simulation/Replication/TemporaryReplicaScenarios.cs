@@ -16,10 +16,10 @@ public sealed class TemporaryReplicaScenarios
         Quarantine(cluster, node);
         var (cache, view) = (CacheCluster.CacheOf(node), RoutingOf(node).View);
         var heldBack = view.Self with { IsHeldBack = true };
-        cache.Engine.Routing.Update(new(heldBack, view.Members.Replace(view.Self, heldBack)));
+        cache.Engine.Context.Routing.Update(new(heldBack, view.Members.Replace(view.Self, heldBack)));
         cache.Store.Clear();
 
-        cache.Engine.Routing.Update(view);
+        cache.Engine.Context.Routing.Update(view);
         cluster.Simulation.Run(cluster.Members.SettleWindow);
         CheckHoldsAll(cluster, node);
     }
@@ -73,5 +73,5 @@ public sealed class TemporaryReplicaScenarios
     private static int CountHeld(CacheCluster cluster, SimulatedNode node) =>
         cluster.History.Keys.Count(key => CacheCluster.CacheOf(node).Held(key) is not null);
 
-    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheCluster.CacheOf(node).Engine.Routing.Current;
+    private static RoutingSnapshot RoutingOf(SimulatedNode node) => CacheCluster.CacheOf(node).Engine.Context.Routing.Current;
 }

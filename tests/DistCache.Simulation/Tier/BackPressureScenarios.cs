@@ -83,7 +83,7 @@ internal sealed class BackPressureScenarios
             var write = Writer.Caches.Distributed.SetAsync($"k{i % 20}", new byte[2_000]);
 
             // The first write to each owner fetches credit.
-            Assert.That(i < 20 || Writer.Engine.Writes.Order.WaitForAllAsync().IsCompleted);
+            Assert.That(i < 20 || Writer.Engine.Data.Writes.Order.WaitForAllAsync().IsCompleted);
             Await(write);
         }
     }
@@ -216,7 +216,7 @@ internal sealed class BackPressureScenarios
 
         // The client has no credit yet, so all writes wait. One after the other, they would take eight seconds.
         var writes = Task.WhenAll(Enumerable.Range(0, 200).Select(i => Writer.Caches.Distributed.SetAsync(Key, BitConverter.GetBytes(i))));
-        var turns = Writer.Engine.Writes.Order.WaitForAllAsync();
+        var turns = Writer.Engine.Data.Writes.Order.WaitForAllAsync();
 
         _cluster.Simulation.Run(_cluster.Options.Timeout);
         Assert.That(turns.IsCompleted, Is.False, "No queue has formed.");
@@ -252,7 +252,7 @@ internal sealed class BackPressureScenarios
 
         var ahead = Task.WhenAll(Enumerable.Range(50, 5).Select(i => SetAsync(Call.Set, $"{{{Key}}}{i}", i)));
         _cluster.Simulation.Observe(ahead);
-        Assert.That(Writer.Engine.Writes.Order.WaitForAllAsync().IsCompleted, Is.False, "No write waits.");
+        Assert.That(Writer.Engine.Data.Writes.Order.WaitForAllAsync().IsCompleted, Is.False, "No write waits.");
     }
 
     private void SetLatency(int milliseconds) =>

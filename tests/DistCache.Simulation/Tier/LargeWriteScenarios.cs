@@ -77,7 +77,7 @@ internal sealed class LargeWriteScenarios
     {
         Form(servers: 1);
         var preempted = new TaskCompletionSource();
-        Writer.Engine.Writes.Order.HoldUntil("first"u8, preempted.Task);
+        Writer.Engine.Data.Writes.Order.HoldUntil("first"u8, preempted.Task);
         var first = Writer.Caches.Distributed.SetAsync("first", Third);
 
         var others = Task.WhenAll(Writer.Caches.Distributed.SetAsync("second", Third), Writer.Caches.Distributed.SetAsync("third", Third));
@@ -93,7 +93,7 @@ internal sealed class LargeWriteScenarios
         Form(servers: 1, clients: 1);
         using var cancellation = new CancellationTokenSource();
         var slow = new TaskCompletionSource();
-        Writer.Engine.Writes.Order.HoldUntil("first"u8, slow.Task);
+        Writer.Engine.Data.Writes.Order.HoldUntil("first"u8, slow.Task);
         var cache = Writer.Caches.Distributed;
         var writes = Task.WhenAll(cache.SetAsync("first", Half), cache.SetAsync("second", Half));
         _ = cache.SetAsync("cancelled", Half, cancellation.Token);
@@ -138,7 +138,7 @@ internal sealed class LargeWriteScenarios
     public void Room_OfAWriterThatCrashes_IsFreeWhenItsGrantHasRunOut()
     {
         Form(servers: 1, clients: 1);
-        Writer.Engine.Writes.Order.HoldUntil("key"u8, new TaskCompletionSource().Task);
+        Writer.Engine.Data.Writes.Order.HoldUntil("key"u8, new TaskCompletionSource().Task);
         _ = Writer.Caches.Distributed.SetAsync("key", Half);
         _cluster.Simulation.Run(TimeSpan.FromMilliseconds(50));
 

@@ -23,13 +23,13 @@ internal sealed class RollingRestartScenarios
         foreach (var node in cluster.Nodes)
         {
             Stop(cluster, node);
-            Assert.That(CacheOf(node).Engine.Handoff.IsDone, Is.False, "The hand-over should outlast the shutdown.");
+            Assert.That(CacheOf(node).Engine.Repair.Handoff.IsDone, Is.False, "The hand-over should outlast the shutdown.");
 
             // The more the others import meanwhile, the larger are the gaps in their tiers afterwards.
             cluster.Simulation.RunUntil(() => !isDownForLong || cluster.IsSettled(), Limit, "the others have all entries");
             Start(cluster, node);
             cluster.Simulation.RunUntil(
-                () => cluster.IsSettled() && cluster.Nodes.All(static one => CacheOf(one).Engine.Handoff.IsDone),
+                () => cluster.IsSettled() && cluster.Nodes.All(static one => CacheOf(one).Engine.Repair.Handoff.IsDone),
                 Limit,
                 "it is safe"
             );
@@ -51,7 +51,7 @@ internal sealed class RollingRestartScenarios
 
         Stop(cluster, cluster.Nodes[1]);
 
-        Assert.That(CacheOf(cluster.Nodes[1]).Engine.Handoff.IsDone, Is.False, "The hand-over should outlast the shutdown.");
+        Assert.That(CacheOf(cluster.Nodes[1]).Engine.Repair.Handoff.IsDone, Is.False, "The hand-over should outlast the shutdown.");
         Assert.That(CountLost(cluster), Is.Zero);
         Assert.That(cluster.Simulation.Trace.Events.Keys.Where(static logged => logged.EventId is 108 or 109), Is.Empty);
     }

@@ -112,7 +112,7 @@ internal sealed class TierScenarios
     public void Restart_FromSnapshotsLargerThanMemory_LosesNothing()
     {
         using var cluster = Fill(disks: 3);
-        Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None));
+        Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Restart.Save!.SaveAllAsync(CancellationToken.None));
         CrashAllAndStart(cluster);
         cluster.CheckReads();
     }
@@ -124,7 +124,7 @@ internal sealed class TierScenarios
         cluster.Simulation.Run(TimeSpan.FromSeconds(2));
         cluster.Nodes.ToList().ForEach(static node => CacheOf(node).TierDisk!.Fault = DiskFault.Hangs);
 
-        Assert.That(Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Save!.SaveAllAsync(CancellationToken.None)), Is.Not.Null);
+        Assert.That(Await(cluster, CacheOf(cluster.Nodes[0]).Engine.Restart.Save!.SaveAllAsync(CancellationToken.None)), Is.Not.Null);
         Assert.That(
             cluster.Simulation.Trace.Errors.RemoveAll(static error => error.Contains("the disk tier does not respond")),
             Is.Positive

@@ -27,7 +27,7 @@ public sealed class BlockingWaitTests
             "a",
             "b"
         );
-        _cache = new DistributedCache(_cluster.Nodes[0].Engine);
+        _cache = _cluster.Nodes[0].CreateCache();
     }
 
     [TearDown]

@@ -23,7 +23,7 @@ public sealed class KeyPrefixTests
         using var metrics = isMeasured ? Instruments.Collect("distcache.operations") : null;
         using var cluster = new InMemoryCluster("a");
         var node = cluster.Nodes[0];
-        using var whole = new DistributedCache(node.Engine);
+        using var whole = node.CreateCache();
         var keyed = new InstrumentedCache(
             whole,
             node.Engine.Gate,

@@ -18,7 +18,7 @@ public sealed class LoneWriteTests
         using var cluster = new InMemoryCluster("a");
         var (node, newcomer) = (cluster.Nodes[0], cluster.Add("b", 5_000));
 
-        using var cache = new DistributedCache(node.Engine);
+        using var cache = node.CreateCache();
         using var later = new InMemoryCluster("a", "b");
         var key = Encoding.UTF8.GetString(InMemoryCluster.KeyLedBy(later.Nodes[0], later.Nodes[1]));
         await cache.SetAsync(key, [1], new DistributedCacheEntryOptions());
@@ -37,7 +37,7 @@ public sealed class LoneWriteTests
 
         Assert.That(looks, Is.GreaterThan(moment), "the newcomer is there");
         cluster.Time.Asked = null;
-        Assert.That(newcomer.Engine.Routing.Current.Import.IsComplete);
+        Assert.That(newcomer.Engine.Context.Routing.Current.Import.IsComplete);
         Assert.That(newcomer.Held(Encoding.UTF8.GetBytes(key)), Is.EqualTo(removes ? null : new byte[] { 2 }));
     }
 }

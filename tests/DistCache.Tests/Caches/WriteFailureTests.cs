@@ -160,7 +160,7 @@ public sealed class WriteFailureTests
             .Message.Replace("The set was not acknowledged: ", "", StringComparison.Ordinal);
     }
 
-    private static DistributedCache CacheOf(InMemoryNode node) => new(node.Engine);
+    private static DistributedCache CacheOf(InMemoryNode node) => node.CreateCache();
 
     /// <summary>Each operation fails at its first step.</summary>
     private static InstrumentedCache FailingCache(InMemoryCluster cluster, Func<Exception> fail, IgnoredWrites ignored)

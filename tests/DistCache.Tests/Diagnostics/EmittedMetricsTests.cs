@@ -52,7 +52,7 @@ internal sealed class EmittedMetricsTests
     private static async Task ReadAndRevokeReplicasAsync()
     {
         await using var cluster = await ReplicaReadClusterTests.StartAsync(2);
-        var leases = cluster[1].Services.GetRequiredService<Node>().Engine.ReplicaLeases;
+        var leases = cluster[1].Services.GetRequiredService<Node>().Engine.Data.ReplicaLeases;
         await Task.WhenAll(Enumerable.Range(0, 64).Select(key => leases.RevokeAsync([(byte)key])));
     }
 
@@ -63,7 +63,7 @@ internal sealed class EmittedMetricsTests
 
         // The nodes announce their slot maps again, now that they know leases.
         cluster.Nodes.ForEach(static node => node.SeeRefuted());
-        await Task.WhenAll(cluster.Nodes.Select(static node => node.Engine.NearRecall.AnnounceAsync()));
+        await Task.WhenAll(cluster.Nodes.Select(static node => node.Engine.Data.NearRecall.AnnounceAsync()));
         cluster.Silent.Add(stalled);
         _ = writer.SetAsync(InMemoryCluster.KeyLedBy(writer, stalled), [1]);
         cluster.Time.Advance(cluster.Options.Timeout / 5);
@@ -103,9 +103,9 @@ internal sealed class EmittedMetricsTests
             (options.Cluster.Name, options.Replication.ReplicaReads) = ("test", false)
         );
         var (node, cache) = (second.Services.GetRequiredService<Node>(), second.Services.Cache());
-        node.Engine.Routing.ImportBegins += _ => observe();
+        node.Engine.Context.Routing.ImportBegins += _ => observe();
         await second.StartAsync(token);
-        for (var i = 0; node.Engine.NearStore!.Statistics.Hits == 0; i++)
+        for (var i = 0; node.Engine.Memory.NearStore!.Statistics.Hits == 0; i++)
         {
             await cache.SetAsync($"{i}", [1], NodeRegistration.Forever, token);
             await cache.GetAsync($"{i}", token);
@@ -147,9 +147,9 @@ internal sealed class EmittedMetricsTests
         var (a, b) = (cluster.Nodes[0], cluster.Nodes[1]);
         cluster.Features = PeerFeatures.NearCopies;
         var key = InMemoryCluster.KeyLedBy(a, a);
-        await a.HandleAsync(b.Identity, new RecallRequest(Number: 1, a.Engine.Routing.Current.SlotMap.Hash, b.Identity));
-        var nearDirectory = a.Engine.NearDirectory;
-        nearDirectory.Mark(key, nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Routing.Current.SlotMap.Hash)).Holder);
+        await a.HandleAsync(b.Identity, new RecallRequest(Number: 1, a.Engine.Context.Routing.Current.SlotMap.Hash, b.Identity));
+        var nearDirectory = a.Engine.Data.NearDirectory;
+        nearDirectory.Mark(key, nearDirectory.Grant(b.Identity, new LeaseRequest(a.Engine.Context.Routing.Current.SlotMap.Hash)).Holder);
         cluster.Silent.Add(b);
         var dropped = nearDirectory.DropAsync(key, Slot.Of(key), isLeading: false);
         cluster.Time.Advance(cluster.Options.Timeout / 5);

@@ -69,7 +69,7 @@ internal sealed class HostedRestartTests
         disk.Syncing = hanging.Task;
         using var cancellation = CancellationTokenSource.CreateLinkedTokenSource(token);
         var saved = SaveAsync(b, cancellation.Token);
-        await Wait.UntilAsync(() => b.Services.GetRequiredService<Node>().Engine.OwnSave!.KeepsEntries);
+        await Wait.UntilAsync(() => b.Services.GetRequiredService<Node>().Engine.Restart.OwnSave!.KeepsEntries);
         await cancellation.CancelAsync();
         await Assert.ThatAsync(() => saved, Throws.InstanceOf<OperationCanceledException>());
         hanging.SetResult();
@@ -107,7 +107,7 @@ internal sealed class HostedRestartTests
         var (isChecked, isRead) = (new TaskCompletionSource(), new TaskCompletionSource());
         using var a = Build("a", disk: disk);
         disk.Reading = () =>
-            a.Services.GetRequiredService<Node>().Engine.WarmStart!.Progress switch
+            a.Services.GetRequiredService<Node>().Engine.Restart.WarmStart!.Progress switch
             {
                 { } text when Regex.IsMatch(text, "has checked [1-9]") => isChecked.Task.WaitAsync(token),
                 { } text when Regex.IsMatch(text, "has read [1-9]") => isRead.Task.WaitAsync(token),
@@ -254,7 +254,7 @@ internal sealed class HostedRestartTests
     private static async Task FillAsync(IHost[] hosts, CancellationToken token)
     {
         await Wait.UntilAsync(() =>
-            hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Routing.Current.SlotMap.Nodes.Length == hosts.Length)
+            hosts.All(host => host.Services.GetRequiredService<Node>().Engine.Context.Routing.Current.SlotMap.Nodes.Length == hosts.Length)
         );
         await Task.WhenAll(Keys.Select(key => hosts[0].Services.Cache().SetStringAsync(key, key, token)));
     }

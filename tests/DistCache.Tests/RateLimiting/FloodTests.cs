@@ -24,7 +24,7 @@ internal sealed class FloodTests
                     (options.Memory.SizeLimit, options.Memory.Eviction, options.Near.Enabled) = (Budget, Eviction.Lru, false);
                     options.Replication.Timeout = TimeSpan.FromSeconds(10);
                 }));
-        var stores = cluster.Nodes.Select(static node => node.Services.GetRequiredService<Node>().Engine.Store).ToArray();
+        var stores = cluster.Nodes.Select(static node => node.Services.GetRequiredService<Node>().Engine.Context.Store).ToArray();
         var limiters = cluster[0].Services.GetRequiredService<DistCacheRateLimiters>();
         var callers = new ParallelOptions { MaxDegreeOfParallelism = 32 };
         await Parallel.ForAsync(0, 30_000, callers, async (i, token) => await cluster[0].Cache.SetAsync($"{i}", new byte[1_000], token));

@@ -52,7 +52,7 @@ internal sealed class OtherEntriesTests
                 .Range(0, 10_000_000)
                 .Select(BitConverter.GetBytes)
                 .First(key => KeyBucket.Of(key) == hash && InMemoryCluster.IsLedBy(node, node, key));
-            return (node.Engine.NearCopies, Ticket: node.Engine.NearCopies.BeginLocal(key));
+            return (node.Engine.Data.NearCopies, Ticket: node.Engine.Data.NearCopies.BeginLocal(key));
         });
         Assert.That(await nodes.CountAcquiredAsync(Limit, partition, 3), Is.EqualTo(3));
         Assert.That(tickets.Select(held => held.NearCopies.IsCurrent(held.Ticket, nodes.Time.GetTimestamp())), Is.All.True);
@@ -69,9 +69,9 @@ internal sealed class OtherEntriesTests
             .Range(0, 100)
             .Select(skip => InMemoryCluster.KeyLedBy(leader, leader, skip))
             .First(key => cluster.OwnersOf(key).SequenceEqual(owners));
-        var increment = new IncrementRequest(key, 1, RemainingTime.Unlimited, leader.Engine.Routing.Current.SlotMap.Hash)
+        var increment = new IncrementRequest(key, 1, RemainingTime.Unlimited, leader.Engine.Context.Routing.Current.SlotMap.Hash)
         {
-            Id = new EntryVersion(caller.Clock.Next(), caller.Engine.Routing.Current.Origin),
+            Id = new EntryVersion(caller.Clock.Next(), caller.Engine.Context.Routing.Current.Origin),
         };
         var first = (ChangeReply)await leader.HandleAsync(caller.Identity, increment);
         await nodes.CountAcquiredAsync(Limit, partition, 5_000, node: 1);
@@ -79,7 +79,7 @@ internal sealed class OtherEntriesTests
         var duplicate = (ChangeReply)await leader.HandleAsync(caller.Identity, increment);
         using var all = Assert.EnterMultipleScope();
         Assert.That((first.Number, duplicate.Number), Is.EqualTo((1, 1)));
-        Assert.That(owners.Select(owner => owner.Engine.ReplicaWrites.MadeFrom.TryGet(first.Version, out _)), Is.All.True);
+        Assert.That(owners.Select(owner => owner.Engine.Data.ReplicaWrites.MadeFrom.TryGet(first.Version, out _)), Is.All.True);
     }
 
     [Test]
@@ -98,7 +98,7 @@ internal sealed class OtherEntriesTests
         };
         await nodes.CountAcquiredAsync(Limit, nodes.KeyLedBy(0, Limit), 2, node: 0);
 
-        var replies = copies.ConvertAll(static sent => sent.To.Engine.ReplicaWrites.Handle(sent.Copy).Outcome);
+        var replies = copies.ConvertAll(static sent => sent.To.Engine.Data.ReplicaWrites.Handle(sent.Copy).Outcome);
         Assert.That(replies, Is.EqualTo([ReplicateOutcome.Applied, ReplicateOutcome.Applied]));
         Assert.That(copies[1].To.Held(copies[1].Copy.Entry.Key.ToArray()), Is.EqualTo(copies[1].Copy.Entry.Value.ToArray()));
     }

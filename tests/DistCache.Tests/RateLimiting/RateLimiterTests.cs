@@ -213,7 +213,7 @@ internal sealed class RateLimiterTests
     {
         using var nodes = new LimitedCluster();
         await nodes[0].AcquireAsync(Limit, "ann", 10);
-        await nodes.Cluster.Nodes[0].Engine.Cleaner.ClearAsync(ReadOnlyMemory<byte>.Empty, CancellationToken.None);
+        await nodes.Cluster.Nodes[0].Engine.Data.Cleaner.ClearAsync(ReadOnlyMemory<byte>.Empty, CancellationToken.None);
         Assert.That(await nodes.CountAcquiredAsync(Limit, "ann", 3), Is.Zero);
     }
 

@@ -97,7 +97,7 @@ internal sealed class InMemoryCluster : IDisposable
 
     public static bool IsLedBy(InMemoryNode viewer, InMemoryNode primary, byte[] key)
     {
-        var slotMap = viewer.Engine.Routing.Current.SlotMap;
+        var slotMap = viewer.Engine.Context.Routing.Current.SlotMap;
         return slotMap.Nodes[slotMap.Owners(Slot.Of(key))[0]].Name == primary.Identity.Name;
     }
 
@@ -107,7 +107,7 @@ internal sealed class InMemoryCluster : IDisposable
 
     public IEnumerable<InMemoryNode> OwnersOf(byte[] key)
     {
-        var slotMap = Nodes[0].Engine.Routing.Current.SlotMap;
+        var slotMap = Nodes[0].Engine.Context.Routing.Current.SlotMap;
         return slotMap.Owners(Slot.Of(key)).ToArray().Select(index => this[slotMap.Nodes[index].Name]);
     }
 

@@ -1,6 +1,8 @@
 using System.Buffers;
+using DistCache.Caches;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Storage;
@@ -49,7 +51,7 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     /// <summary>How often it had to say that it is alive.</summary>
     public uint Refutation { get; set; }
 
-    public EntryStore Store => Engine.Store;
+    public EntryStore Store => Engine.Context.Store;
 
     public HybridClock Clock { get; }
 
@@ -58,7 +60,9 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
 
     public CacheEngine Engine { get; }
 
-    public DistCacheCluster AsSeenByUsers() => new(Engine);
+    public DistCacheCluster AsSeenByUsers() => NodeCaches.CreateCluster(Engine);
+
+    public DistributedCache CreateCache() => new(Engine.Context, Engine.Data, Engine.Entries, Engine.Options);
 
     /// <summary>Lets the start of a node go on that was added without being open.</summary>
     public Task JoinAsync()
@@ -97,20 +101,26 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
     /// <summary>Takes the view that it has, in which it was suspected and has refuted that.</summary>
     public void SeeRefuted()
     {
-        var view = Engine.Routing.Current.View;
+        var view = Engine.Context.Routing.Current.View;
         var self = view.Self with { Record = view.Self.Record with { Refutation = view.Self.Record.Refutation + 1 } };
         _membership.Publish(new MembershipView(self, view.Members.Replace(view.Self, self)));
     }
 
     public async Task<WriteReply> SetAsync(byte[] key, byte[] value, RemainingTime? remaining = null, CancellationToken token = default) =>
-        await Engine.Writes.WriteAsync(key, remove: false, remaining ?? RemainingTime.Unlimited, new ReadOnlySequence<byte>(value), token);
+        await Engine.Data.Writes.WriteAsync(
+            key,
+            remove: false,
+            remaining ?? RemainingTime.Unlimited,
+            new ReadOnlySequence<byte>(value),
+            token
+        );
 
     public async Task<WriteReply> RemoveAsync(byte[] key) =>
-        await Engine.Writes.WriteAsync(key, remove: true, new RemainingTime(3_600_000, 0, 0), ReadOnlySequence<byte>.Empty, default);
+        await Engine.Data.Writes.WriteAsync(key, remove: true, new RemainingTime(3_600_000, 0, 0), ReadOnlySequence<byte>.Empty, default);
 
     public async Task<byte[]?> GetAsync(byte[] key)
     {
-        var reply = await Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
+        var reply = await Engine.Data.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
         var value = reply?.Outcome == ReadOutcome.Hit ? reply.Value.ToArray() : null;
         reply?.Release();
         return value;

@@ -41,13 +41,13 @@ internal sealed class DiskFaultTests : FolderTest
         var app = await StartWithSavedKeysAsync();
         Break(fault);
         await app.Cache.RemoveAsync(Keys[0], Token);
-        await app.Engine.DiskLog!.SyncAsync();
+        await app.Engine.Restart.DiskLog!.SyncAsync();
         await app.FillAsync(["meanwhile"]);
-        await app.Engine.DiskLog.SyncAsync();
+        await app.Engine.Restart.DiskLog.SyncAsync();
         await app.WaitForHealthAsync(HealthStatus.Degraded, "Entries are not written to Persistence.Folder");
 
         Mend();
-        await app.Engine.DiskLog.SyncAsync();
+        await app.Engine.Restart.DiskLog.SyncAsync();
         await app.WaitForHealthAsync(HealthStatus.Healthy);
         Assert.That(app.Events.Where(static id => id is 804 or 809), Is.EqualTo(new[] { 804, 809 }));
 

@@ -97,8 +97,8 @@ internal abstract class FolderTest
     protected static Task FormAsync(params App[] apps) =>
         Wait.UntilAsync(() =>
             apps.All(app =>
-                app.Engine.Routing.Current.SlotMap.Nodes.Length == apps.Length
-                && app.Engine.Roster.View.Entries.Count(static entry => entry is { IsRunning: true, Votes: true }) == apps.Length
+                app.Engine.Context.Routing.Current.SlotMap.Nodes.Length == apps.Length
+                && app.Engine.Restart.Roster.View.Entries.Count(static entry => entry is { IsRunning: true, Votes: true }) == apps.Length
             )
         );
 
@@ -190,7 +190,7 @@ internal abstract class FolderTest
             var (values, cursor) = (new ValueKeys(), default(ScanCursor));
             for (var isEnd = false; !isEnd; )
             {
-                isEnd = Engine.Store.Visit(SlotSet.All(), ref cursor, values);
+                isEnd = Engine.Context.Store.Visit(SlotSet.All(), ref cursor, values);
             }
 
             return values.Keys;
@@ -218,7 +218,7 @@ internal abstract class FolderTest
             Wait.UntilAsync(
                 async () =>
                 {
-                    await Engine.DiskLog!.WriteAsync();
+                    await Engine.Restart.DiskLog!.WriteAsync();
                     return Directory.GetFiles(folder, "0*").Select(Path.GetExtension).Order().SequenceEqual([".log", ".snapshot"]);
                 },
                 "one snapshot and one log",
@@ -229,7 +229,7 @@ internal abstract class FolderTest
         public async Task<Dictionary<string, byte[]>> CopyFolderAsync()
         {
             await WaitForSnapshotAsync();
-            await Engine.DiskLog!.SyncAsync();
+            await Engine.Restart.DiskLog!.SyncAsync();
             return FilesIn(folder);
         }
 
@@ -237,7 +237,7 @@ internal abstract class FolderTest
         public async Task SaveNowAsync()
         {
             var saved = Cluster.SaveAsync(Token);
-            await Engine.DiskLog!.SyncAsync();
+            await Engine.Restart.DiskLog!.SyncAsync();
             await saved;
         }
 

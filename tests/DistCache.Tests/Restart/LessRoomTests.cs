@@ -161,7 +161,7 @@ internal sealed class LessRoomTests : FolderTest
         var app = await Build("a", configure).StartAsync();
         foreach (var key in Many)
         {
-            await app.Engine.Store.WaitForRoomAsync(Old.Length);
+            await app.Engine.Context.Store.WaitForRoomAsync(Old.Length);
             await app.Cache.SetStringAsync(key, Old, Token);
         }
 

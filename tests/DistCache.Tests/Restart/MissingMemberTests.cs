@@ -61,7 +61,7 @@ internal sealed class MissingMemberTests : FolderTest
         await CrashWithKeysAsync();
         var first = await StartFirstAsync();
         await WriteMeanwhileAsync(first);
-        await first.Engine.DiskLog!.SyncAsync();
+        await first.Engine.Restart.DiskLog!.SyncAsync();
         var crashed = FilesIn(first.Folder);
         await first.StopAsync();
         Replace(first.Folder, hasCrashed ? crashed : FilesIn(first.Folder));
@@ -147,13 +147,13 @@ internal sealed class MissingMemberTests : FolderTest
         var started = late.StartAsync();
         await late.WaitForEventAsync(800);
         await FormAsync(first, reader, late);
-        var (hits, notices) = (reader.Engine.NearStore!.Statistics.Hits, 0);
+        var (hits, notices) = (reader.Engine.Memory.NearStore!.Statistics.Hits, 0);
         using var watch = reader.Cluster.Watch(
             "session",
             _ => Interlocked.Increment(ref notices),
             () => Interlocked.Increment(ref notices)
         );
-        await Wait.UntilAsync(async () => await ReadsAsync(reader, "old") && reader.Engine.NearStore.Statistics.Hits > hits + 100);
+        await Wait.UntilAsync(async () => await ReadsAsync(reader, "old") && reader.Engine.Memory.NearStore.Statistics.Hits > hits + 100);
         var noticesBefore = Volatile.Read(ref notices);
 
         mayLoad.SetResult();

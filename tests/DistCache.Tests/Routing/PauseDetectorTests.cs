@@ -89,7 +89,7 @@ public sealed class PauseDetectorTests : IDisposable
         using var counted = Instruments.Collect("distcache.replication.failures");
         var stuck = new StuckTimers(_cluster.Time);
         Start(stuck, stuck);
-        _cluster.Nodes[0].Engine.Routing.ImportBegins += static _ => throw new InvalidOperationException("a defect");
+        _cluster.Nodes[0].Engine.Context.Routing.ImportBegins += static _ => throw new InvalidOperationException("a defect");
         for (var standstill = 1; standstill <= 3; standstill++)
         {
             // Step by step: the node's own pulse shall not notice.
@@ -122,7 +122,7 @@ public sealed class PauseDetectorTests : IDisposable
     [Test]
     public void Doubt_WhoseLogFails_IsSeenToAllTheSame()
     {
-        var view = _cluster.Nodes[0].Engine.Routing.Current.View;
+        var view = _cluster.Nodes[0].Engine.Context.Routing.Current.View;
         var routingManager = new RoutingManager(
             view,
             new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
@@ -137,7 +137,7 @@ public sealed class PauseDetectorTests : IDisposable
 
     private PauseDetector Start(TimeProvider time, TimeProvider activityTime)
     {
-        var routingManager = _cluster.Nodes[0].Engine.Routing;
+        var routingManager = _cluster.Nodes[0].Engine.Context.Routing;
         var pulse = new PauseDetector(
             routingManager,
             new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),

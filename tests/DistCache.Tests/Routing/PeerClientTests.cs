@@ -14,7 +14,7 @@ public sealed class PeerClientTests
     {
         using var cluster = new InMemoryCluster("a", "b");
         var heard = 0;
-        var peerClient = cluster.Nodes[0].Engine.PeerClient;
+        var peerClient = cluster.Nodes[0].Engine.Context.PeerClient;
         peerClient.Heard += _ => heard++;
         cluster.Fault = (_, _, _) => new PeerFault(Enum.Parse<FaultKind>(kind), "of another cluster");
         await SendAsync(cluster, new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: false, AsHolder: true));
@@ -37,7 +37,7 @@ public sealed class PeerClientTests
     public async Task Breaker_AfterAMoment_LetsSomebodyTryAgain()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        var peerClient = cluster.Nodes[0].Engine.PeerClient;
+        var peerClient = cluster.Nodes[0].Engine.Context.PeerClient;
         cluster.Fault = static (_, _, _) => PeerFault.TimedOut;
         await SendAsync(cluster, new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: false, AsHolder: true));
         cluster.Time.Advance(PeerClient.BreakerOpenTime - TimeSpan.FromMilliseconds(1));
@@ -74,7 +74,7 @@ public sealed class PeerClientTests
     public async Task RefusalOfTheLastLife_EndsWithTheGreeting()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        var peerClient = cluster.Nodes[0].Engine.PeerClient;
+        var peerClient = cluster.Nodes[0].Engine.Context.PeerClient;
         var greeting = new TaskCompletionSource();
         cluster.Hold = (_, _, request) => request is TouchRequest ? greeting.Task : null;
         cluster.Fault = (_, _, _) => greeting.Task.IsCompleted ? null : new PeerFault(FaultKind.NotListening, "of the last life");
@@ -92,7 +92,7 @@ public sealed class PeerClientTests
     public async Task Breaker_OfAMemberThatAnswersAndFailsAtOnce_StillOpensAndCloses()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        var peerClient = cluster.Nodes[0].Engine.PeerClient;
+        var peerClient = cluster.Nodes[0].Engine.Context.PeerClient;
         await Task.WhenAll(Task.Run(() => Conclude(PeerFault.TimedOut, 200_000)), Task.Run(() => Conclude(Ack.Instance, 200_000)));
 
         Conclude(Ack.Instance, 1);
@@ -102,7 +102,7 @@ public sealed class PeerClientTests
 
         void Conclude(PeerReply reply, int times)
         {
-            var (other, routing) = (Other(cluster), cluster.Nodes[0].Engine.Routing.Current);
+            var (other, routing) = (Other(cluster), cluster.Nodes[0].Engine.Context.Routing.Current);
             for (var i = 0; i < times; i++)
             {
                 _ = peerClient.RecordOutcomeAsync(other, reply, routing, PeerChannel.Data, 0, TimeSpan.FromSeconds(1), default);
@@ -118,7 +118,7 @@ public sealed class PeerClientTests
         var (here, there) = (cluster.Nodes[0], cluster.Nodes[1]);
         cluster.Fault = static (_, _, _) => PeerFault.TimedOut;
         await SendAsync(cluster, new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: false, AsHolder: true));
-        Assert.That(here.Engine.PeerClient.IsUsable(Other(cluster)), Is.False);
+        Assert.That(here.Engine.Context.PeerClient.IsUsable(Other(cluster)), Is.False);
         var greetings = 0;
         cluster.Hold = (from, _, request) =>
         {
@@ -132,7 +132,7 @@ public sealed class PeerClientTests
         Assert.Multiple(() =>
         {
             Assert.That(greetings, Is.EqualTo(1));
-            Assert.That(here.Engine.PeerClient.IsUsable(Other(cluster)), Is.True);
+            Assert.That(here.Engine.Context.PeerClient.IsUsable(Other(cluster)), Is.True);
         });
     }
 
@@ -142,7 +142,7 @@ public sealed class PeerClientTests
         using var cluster = new InMemoryCluster("a", "b");
         cluster.Fault = static (_, _, _) => PeerFault.TimedOut;
         await SendAsync(cluster, new CompareRequest([], 0));
-        Assert.That(cluster.Nodes[0].Engine.PeerClient.IsUsable(Other(cluster)), Is.True);
+        Assert.That(cluster.Nodes[0].Engine.Context.PeerClient.IsUsable(Other(cluster)), Is.True);
     }
 
     /// <summary>It was asked on the data channel, and answered there that a large value follows.</summary>
@@ -152,7 +152,7 @@ public sealed class PeerClientTests
         using var cluster = new InMemoryCluster("a", "b");
         cluster.Fault = static (_, _, _) => PeerFault.LargeTimedOut;
         await SendAsync(cluster, new ReadRequest(new byte[] { 1 }, 0, Renew: false, WithValue: true, AsHolder: false));
-        Assert.That(cluster.Nodes[0].Engine.PeerClient.IsUsable(Other(cluster)), Is.True);
+        Assert.That(cluster.Nodes[0].Engine.Context.PeerClient.IsUsable(Other(cluster)), Is.True);
     }
 
     [Test]
@@ -173,13 +173,19 @@ public sealed class PeerClientTests
 
     private static DistCache.Membership.Member Other(InMemoryCluster cluster)
     {
-        var routing = cluster.Nodes[0].Engine.Routing.Current;
+        var routing = cluster.Nodes[0].Engine.Context.Routing.Current;
         return routing.LiveMembers.Single(member => !routing.IsSelf(member));
     }
 
     private static async Task SendAsync(InMemoryCluster cluster, PeerRequest request)
     {
         var engine = cluster.Nodes[0].Engine;
-        await engine.PeerClient.SendAsync(Other(cluster), request, engine.Routing.Current, TimeSpan.FromSeconds(1), default);
+        await engine.Context.PeerClient.SendAsync(
+            Other(cluster),
+            request,
+            engine.Context.Routing.Current,
+            TimeSpan.FromSeconds(1),
+            default
+        );
     }
 }

@@ -57,5 +57,8 @@ internal sealed class FullOwnerTests
     private static byte[] Key(int number) => [.. EntryKey.RecordMark, .. TierFace.Key($"items:{number}")];
 
     private static ApplyOutcome Take(InMemoryNode node, byte[] key, EntryVersion version, int length) =>
-        node.Engine.ReplicaWrites.Take(new EntryRecord(key, version, RemainingTime.Unlimited, EntryFlags.None, new byte[length]), out _);
+        node.Engine.Data.ReplicaWrites.Take(
+            new EntryRecord(key, version, RemainingTime.Unlimited, EntryFlags.None, new byte[length]),
+            out _
+        );
 }

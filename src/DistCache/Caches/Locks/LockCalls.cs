@@ -3,25 +3,40 @@ using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
+using DistCache.Routing;
 
 namespace DistCache.Caches;
 
 /// <summary>Acquires, extends and releases the locks of one <see cref="VersionedCache"/>, and records these operations.</summary>
-/// <param name="engine">The node.</param>
+/// <param name="context">What the classes of the node share.</param>
+/// <param name="locks">Sends the requests.</param>
+/// <param name="changes">Knows why a request was refused.</param>
+/// <param name="entries">Reads a lock's entry.</param>
+/// <param name="gate">Makes calls wait until the node has joined.</param>
 /// <param name="observer">Records each request to a leader. The time that a caller waits for its turn is no part of an operation.</param>
 /// <param name="countLocks">Gets 1 when a lock is acquired, and -1 when it ends.</param>
-internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, Action<int> countLocks)
+internal sealed class LockCalls(
+    NodeContext context,
+    LockPart locks,
+    ChangeCoordinator changes,
+    IEntries entries,
+    StartGate gate,
+    OperationObserver observer,
+    Action<int> countLocks
+)
 {
-    private readonly TimeProvider _time = engine.Seams.LifetimeTime;
+    private readonly TimeProvider _time = context.Time;
 
-    public CacheEngine Engine => engine;
+    public NodeContext Context => context;
+
+    public LockPart Locks => locks;
 
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
         var beganAt = _time.GetTimestamp();
-        await engine.Gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        var waiters = engine.LockWaiters;
+        await gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+        var waiters = locks.Waiters;
         var waiter = waitAtMost > TimeSpan.Zero ? waiters.Join(key, beganAt, waitAtMost, cancellationToken) : null;
         var (reply, hasWaited) = (default(ChangeReply), false);
         try
@@ -29,9 +44,9 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
             while (waiter is null || await waiters.WaitForTurnAsync(waiter).ConfigureAwait(false))
             {
                 // Each attempt has its own id, because a failed attempt is released in the background.
-                var request = engine.Locks.NewAcquire(key, lease, waiter);
+                var request = locks.Coordinator.NewAcquire(key, lease, waiter);
                 var start = Moment.Now(_time);
-                var attempt = ObserveAsync(Operation.Lock, key, () => engine.Locks.AcquireAsync(request, cancellationToken));
+                var attempt = ObserveAsync(Operation.Lock, key, () => locks.Coordinator.AcquireAsync(request, cancellationToken));
                 hasWaited |= !attempt.IsCompleted;
                 reply = await attempt.ConfigureAwait(false);
                 if (waiter is not null)
@@ -71,7 +86,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
     /// <summary>Gives a held lock the lease that <paramref name="acquire"/> names.</summary>
     public async ValueTask<ChangeReply> ExtendAsync(CompareAndSetRequest acquire, EntryVersion version) =>
         await EngineEntries
-            .LeaveLeaderAsync(ObserveAsync(Operation.ExtendLock, acquire.Key, () => engine.Locks.ExtendAsync(acquire, version)), _time)
+            .LeaveLeaderAsync(ObserveAsync(Operation.ExtendLock, acquire.Key, () => locks.Coordinator.ExtendAsync(acquire, version)), _time)
             .ConfigureAwait(false);
 
     /// <summary>
@@ -84,14 +99,12 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
     /// </param>
     public async ValueTask<EntryVersion?> FindReplaceableAsync(CompareAndSetRequest acquire, bool orEarlierHolder)
     {
-        var read = await engine
-            .Entries.ReadAsync(acquire.Key, new ReadMode { WithValue = true, IsPassive = true }, default)
-            .ConfigureAwait(false);
+        var read = await entries.ReadAsync(acquire.Key, new ReadMode { WithValue = true, IsPassive = true }, default).ConfigureAwait(false);
         await _time.Yield();
 
         // An id from the future was made by a clock that has been corrected since. Its holder is not the later one.
         var own = LockId.ClockOf(acquire.Value.Span);
-        var isEarlier = LockId.ClockOf(read.Value.Span) < own && own <= engine.Seams.Clock.Current;
+        var isEarlier = LockId.ClockOf(read.Value.Span) < own && own <= context.Clock.Current;
         var isReplaceable = read.Value.Span.SequenceEqual(acquire.Value.Span) || (orEarlierHolder && isEarlier);
         return read.IsHit && isReplaceable ? read.Version : null;
     }
@@ -104,7 +117,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
     /// <returns>False if the node has stopped and the lock could not be released, so that it lasts until its lease ends.</returns>
     public async ValueTask<bool> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
     {
-        var late = engine.LateRelease;
+        var late = locks.LateRelease;
 
         // The node may also stop during the usual release, and then retries nothing.
         if ((!late.IsNeeded && await TryReleaseAsync(acquire, version, isVersionInDoubt, claim).ConfigureAwait(false)) || !late.IsNeeded)
@@ -127,21 +140,17 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
                 $"The {operation} was rejected: locks and pending database writes may take 10 % of a node's memory budget, or the node is "
                     + "full and evicts nothing (Memory.Eviction). Raise Memory.SizeLimit, or hold fewer locks at a time."
             )
-            : ChangeFailures.Unavailable(operation, reply, engine.Changes);
+            : ChangeFailures.Unavailable(operation, reply, changes);
 
     public DistCacheUnavailableException FailureOf(Confirmation confirmation) =>
         new(
-            engine.LockQuorum.FindOutdatedMember() is { } member
+            locks.Quorum.FindOutdatedMember() is { } member
                 ? $"The renewing lock was not confirmed by enough nodes (Replication.MinimumMembers): {member.Name} runs an earlier "
                     + "release, which does not know such locks. Finish the upgrade."
             : confirmation == Confirmation.TooFewInformed
                 ? "The renewing lock was not confirmed: too many nodes have only just started, and cannot know whether a node that they do "
                     + $"not reach still holds it. This ends {LockQuorum.LongestConfirmation.TotalSeconds} s after their start"
-                    + (
-                        engine.LockQuorum.HasClients
-                            ? ""
-                            : $", or when {LockQuorum.MostNodes(engine.Options.Replication)} nodes are running"
-                    )
+                    + (locks.Quorum.HasClients ? "" : $", or when {LockQuorum.MostNodes(context.Replication)} nodes are running")
                     + ". Wait longer for the lock (CacheLockOptions.WaitAtMost)."
             : "The renewing lock was not confirmed: fewer nodes answered in time than Replication.MinimumMembers requires."
         );
@@ -149,7 +158,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
     private FailureReach ReachOf(ChangeReply reply)
     {
         // The callers of database writes and Redis commands have not chosen their wait, so they fail as quickly as any other operation.
-        if (observer.Use == CacheUse.Internal || engine.Locks.IsFinal(reply))
+        if (observer.Use == CacheUse.Internal || locks.Coordinator.IsFinal(reply))
         {
             return FailureReach.All;
         }
@@ -157,9 +166,9 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
         // In a rolling restart a new member counts only when it owns slots, which is a matter of seconds.
         var isPassing =
             reply.Outcome == ChangeOutcome.TooFewMembers
-            && engine.Routing.Current is { Waiting.IsEmpty: false } routing
-            && routing.LiveServers.Count(member => member.State == MemberState.Alive && engine.PeerClient.IsReachable(member, routing))
-                >= routing.MinimumMembers(engine.Options.Replication);
+            && context.Routing.Current is { Waiting.IsEmpty: false } routing
+            && routing.LiveServers.Count(member => member.State == MemberState.Alive && context.PeerClient.IsReachable(member, routing))
+                >= routing.MinimumMembers(context.Replication);
         return isPassing ? FailureReach.None : FailureReach.New;
     }
 
@@ -170,7 +179,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
         try
         {
             // The witnesses come first, because the release wakes the next holder, who needs their consent.
-            var withdrawal = claim is { } held ? engine.LockQuorum.WithdrawAsync(held) : Task.CompletedTask;
+            var withdrawal = claim is { } held ? locks.Quorum.WithdrawAsync(held) : Task.CompletedTask;
             var removal = TryRemoveEntryAsync(acquire, version, isVersionInDoubt);
             var release = Task.WhenAll(withdrawal, removal);
             var hasWaited = !release.IsCompleted;
@@ -191,7 +200,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
 
     private async Task<bool> TryRemoveEntryAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt)
     {
-        var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => engine.Locks.ReleaseAsync(acquire, version))
+        var reply = await ObserveAsync(Operation.Unlock, acquire.Key, () => locks.Coordinator.ReleaseAsync(acquire, version))
             .ConfigureAwait(false);
         if (
             isVersionInDoubt
@@ -199,7 +208,7 @@ internal sealed class LockCalls(CacheEngine engine, OperationObserver observer, 
             && await FindReplaceableAsync(acquire, orEarlierHolder: false).ConfigureAwait(false) is { } own
         )
         {
-            reply = await engine.Locks.ReleaseAsync(acquire, own).ConfigureAwait(false);
+            reply = await locks.Coordinator.ReleaseAsync(acquire, own).ConfigureAwait(false);
         }
 
         return IsAnswer(reply);

@@ -52,7 +52,7 @@ internal sealed class LockLease : ILockLease
 
     public LockLease(LockCalls calls, CompareAndSetRequest acquire, EntryVersion version, Moment start, TimeSpan lease)
     {
-        (_calls, _time, _quorum) = (calls, calls.Engine.Seams.LifetimeTime, calls.Engine.LockQuorum);
+        (_calls, _time, _quorum) = (calls, calls.Context.Time, calls.Locks.Quorum);
         _needsQuorum = _quorum.IsNeeded;
         (_acquire, _version, _start, _lease, _duration) = (acquire, version, start, lease, lease);
         Token = (long)version.Clock;
@@ -82,7 +82,7 @@ internal sealed class LockLease : ILockLease
     /// Without peers and files a lock ends with its process, so a renewing lock needs no end. Then it also survives a debugger, and a test
     /// that advances the application's clock.
     /// </summary>
-    private bool IsEndless => _renewal is not null && !_calls.Engine.Seams.EntriesOutliveProcess;
+    private bool IsEndless => _renewal is not null && !_calls.Locks.LocksOutliveProcess;
 
     /// <summary>The time within which a renewing lock must be renewed.</summary>
     private TimeSpan Period => _needsQuorum && _lease > LockQuorum.LongestConfirmation ? LockQuorum.LongestConfirmation : _lease;
@@ -144,7 +144,7 @@ internal sealed class LockLease : ILockLease
             {
                 if (!await _calls.ReleaseAsync(_acquire, _version, _isVersionInDoubt, _claim).ConfigureAwait(false) && !wasLost)
                 {
-                    Log.LockNotReleased(_calls.Engine.Seams.Logger, Token);
+                    Log.LockNotReleased(_calls.Context.Logger, Token);
                 }
 
                 return null;
@@ -205,7 +205,7 @@ internal sealed class LockLease : ILockLease
     {
         if (!IsAlive(handle) && IsHeld())
         {
-            Log.LockNotDisposed(_calls.Engine.Seams.Logger, Token);
+            Log.LockNotDisposed(_calls.Context.Logger, Token);
             Lose();
             await ReleaseAsync().ConfigureAwait(false);
             return;
@@ -355,7 +355,7 @@ internal sealed class LockLease : ILockLease
             StopTimersLocked();
         }
 
-        var logger = _calls.Engine.Seams.Logger;
+        var logger = _calls.Context.Logger;
         if (wasHeld)
         {
             _calls.CountEnd();
@@ -377,7 +377,7 @@ internal sealed class LockLease : ILockLease
         }
         catch (AggregateException exception)
         {
-            Log.LostCallbackFailed(_calls.Engine.Seams.Logger, exception);
+            Log.LostCallbackFailed(_calls.Context.Logger, exception);
         }
     }
 

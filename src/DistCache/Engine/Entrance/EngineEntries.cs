@@ -10,100 +10,97 @@ using DistCache.Storage;
 namespace DistCache.Engine;
 
 /// <inheritdoc cref="IEntries"/>
-internal sealed class EngineEntries(CacheEngine engine) : IEntries
+internal sealed class EngineEntries(NodeContext context, DataPath data, StartGate gate, ReadFailurePolicy readFailures) : IEntries
 {
-    private readonly EntryReader _reader = engine.Reader;
-    private readonly RemovedTags _removedTags = engine.Store.Cleared.Tags;
-    private readonly StartGate _gate = engine.Gate;
-    private readonly TimeProvider _time = engine.Seams.LifetimeTime;
-    private readonly EntryScanner _scanner = new(engine.Store, engine.PeerClient, engine.Options.Replication);
+    private readonly EntryReader _reader = data.Reader;
+    private readonly RemovedTags _removedTags = context.Store.Cleared.Tags;
+    private readonly TimeProvider _time = context.Time;
+    private readonly EntryScanner _scanner = new(context.Store, context.PeerClient, context.Replication);
 
-    public ReadFailurePolicy ReadFailures => engine.ReadFailures;
+    public ReadFailurePolicy ReadFailures => readFailures;
 
-    public HybridClock Clock => engine.Seams.Clock;
+    public HybridClock Clock => context.Clock;
 
     public HotKeys HotKeys { get; } = new();
 
     public int TagRemovals => _removedTags.RemovalCount;
 
-    public bool HoldsRecords => engine.Store.HasRecords;
+    public bool HoldsRecords => context.Store.HasRecords;
 
-    public bool HasStarted => _gate.IsOpen;
+    public bool HasStarted => gate.IsOpen;
 
-    public Member? FindMemberWithout(PeerFeatures feature) => engine.Changes.FindOutdatedMember(feature);
+    public Member? FindMemberWithout(PeerFeatures feature) => data.Changes.FindOutdatedMember(feature);
 
     public async ValueTask<EntryRead> ReadAsync(ReadOnlyMemory<byte> key, ReadMode mode, CancellationToken cancellationToken)
     {
-        if (!_gate.IsOpen && !mode.IsPassive && await _gate.WaitAsync(cancellationToken).ConfigureAwait(false) is { } failure)
+        if (!gate.IsOpen && !mode.IsPassive && await gate.WaitAsync(cancellationToken).ConfigureAwait(false) is { } failure)
         {
             return new EntryRead(ReadStatus.NotStarted) { Failure = ReadFailure.NotStarted(failure) };
         }
 
-        if (engine.Cleaner.CatchUp() is { } catchUp)
+        if (data.Cleaner.CatchUp() is { } catchUp)
         {
             await _time.Rejoin(catchUp).WaitAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        if (mode.WaitsForOwnWrites && engine.Writes.InFlight.EndOf(key.Span) is { } write)
+        if (mode.WaitsForOwnWrites && data.Writes.InFlight.EndOf(key.Span) is { } write)
         {
             await write.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
 
         // A client renews its lease while the owners answer.
-        var startedAt = engine.Routing.Current.IsClient ? _time.GetTimestamp() : 0;
+        var startedAt = context.Routing.Current.IsClient ? _time.GetTimestamp() : 0;
         var knowsRemovals = KnowsRemovals(startedAt);
         if (_reader.TryReadHere(key, mode, out var slot, out var read))
         {
             return RefuseIfInDoubt(key.Span, read, isDoubtedByOwner: false);
         }
 
-        var reply = await engine.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
+        var reply = await data.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
         var isDoubtedByOwner = reply is { IsInDoubt: true };
         read = reply is null
-            ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(engine.Reads.WhyUnanswered) }
+            ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(data.Reads.WhyUnanswered) }
             : _reader.FromReply(key, slot, mode, reply);
         if (!knowsRemovals && reply is not null)
         {
-            await engine.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
+            await data.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
         }
 
         return RefuseIfInDoubt(key.Span, read, isDoubtedByOwner);
     }
 
     public bool KnowsRemovals(long now) =>
-        engine.Routing.Current is not { IsClient: true, LacksServers: false } || engine.Cleaner.Lease.Use(now);
+        context.Routing.Current is not { IsClient: true, LacksServers: false } || data.Cleaner.Lease.Use(now);
 
     public Task LearnRemovalsAsync(CancellationToken cancellationToken)
     {
         var now = _time.GetTimestamp();
-        return KnowsRemovals(now) || !engine.Routing.Current.OtherServers.Any(engine.PeerClient.IsUsable)
+        return KnowsRemovals(now) || !context.Routing.Current.OtherServers.Any(context.PeerClient.IsUsable)
             ? Task.CompletedTask
-            : engine.Cleaner.Lease.CoverAsync(now, cancellationToken);
+            : data.Cleaner.Lease.CoverAsync(now, cancellationToken);
     }
 
     public bool TryCopyHere(ReadOnlySpan<byte> key, Span<byte> destination, out int? length)
     {
         length = null;
-        return _gate.IsOpen && engine.Cleaner.CatchUp() is null && _reader.TryCopyHere(key, destination, out length);
+        return gate.IsOpen && data.Cleaner.CatchUp() is null && _reader.TryCopyHere(key, destination, out length);
     }
 
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => _reader.IsCurrent(ticket, now, ref reportedRound);
 
-    public bool HasSilentOwners(ReadOnlySpan<byte> key) => engine.Changes.HasSilentOwners(key);
+    public bool HasSilentOwners(ReadOnlySpan<byte> key) => data.Changes.HasSilentOwners(key);
 
     public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
-        _gate.IsOpen
-        && engine.Routing.Current.Owners.Length == 1
-        && engine.LoneWriter.SetIfRoom(key, value, expiration) == LoneWrite.Stored;
+        gate.IsOpen && context.Routing.Current.Owners.Length == 1 && data.LoneWriter.SetIfRoom(key, value, expiration) == LoneWrite.Stored;
 
     public async ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken)
     {
         if (!mode.HasFlag(ChangeMode.Passive))
         {
-            await _gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
+            await gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        var reply = engine.Changes.ChangeAsync(change, cancellationToken);
+        var reply = data.Changes.ChangeAsync(change, cancellationToken);
         return await (mode.HasFlag(ChangeMode.ContinuesInline) ? new(reply) : LeaveLeaderAsync(reply, _time)).ConfigureAwait(false);
     }
 
@@ -125,10 +122,10 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
     public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
     {
         // As a read: if failed reads count as misses, a node that cannot start still invalidates the objects in its own process.
-        await _gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false);
+        await gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false);
         var records = tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag)));
-        await engine.Cleaner.ClearAsync(records, cancellationToken).ConfigureAwait(false);
-        if (engine.Routing.Current.LacksServers && !ReadFailures.CountsAsMiss)
+        await data.Cleaner.ClearAsync(records, cancellationToken).ConfigureAwait(false);
+        if (context.Routing.Current.LacksServers && !ReadFailures.CountsAsMiss)
         {
             throw new DistCacheUnavailableException($"The tags were removed only in this process: {RoutingSnapshot.NoServerReason}.");
         }
@@ -145,19 +142,19 @@ internal sealed class EngineEntries(CacheEngine engine) : IEntries
         bool withValues = false
     ) => _scanner.ScanAsync(topology.Routing, primary, position, limit, visitor, withValues);
 
-    public void ScanHere(EntryVisitor visitor, bool onlyAsPrimary) => _scanner.ScanHere(engine.Routing.Current, visitor, onlyAsPrimary);
+    public void ScanHere(EntryVisitor visitor, bool onlyAsPrimary) => _scanner.ScanHere(context.Routing.Current, visitor, onlyAsPrimary);
 
     public async ValueTask<bool> TryPassOnAsync(Member member, FinishWritesRequest writes) =>
-        engine.PeerClient.IsUsable(member)
-        && engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Clients) != false
-        && await engine
-            .PeerClient.SendAsync(member, writes, engine.Routing.Current, engine.Options.Replication.Timeout, CancellationToken.None)
+        context.PeerClient.IsUsable(member)
+        && context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Clients) != false
+        && await context
+            .PeerClient.SendAsync(member, writes, context.Routing.Current, context.Replication.Timeout, CancellationToken.None)
             .ConfigureAwait(false) is Ack;
 
-    public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => engine.Tasks.Retry(part, within, attempt);
+    public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => context.Tasks.Retry(part, within, attempt);
 
     private EntryRead RefuseIfInDoubt(ReadOnlySpan<byte> key, in EntryRead read, bool isDoubtedByOwner) =>
-        read.Status == ReadStatus.Miss && CertainRead.RefusesDoubtfulMiss && (isDoubtedByOwner || engine.Changes.MayReturn(key))
+        read.Status == ReadStatus.Miss && CertainRead.RefusesDoubtfulMiss && (isDoubtedByOwner || data.Changes.MayReturn(key))
             ? new EntryRead(ReadStatus.Unanswered)
             {
                 Failure = ReadFailure.Unanswered(

@@ -6,24 +6,43 @@ using DistCache.Routing;
 namespace DistCache.Engine;
 
 /// <inheritdoc cref="ITopology"/>
-internal sealed class EngineTopology(CacheEngine engine) : ITopology
+internal sealed class EngineTopology(NodeContext context, EngineMemory memory, MemoryOptions options, RequestRouter router) : ITopology
 {
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(1);
 
     public event Action? Changed
     {
-        add => engine.Routing.RoutingChanged += value;
-        remove => engine.Routing.RoutingChanged -= value;
+        add => context.Routing.RoutingChanged += value;
+        remove => context.Routing.RoutingChanged -= value;
     }
 
-    public TopologyView Current => new(engine.Routing.Current);
+    public TopologyView Current => new(context.Routing.Current);
 
-    public bool IsReachable(Member member) => engine.PeerClient.IsReachable(member, engine.Routing.Current);
+    public bool IsReachable(Member member) => context.PeerClient.IsReachable(member, context.Routing.Current);
 
     public bool RunsFirstRelease(Member member) =>
-        !Current.IsSelf(member) && engine.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false;
+        !Current.IsSelf(member) && context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Changes) == false;
 
-    public NodeStatistics ReadStatistics() => engine.ReadStatistics();
+    public NodeStatistics ReadStatistics()
+    {
+        var entries = memory.Store.Statistics;
+        var nearCopies = memory.NearStore?.Statistics ?? default;
+        var routing = context.Routing.Current;
+        return new NodeStatistics(
+            routing.View.Self.Name.ToString(),
+            entries.Entries,
+            entries.Tombstones,
+            entries.TombstoneBytes,
+            entries.Bytes + nearCopies.Bytes,
+            options.SizeLimit,
+            [.. routing.View.Members.Select(static member => member.State)],
+            routing.Import.PendingSlots().Count,
+            nearCopies.Hits,
+            entries.ProtectedBytes,
+            memory.Store.ProtectedLimit,
+            memory.Store.Tier?.Statistics
+        );
+    }
 
     public async Task<NodeStatus?> AskStatusAsync(Member member, long? eventsAfter, byte[]? searchPrefix = null, bool omitsHotKeys = false)
     {
@@ -37,8 +56,8 @@ internal sealed class EngineTopology(CacheEngine engine) : ITopology
         request = request with { OmitsHotKeys = omitsHotKeys };
         var timeout = searchPrefix is null ? StatusTimeout : StatusTimeout + KeySearch.TimeLimit;
         var answer = Current.IsSelf(member)
-            ? engine.Router.HandleAsync(member.Record.Identity, request, CancellationToken.None)
-            : engine.PeerClient.SendAsync(member.Address, request, timeout, CancellationToken.None);
+            ? router.HandleAsync(member.Record.Identity, request, CancellationToken.None)
+            : context.PeerClient.SendAsync(member.Address, request, timeout, CancellationToken.None);
         var reply = await answer.ConfigureAwait(false);
         try
         {

@@ -1,3 +1,4 @@
+using DistCache.Engine;
 using DistCache.Protocol;
 using DistCache.Routing;
 using DistCache.Sources;
@@ -11,14 +12,24 @@ namespace DistCache.Hosting;
 /// from, or that affect all nodes at once, such as the death of a member, only degrade it. Otherwise a load balancer would take all nodes
 /// out of service.
 /// </summary>
-internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISource> sources, IOptions<DistCacheOptions> options)
-    : IHealthCheck
+internal sealed class NodeHealthCheck(
+    NodeContext node,
+    IEntries entries,
+    ITopology topology,
+    MembershipLink membership,
+    RestartPart restart,
+    IPeerTransport transport,
+    ImbalanceDetector imbalance,
+    NodeLife life,
+    IEnumerable<ISource> sources,
+    IOptions<DistCacheOptions> options
+) : IHealthCheck
 {
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var reading = node.Engine.ReadStatistics();
+        var reading = topology.ReadStatistics();
         var alive = reading.Members.Count(member => member == MemberState.Alive);
-        var routing = node.Engine.Routing.Current;
+        var routing = node.Routing.Current;
         var servers = routing.View.Servers.Count(static server => server.State == MemberState.Alive);
         var dead = routing.View.Servers.Count(static server => server.State == MemberState.Dead);
         var needed = routing.MinimumMembers(options.Value.Replication);
@@ -28,7 +39,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         {
             NodePhase.Starting => (
                 context.Registration.FailureStatus,
-                node.Engine.WarmStart?.Progress is { } progress
+                restart.WarmStart?.Progress is { } progress
                     ? $"The node has not joined yet: it {progress}."
                     : "The node has not joined yet."
             ),
@@ -39,11 +50,11 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
                 HealthStatus.Degraded,
                 "The cache is private: another service provider runs the node of these registrations."
             ),
-            _ when ClientLog.FindProblem(node.Engine) is { } lack => (HealthStatus.Degraded, lack),
+            _ when ClientLog.FindProblem(routing, membership) is { } lack => (HealthStatus.Degraded, lack),
             _ when FindWaitForFiles() is { } wait => (HealthStatus.Degraded, wait),
             _ when isOnlyServer
                     && (options.Value.Cluster.Seeds.Count > 0 || options.Value.Cluster.SeedFinder is not null)
-                    && node.Engine.Membership.Current?.SeedProblem is { } problem => (
+                    && membership.Current?.SeedProblem is { } problem => (
                 HealthStatus.Degraded,
                 $"No other {kind} is alive, although seeds are configured. {problem}"
             ),
@@ -59,10 +70,17 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             ),
             _ => (HealthStatus.Healthy, $"{alive} members are alive."),
         };
-        if (life.Phase != NodePhase.Leaving && Join(FindPersistenceProblem(), node.Engine.Store.Tier?.Problem) is { } diskProblem)
+        if (life.Phase != NodePhase.Leaving && Join(FindPersistenceProblem(), node.Store.Tier?.Problem) is { } diskProblem)
         {
-            (status, description) =
-                status == HealthStatus.Healthy ? (HealthStatus.Degraded, diskProblem) : (status, $"{description} {diskProblem}");
+            if (status == HealthStatus.Healthy)
+            {
+                status = HealthStatus.Degraded;
+                description = diskProblem;
+            }
+            else
+            {
+                description += $" {diskProblem}";
+            }
         }
 
         var waiting = string.Join(
@@ -70,23 +88,22 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
             sources.Where(static source => source.Writer.Count > 0).Select(static source => $"{source.Writer.Count} keys of {source.Name}")
         );
         description += waiting.Length == 0 ? "" : $" Waiting for the database: {waiting}.";
-        description += node.Imbalance.Problem is { } figures ? $" Uneven load: this node has {figures}." : "";
+        description += imbalance.Problem is { } figures ? $" Uneven load: this node has {figures}." : "";
         var data = new Dictionary<string, object>
         {
             ["node"] = reading.Node,
             ["members"] = alive,
             ["slotsToTakeOver"] = reading.ImportingSlots,
         };
-        if (node.Caches.Singletons.ToArray() is [_, ..] singletons && life.Phase != NodePhase.Starting)
+        if (life.Caches.Singletons.ToArray() is [_, ..] singletons && life.Phase != NodePhase.Starting)
         {
-            var (text, nodes) = await SingletonHealth
-                .DescribeAsync(singletons, node.Engine.Entries, node.Engine.Topology, cancellationToken)
-                .ConfigureAwait(false);
-            (description, data["singletons"]) = (description + text, nodes);
-            status =
-                status == HealthStatus.Healthy && singletons.Any(static runner => runner.Problem is not null)
-                    ? HealthStatus.Degraded
-                    : status;
+            var (text, nodes) = await SingletonHealth.DescribeAsync(singletons, entries, topology, cancellationToken).ConfigureAwait(false);
+            description += text;
+            data["singletons"] = nodes;
+            if (status == HealthStatus.Healthy && singletons.Any(static runner => runner.Problem is not null))
+            {
+                status = HealthStatus.Degraded;
+            }
         }
 
         return new HealthCheckResult(status, description, exception: null, data);
@@ -99,18 +116,17 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
     private string? FindRefusal(RoutingSnapshot routing)
     {
         var members = RefusalsOf(routing.Others.Select(static member => member.Address));
-        var seeds = RefusalsOf(node.Engine.Membership.Current?.RejectingSeeds ?? []);
+        var seeds = RefusalsOf(membership.Current?.RejectingSeeds ?? []);
         return members.Length > 0 ? $"{members.Length} of the other members keep refusing connections of this node. {members[0]}"
             : seeds.Length >= Math.Max(1, routing.LiveServers.Length)
                 ? $"{seeds.Length} of the seeds keep refusing this node, so it shares no entry with them. {seeds[0]}"
             : null;
 
-        string[] RefusalsOf(IEnumerable<PeerAddress> addresses) =>
-            [.. addresses.Select(node.Engine.Seams.Transport.FindRefusal).OfType<string>()];
+        string[] RefusalsOf(IEnumerable<PeerAddress> addresses) => [.. addresses.Select(transport.FindRefusal).OfType<string>()];
     }
 
     private string? FindPersistenceProblem() =>
-        node.Engine.DiskLog switch
+        restart.DiskLog switch
         {
             { Problem: { } problem } => $"Entries are not written to Persistence.Folder: {problem}.",
             { Stall: { } stall } => $"Changes wait to be written to Persistence.Folder: {stall}.",
@@ -118,7 +134,7 @@ internal sealed class NodeHealthCheck(Node node, NodeLife life, IEnumerable<ISou
         };
 
     /// <summary>Says which saved files the cluster waits for; null if it lacks none that matter.</summary>
-    private string? FindWaitForFiles() => Join(node.Engine.WarmStart?.Wait, node.Engine.Roster.Refusal);
+    private string? FindWaitForFiles() => Join(restart.WarmStart?.Wait, restart.Roster.Refusal);
 
     private static string? Join(params string?[] problems) => string.Join(' ', problems.OfType<string>()) is [_, ..] text ? text : null;
 }

@@ -7,7 +7,10 @@ namespace DistCache.Hosting;
 
 /// <summary>Collects the <see cref="NodeStatus"/> of this node.</summary>
 internal sealed class StatusReader(
-    CacheEngine engine,
+    IEntries entries,
+    ITopology topology,
+    EngineMemory memory,
+    TimeProvider time,
     NodeCaches caches,
     ImbalanceDetector imbalance,
     RecentEvents events,
@@ -21,9 +24,9 @@ internal sealed class StatusReader(
 
     public async ValueTask<PeerReply> AnswerAsync(StatusRequest request)
     {
-        var view = engine.Topology.Current;
+        var view = topology.Current;
         var found = request.SearchPrefix is { } prefix
-            ? await KeySearch.ScanAsync(engine.Entries, view, view.Self, prefix.ToArray(), engine.Seams.Time).ConfigureAwait(false)
+            ? await KeySearch.ScanAsync(entries, view, view.Self, prefix.ToArray(), time).ConfigureAwait(false)
             : null;
         return (Read(request.EventsAfter, request.OmitsHotKeys) with { Found = found }).ToReply();
     }
@@ -34,8 +37,8 @@ internal sealed class StatusReader(
     /// <param name="omitsHotKeys">The caller shows no keys.</param>
     private NodeStatus Read(long? eventsAfter, bool omitsHotKeys)
     {
-        var numbers = engine.ReadStatistics();
-        var nearCopies = engine.NearStore?.Statistics ?? default;
+        var numbers = topology.ReadStatistics();
+        var nearCopies = memory.NearStore?.Statistics ?? default;
         var (count, lines) = eventsAfter is { } known ? events.ReadAfter(known) : default;
         string[] singletons = [.. caches.Singletons.Select(static runner => runner.Term?.Name).OfType<string>()];
         return new NodeStatus(
@@ -56,10 +59,10 @@ internal sealed class StatusReader(
             lines
         )
         {
-            Evictions = engine.Store.Statistics.EvictedForSize,
+            Evictions = memory.Store.Statistics.EvictedForSize,
             Singletons = singletons.Length > 0 ? singletons : null,
             Tier = numbers.Tier is { } tier
-                ? new(tier.Entries, tier.FileBytes, tier.LimitBytes, tier.Hits, tier.WrittenBytes, engine.Store.Tier?.Problem)
+                ? new(tier.Entries, tier.FileBytes, tier.LimitBytes, tier.Hits, tier.WrittenBytes, memory.Store.Tier?.Problem)
                 : null,
         };
     }

@@ -1,28 +1,27 @@
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Routing;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Hosting;
 
 /// <summary>Tells the operator when a client has no server, when it has found one, and if their settings differ.</summary>
-internal sealed class ClientLog(CacheEngine engine, ILogger logger)
+internal sealed class ClientLog(NodeContext context, MembershipLink membership, EngineStateMachine state)
 {
     private readonly Lock _lock = new();
     private bool _isReported;
     private bool _isAckReported;
 
     /// <summary>Says why this client cannot work; null if it has a server, or is a server itself.</summary>
-    public static string? FindProblem(CacheEngine engine) =>
-        engine.Routing.Current.LacksServers
+    public static string? FindProblem(RoutingSnapshot routing, MembershipLink membership) =>
+        routing.LacksServers
             ? "This node is a client (Cluster.Role) and reaches no server, so its reads and writes fail. It keeps looking. "
-                + $"Start a server, or check Cluster.Seeds. {engine.Membership.Current?.SeedProblem}".TrimEnd()
+                + $"Start a server, or check Cluster.Seeds. {membership.Current?.SeedProblem}".TrimEnd()
             : null;
 
     /// <summary>Call it when the start of the client has ended.</summary>
     public void Start()
     {
-        engine.Routing.RoutingChanged += Follow;
+        context.Routing.RoutingChanged += Follow;
         Follow();
     }
 
@@ -34,16 +33,16 @@ internal sealed class ClientLog(CacheEngine engine, ILogger logger)
 
     private void ReportWriteAck()
     {
-        var own = engine.Options.Replication.WriteAck;
-        foreach (var server in engine.Routing.Current.OtherServers)
+        var own = context.Replication.WriteAck;
+        foreach (var server in context.Routing.Current.OtherServers)
         {
             if (
-                engine.PeerClient.FeaturesOf(server) is { } features
+                context.PeerClient.FeaturesOf(server) is { } features
                 && Quorum.AckOf(features) != own
                 && !Interlocked.Exchange(ref _isAckReported, true)
             )
             {
-                Log.WriteAckDiffers(logger, own, Quorum.AckOf(features), server.Name.ToString());
+                Log.WriteAckDiffers(context.Logger, own, Quorum.AckOf(features), server.Name.ToString());
             }
         }
     }
@@ -53,22 +52,23 @@ internal sealed class ClientLog(CacheEngine engine, ILogger logger)
         string? problem;
         lock (_lock)
         {
-            problem = FindProblem(engine);
-            if (!engine.Lifecycle.IsServing || _isReported == (problem is not null))
+            problem = FindProblem(context.Routing.Current, membership);
+            var lacksServers = problem is not null;
+            if (!state.IsServing || _isReported == lacksServers)
             {
                 return;
             }
 
-            _isReported = !_isReported;
+            _isReported = lacksServers;
         }
 
         if (problem is null)
         {
-            Log.ClientFoundServer(logger);
+            Log.ClientFoundServer(context.Logger);
         }
         else
         {
-            Log.ClientLacksServers(logger, problem);
+            Log.ClientLacksServers(context.Logger, problem);
         }
     }
 }

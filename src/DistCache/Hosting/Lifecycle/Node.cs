@@ -28,6 +28,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private readonly TimeProvider _time;
     private readonly TurnQueue _stops = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PeerTransport _transport;
+    private readonly ReleaseGate _releases;
     private readonly SeedHashes _seedHashes;
     private readonly OperationRecorder _operations;
     private readonly string? _folderPattern;
@@ -83,23 +84,27 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             Application = settings.Application,
         };
         Engine = new CacheEngine(Options, seams);
-        FailureLog.Listen(this, Engine.Tasks.Failures);
+        _releases = new ReleaseGate(Engine.Membership, Engine.Context.Routing, Engine.Context.PeerClient);
+        FailureLog.Listen(this, Engine.Context.Tasks.Failures);
 
         // If the first line were logged while the heap is full, this initializer would fail, and with it every later line.
         RuntimeHelpers.RunClassConstructor(typeof(Log).TypeHandle);
         Caches = new NodeCaches(Engine);
-        Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Store, time, Logger);
+        Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Context.Store, time, Logger);
 
         _operations = new OperationRecorder(Engine.Entries.HotKeys, time);
-        var status = new StatusReader(Engine, Caches, Imbalance, Events, _operations);
+        var status = new StatusReader(Engine.Entries, Engine.Topology, Engine.Memory, time, Caches, Imbalance, Events, _operations);
         Engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
 
         // The name is the tag of each gauge, and a node that is named after its address has no name until its port is open.
         var isNamed = !HasPort || Options.Cluster.NodeName is not null;
-        Metrics.Nodes.Add(this, () => isNamed || Engine.Membership.Current is not null ? Engine.ReadStatistics() : null);
+        Metrics.Nodes.Add(this, () => isNamed || Engine.Membership.Current is not null ? Engine.Topology.ReadStatistics() : null);
     }
 
+    /// <summary>Only the registrations use the engine, to pass its parts to the services that they create.</summary>
     public CacheEngine Engine { get; }
+
+    public StartGate Gate => Engine.Gate;
 
     public NodeCaches Caches { get; }
 
@@ -140,12 +145,12 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         LogStart(bound);
         if (cluster.Role == ClusterRole.Client)
         {
-            new ClientLog(Engine, Logger).Start();
+            new ClientLog(Engine.Context, Engine.Membership, Engine.Lifecycle.State).Start();
         }
         else
         {
             Imbalance.Start();
-            new RecoveryLog(Engine, Caches.Cluster, Logger).Start();
+            new RecoveryLog(Engine.Context, Engine.Lifecycle.State, Caches.Cluster).Start();
         }
 
         async Task<IMembership> CreateMembershipAsync()
@@ -195,7 +200,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>Makes a stopped node an empty local cache in memory. The node that replaces it needs the disk tier's folder.</summary>
     public void GoOnAlone()
     {
-        Engine.Store.Tier?.Dispose();
+        Engine.Context.Store.Tier?.Dispose();
         Engine.Lifecycle.GoOnAlone(NodeMembership.Alone(Options, _time));
         Engine.Seams.TierDisk?.Dispose();
     }
@@ -226,7 +231,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     /// <summary>The one line of a normal start. It has all that an operator needs if the node has not found the other nodes.</summary>
     private void LogStart(PeerAddress bound)
     {
-        var (cluster, routing) = (Options.Cluster, Engine.Routing.Current);
+        var (cluster, routing) = (Options.Cluster, Engine.Context.Routing.Current);
         List<string> seeds = [.. cluster.Seeds.Select(CombinedSeedSource.WithoutSecrets)];
         if (cluster.SeedFinder is not null)
         {
@@ -248,12 +253,12 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
     private Task StartLocalAsync(CancellationToken cancellationToken)
     {
         Log.LocalCache(Logger, "Cluster.Listen is not set");
-        IMembership membership = new LoneMembership(Engine.Routing.Members);
+        IMembership membership = new LoneMembership(Engine.Context.Routing.Members);
         NameFolders(membership.View.Self.Name, port: 0);
         if (_folderPattern is null)
         {
             // There are no files to load, so the engine's background work is not needed.
-            Engine.Store.StartTier();
+            Engine.Context.Store.StartTier();
             return Task.CompletedTask;
         }
 
@@ -294,9 +299,9 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
             IsClusterNamed = cluster.Name != ClusterOptions.DefaultName,
             ResolveSeeds = _seedHashes.ResolveAsync,
             SeedHashes = () => _seedHashes.Current,
-            FindObjection = peer => Engine.Releases.FindObjection(peer),
-            PrepareObjection = peer => Engine.Releases.PrepareAsync(peer),
-            IsServing = () => Engine.Lifecycle.IsServing,
+            FindObjection = peer => _releases.FindObjection(peer),
+            PrepareObjection = peer => _releases.PrepareAsync(peer),
+            IsServing = () => Engine.Lifecycle.State.IsServing,
         };
     }
 

@@ -16,7 +16,7 @@ namespace DistCache.Hosting;
 /// </summary>
 internal sealed class NodeCaches
 {
-    private readonly CacheEngine _engine;
+    private readonly EngineSeams _seams;
     private readonly HybridStore _sourceStore;
     private readonly ConcurrentQueue<ISource> _sources = new();
 
@@ -24,18 +24,18 @@ internal sealed class NodeCaches
     /// <param name="recordAge">When the record of an unfinished write counts as abandoned; null for the default.</param>
     public NodeCaches(CacheEngine engine, TimeSpan? recordAge = null)
     {
-        _engine = engine;
-        var (options, seams) = (engine.Options, engine.Seams);
-        var operations = new DistributedCache(engine);
+        _seams = engine.Seams;
+        var (options, seams, context) = (engine.Options, engine.Seams, engine.Context);
+        var operations = new DistributedCache(context, engine.Data, engine.Entries, options);
         Strict = new InstrumentedCache(operations, engine.Gate);
         Distributed =
             options.Replication.OnWriteFailure == OnWriteFailure.Ignore
                 ? new InstrumentedCache(operations, engine.Gate, new IgnoredWrites(seams.Time, seams.Logger))
                 : Strict;
-        Items = new VersionedCache(engine, Strict, operations);
-        Cluster = new DistCacheCluster(engine);
+        Items = new VersionedCache(context, engine.Data, engine.Locks, engine.Entries, engine.Gate, Strict, operations);
+        Cluster = CreateCluster(engine);
 
-        var objects = new ObjectMemory(engine.Budget.ForObjects);
+        var objects = new ObjectMemory(engine.Memory.Budget.ForObjects);
         Hybrid = CreateStore(Distributed, CacheUse.HybridCache);
         _sourceStore = CreateStore(Strict, CacheUse.Source);
         AbandonedWrites = new AbandonedWrites(engine.Entries, engine.Topology, recordAge ?? AbandonedWrites.OldAge);
@@ -73,6 +73,12 @@ internal sealed class NodeCaches
     /// <summary>The number of keys whose latest value is waiting to be saved to a database.</summary>
     public int PendingWrites => _sources.Sum(static source => source.Writer.Count);
 
+    public static DistCacheCluster CreateCluster(CacheEngine engine)
+    {
+        var messages = new MessageCalls(engine.Context, engine.Messaging, engine.Data.SilentClients, engine.Gate, engine.Seams.Time);
+        return new DistCacheCluster(engine.Context, engine.Gate, engine.Repair, engine.Restart, engine.Messaging, messages);
+    }
+
     /// <summary>Creates the cache in front of a database.</summary>
     /// <param name="name">The name of the source, which is the prefix of its keys on all nodes.</param>
     /// <param name="calls">Reads and writes the database.</param>
@@ -89,7 +95,7 @@ internal sealed class NodeCaches
         where TKey : notnull, ISpanParsable<TKey>
         where TValue : class
     {
-        var (time, logger) = (_engine.Seams.Time, _engine.Seams.Logger);
+        var (time, logger) = (_seams.Time, _seams.Logger);
         var mayBeLost = options.MayBeLost.ToFrozenSet(StringComparer.Ordinal);
         foreach (var unknown in mayBeLost.Where(static member => !RoundTrip.HasMember(typeof(TValue), member)))
         {
@@ -124,7 +130,7 @@ internal sealed class NodeCaches
 
     /// <summary>Creates the object cache of a source. It refuses values that would lose data, and its failed writes always throw.</summary>
     public ClusterHybridCache CreateSourceCache(string name, IReadOnlySet<string> mayBeLost, SerializerTable serializers) =>
-        new(_sourceStore, serializers, PrefixOfSource(name), new LossRefusal(name, mayBeLost, _engine.Seams.Logger));
+        new(_sourceStore, serializers, PrefixOfSource(name), new LossRefusal(name, mayBeLost, _seams.Logger));
 
     private PeerReply Finish(FinishWritesRequest writes)
     {

@@ -77,7 +77,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 return;
             }
 
-            _phase = _node.HasStart ? NodePhase.Unused : _phase;
+            if (_node.HasStart)
+            {
+                _phase = NodePhase.Unused;
+            }
+
             LogLocalOnce("the application uses another IDistributedCache");
         }
     }
@@ -106,13 +110,18 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
     public async Task LeaveAsync(TimeSpan limit, CancellationToken cancellationToken)
     {
         var left = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task? earlier;
+        Task? earlier = null;
         lock (_lock)
         {
-            earlier = _isEnding || !_node.HasStart ? _leave ?? Task.CompletedTask : null;
-            if (earlier is null)
+            if (_isEnding || !_node.HasStart)
             {
-                (_isEnding, _phase, _leave) = (true, NodePhase.Leaving, left.Task);
+                earlier = _leave ?? Task.CompletedTask;
+            }
+            else
+            {
+                _isEnding = true;
+                _phase = NodePhase.Leaving;
+                _leave = left.Task;
             }
         }
 
@@ -340,7 +349,8 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 return _hasEnded.Task;
             }
 
-            (_isEnding, _isGivenUp) = (true, true);
+            _isEnding = true;
+            _isGivenUp = true;
             CloseGate();
             var step = _step;
             return Begin(async () =>
@@ -405,11 +415,11 @@ internal sealed class NodeLife : IAsyncDisposable, IDisposable
                 )
         );
 
-    private void CloseGate() => _node.Engine.Gate.Close(WaitForCacheAsync);
+    private void CloseGate() => _node.Gate.Close(WaitForCacheAsync);
 
     private void OpenGate(NodePhase phase)
     {
         _phase = phase;
-        _node.Engine.Gate.Open();
+        _node.Gate.Open();
     }
 }

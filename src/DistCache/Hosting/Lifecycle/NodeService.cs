@@ -100,7 +100,7 @@ internal sealed class NodeService(NodeLife node, IServiceProvider services, IOpt
     {
         var own = services.GetRequiredService<Node>();
         if (
-            own.Engine.Options.Cluster.Listen is null
+            own.Options.Cluster.Listen is null
             && !string.IsNullOrWhiteSpace(services.GetService<IConfiguration>()?["DistCache:Cluster:Listen"])
         )
         {

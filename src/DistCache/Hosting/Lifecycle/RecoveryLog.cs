@@ -4,7 +4,6 @@ using DistCache.Guarding;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
-using Microsoft.Extensions.Logging;
 
 namespace DistCache.Hosting;
 
@@ -12,7 +11,7 @@ namespace DistCache.Hosting;
 /// Tells the operator how the failure of a member has ended: all entries have their copies again, or too few nodes are left for that. A
 /// member has failed if it owned slots and is dead, or has restarted without a hand-over.
 /// </summary>
-internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, ILogger logger)
+internal sealed class RecoveryLog(NodeContext context, EngineStateMachine state, DistCacheCluster cluster)
 {
     /// <summary>How often the other members are asked after a failure, once this node has imported its own slots.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -22,7 +21,7 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
     /// <summary>The members that have failed since the last line.</summary>
     private readonly HashSet<NodeIdentity> _failed = [];
 
-    private RoutingSnapshot _seen = engine.Routing.Current;
+    private RoutingSnapshot _seen = context.Routing.Current;
 
     /// <summary>How many copies each entry had before the first member of <see cref="_failed"/> failed.</summary>
     private int _copiesBefore;
@@ -33,19 +32,23 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
     /// <summary>Call it when the node has joined. The work ends with the node's other background tasks.</summary>
     public void Start()
     {
-        engine.Routing.RoutingChanged += NoteFailures;
-        engine.Tasks.RepeatAsync(nameof(RecoveryLog), Interval, CheckAsync).Forget();
+        context.Routing.RoutingChanged += NoteFailures;
+        context.Tasks.RepeatAsync(nameof(RecoveryLog), Interval, CheckAsync).Forget();
     }
 
     private void NoteFailures()
     {
         lock (_lock)
         {
-            var (before, now) = (_seen, engine.Routing.Current);
+            var (before, now) = (_seen, context.Routing.Current);
             _seen = now;
             foreach (var owner in before.Owners.Where(owner => !before.IsSelf(owner) && HasFailed(owner, now)))
             {
-                _copiesBefore = _failed.Count == 0 ? CopiesOf(before) : _copiesBefore;
+                if (_failed.Count == 0)
+                {
+                    _copiesBefore = CopiesOf(before);
+                }
+
                 _failed.Add(owner.Record.Identity);
             }
         }
@@ -68,13 +71,13 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
             }
         }
 
-        if (!engine.Lifecycle.IsServing || routing.HasDeadOwners || !routing.Waiting.IsEmpty)
+        if (!state.IsServing || routing.HasDeadOwners || !routing.Waiting.IsEmpty)
         {
             return;
         }
 
         // With one owner for each slot there is nothing to copy, and a stop is never safe.
-        if (CopiesOf(routing) == 1 || await cluster.IsSafeToStopAsync(engine.Tasks.Stopping).ConfigureAwait(false))
+        if (CopiesOf(routing) == 1 || await cluster.IsSafeToStopAsync(context.Tasks.Stopping).ConfigureAwait(false))
         {
             Report(routing);
         }
@@ -102,17 +105,17 @@ internal sealed class RecoveryLog(CacheEngine engine, DistCacheCluster cluster, 
 
         if (mayLackEntries)
         {
-            Log.AllCopiesFailed(logger, members);
+            Log.AllCopiesFailed(context.Logger, members);
         }
 
         var copies = CopiesOf(routing);
         if (routing.MissingOwners > 0)
         {
-            Log.TooFewNodesForCopies(logger, members, copies, copies + routing.MissingOwners);
+            Log.TooFewNodesForCopies(context.Logger, members, copies, copies + routing.MissingOwners);
         }
         else if (copies > 1)
         {
-            Log.CopiesRestored(logger, members, mayLackEntries ? "all remaining entries" : "all entries in the cluster", copies);
+            Log.CopiesRestored(context.Logger, members, mayLackEntries ? "all remaining entries" : "all entries in the cluster", copies);
         }
     }
 

@@ -1,5 +1,8 @@
+using DistCache;
 using DistCache.Hosting;
+using DistCache.Sources;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
 
 namespace Microsoft.Extensions.DependencyInjection;
 
@@ -40,5 +43,21 @@ public static class DistCacheHealthChecksBuilderExtensions
             }
         });
 
-    private static NodeHealthCheck CreateCheck(IServiceProvider services) => ActivatorUtilities.CreateInstance<NodeHealthCheck>(services);
+    private static NodeHealthCheck CreateCheck(IServiceProvider services)
+    {
+        var node = services.GetRequiredService<Node>();
+        var engine = node.Engine;
+        return new NodeHealthCheck(
+            engine.Context,
+            engine.Entries,
+            engine.Topology,
+            engine.Membership,
+            engine.Restart,
+            engine.Seams.Transport,
+            node.Imbalance,
+            services.GetRequiredService<NodeLife>(),
+            services.GetServices<ISource>(),
+            services.GetRequiredService<IOptions<DistCacheOptions>>()
+        );
+    }
 }

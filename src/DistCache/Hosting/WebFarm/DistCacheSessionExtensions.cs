@@ -51,7 +51,7 @@ public static class DistCacheSessionExtensions
         var store = new SessionStore(
             cache,
             cache == node.Caches.Strict ? node.Caches.Items : null,
-            node.Engine.Options.Replication.OnReadFailure == OnReadFailure.Miss,
+            node.Options.Replication.OnReadFailure == OnReadFailure.Miss,
             time,
             loggers,
             node.Logger
@@ -72,7 +72,7 @@ public static class DistCacheSessionExtensions
             return node.Caches.Strict;
         }
 
-        if (node.Engine.Options.Replication.OnWriteFailure == OnWriteFailure.Ignore)
+        if (node.Options.Replication.OnWriteFailure == OnWriteFailure.Ignore)
         {
             Log.SessionWritesIgnored(node.Logger);
         }

@@ -37,7 +37,7 @@ internal sealed class TierNode : IDisposable
         });
         _provider = services.BuildServiceProvider();
         _cache = (IBufferDistributedCache)_provider.GetRequiredService<IDistributedCache>();
-        Store = _provider.GetRequiredService<Node>().Engine.Store;
+        Store = _provider.GetRequiredService<Node>().Engine.Context.Store;
 
         // The first use starts the tier.
         _cache.Refresh("start");

@@ -156,7 +156,7 @@ internal sealed class CacheCluster : IDisposable
     public static CacheProcess CacheOf(SimulatedNode node) => (CacheProcess)node.Process;
 
     /// <summary>By the slot map of one node, the primary first.</summary>
-    public SimulatedNode[] OwnersOf(string key, SimulatedNode viewer) => OwnersOf(key, CacheOf(viewer).Engine.Routing.Current);
+    public SimulatedNode[] OwnersOf(string key, SimulatedNode viewer) => OwnersOf(key, CacheOf(viewer).Engine.Context.Routing.Current);
 
     public SimulatedNode[] OwnersOf(string key, RoutingSnapshot routing) =>
         [
@@ -204,7 +204,7 @@ internal sealed class CacheCluster : IDisposable
     }
 
     public bool IsSettled() =>
-        Members.IsOne() && Simulation.RunningNodes.All(node => CacheOf(node).Engine.Routing.Current.Import.IsComplete);
+        Members.IsOne() && Simulation.RunningNodes.All(node => CacheOf(node).Engine.Context.Routing.Current.Import.IsComplete);
 
     /// <summary>A node that started where no seed answered knows nothing of the others yet. That is a split, in which both sides change the same keys.</summary>
     public bool HasTwoClusters()
@@ -221,7 +221,7 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>What the node itself says.</summary>
     public bool IsSafeToStop(SimulatedNode node)
     {
-        var answer = CacheOf(node).Engine.ShutdownCheck.IsSafeAsync(CancellationToken.None);
+        var answer = CacheOf(node).Engine.Repair.ShutdownCheck.IsSafeAsync(CancellationToken.None);
         Simulation.RunUntil(() => answer.IsCompleted, TimeSpan.FromSeconds(3), "it answers");
         return answer.Result;
     }
@@ -231,10 +231,10 @@ internal sealed class CacheCluster : IDisposable
     /// map, while the reader still takes itself for the only owner.
     /// </summary>
     private bool AreReadsPromised(SimulatedNode reader) =>
-        HasOneSlotMap || (JudgesWhileSlotMapsDiffer && !CacheOf(reader).Engine.Routing.Current.HasDeadOwners);
+        HasOneSlotMap || (JudgesWhileSlotMapsDiffer && !CacheOf(reader).Engine.Context.Routing.Current.HasDeadOwners);
 
     private bool HasOneSlotMap =>
-        Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
+        Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Context.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
 
     /// <summary>Nobody is passed over because its answers take longer than a writer waits for a replica.</summary>
     private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4 && Members.Network.Default.Lateness == 0;
@@ -428,7 +428,7 @@ internal sealed class CacheCluster : IDisposable
     /// <summary>Of what the writer can know of: on its side of a cut, or of two clusters that have not found each other yet.</summary>
     private EntryVersion? HighestHeld(SimulatedNode writer, string key)
     {
-        var routing = CacheOf(writer).Engine.Routing.Current;
+        var routing = CacheOf(writer).Engine.Context.Routing.Current;
         return Simulation
             .RunningNodes.Where(node => !node.IsPaused && routing.LiveMembers.Any(member => member.Name.ToString() == node.Name))
             .Max(node => CacheOf(node).Held(key)?.Version);
@@ -440,7 +440,7 @@ internal sealed class CacheCluster : IDisposable
     {
         var (start, hadStopped, isPromised) = (Simulation.Elapsed, CacheOf(node).HasStopped, AreReadsPromised(node));
         var cache = CacheOf(node);
-        var waitsForOwnWrite = cache.Engine.Writes.InFlight.EndOf(Encoding.UTF8.GetBytes(key)) is not null;
+        var waitsForOwnWrite = cache.Engine.Data.Writes.InFlight.EndOf(Encoding.UTF8.GetBytes(key)) is not null;
         var (answered, value) = await cache.ReadAsync(key, version => ReplicaReads.Answered(node, key, version));
 
         // Such a read begins only when that write has ended, so a stop in between refuses it.
@@ -470,7 +470,7 @@ internal sealed class CacheCluster : IDisposable
                 Simulation.Run(TimeSpan.FromMilliseconds(2));
             }
 
-            var routing = CacheOf(node).Engine.Routing.Current;
+            var routing = CacheOf(node).Engine.Context.Routing.Current;
             var primary = routing[routing.SlotMap.Owners(Slot.Of(Encoding.UTF8.GetBytes(key)))[0]].Name.ToString();
             if (CacheOf(node).HeldNear(key) is { } near)
             {
@@ -491,7 +491,7 @@ internal sealed class CacheCluster : IDisposable
         foreach (var node in Simulation.RunningNodes)
         {
             var cache = CacheOf(node);
-            var routing = cache.Engine.Routing.Current;
+            var routing = cache.Engine.Context.Routing.Current;
             if (routing.RoleOf(slot) != Protocol.SlotRole.NonOwner || routing.TemporaryReplicas(slot).Any(routing.IsSelf))
             {
                 copies.Add(cache.Held(key) is { Value: not null } held ? held : null);

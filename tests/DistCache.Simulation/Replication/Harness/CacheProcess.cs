@@ -114,10 +114,10 @@ internal sealed class CacheProcess : IProcess
 
     public NodeCaches Caches { get; }
 
-    public EntryStore Store => Engine.Store;
+    public EntryStore Store => Engine.Context.Store;
 
     /// <summary>The copies of other nodes' entries; null if it keeps none.</summary>
-    public EntryStore? Near => Engine.NearStore;
+    public EntryStore? Near => Engine.Memory.NearStore;
 
     public int NearHits => (int)(Near?.Statistics.Hits ?? 0);
 
@@ -126,10 +126,10 @@ internal sealed class CacheProcess : IProcess
 
     public CacheEngine Engine { get; }
 
-    public MessageBus Messages => Engine.Messages;
+    public MessageBus Messages => Engine.Messaging.Bus;
 
     /// <summary>What it writes to its disk, if it does.</summary>
-    public DiskLog? Log => Engine.DiskLog;
+    public DiskLog? Log => Engine.Restart.DiskLog;
 
     /// <summary>Its callers may begin.</summary>
     public bool HasStarted => _hasStarted.Task.IsCompletedSuccessfully;
@@ -332,7 +332,7 @@ internal sealed class CacheProcess : IProcess
     /// <summary>Removes all keys with this prefix, and returns the members that have not confirmed it.</summary>
     public async Task<string[]> ClearAsync(string prefix) =>
         [
-            .. (await Engine.Cleaner.ClearAsync(Encoding.UTF8.GetBytes(prefix), CancellationToken.None)).Select(static member =>
+            .. (await Engine.Data.Cleaner.ClearAsync(Encoding.UTF8.GetBytes(prefix), CancellationToken.None)).Select(static member =>
                 member.Name.ToString()
             ),
         ];
@@ -344,7 +344,8 @@ internal sealed class CacheProcess : IProcess
     public (EntryVersion Version, int? Value)? HeldNear(string key)
     {
         var bytes = Encoding.UTF8.GetBytes(key);
-        return Near is not null && Engine.NearCopies.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit
+        return
+            Near is not null && Engine.Data.NearCopies.Read(bytes, Slot.Of(bytes), _room, out var info, out _, out _) == LookupOutcome.Hit
             ? (info.Version, BitConverter.ToInt32(_room))
             : null;
     }
@@ -362,11 +363,11 @@ internal sealed class CacheProcess : IProcess
     }
 
     public override string ToString() =>
-        $"{Membership}, table {Engine.Routing.Current.SlotMap.Hash:x8}{(Engine.Routing.Current.Import.IsComplete ? "" : ", importing")}{(Engine.WarmStart?.Progress is { } progress ? $", {progress}" : "")}{DescribeRoster()}";
+        $"{Membership}, table {Engine.Context.Routing.Current.SlotMap.Hash:x8}{(Engine.Context.Routing.Current.Import.IsComplete ? "" : ", importing")}{(Engine.Restart.WarmStart?.Progress is { } progress ? $", {progress}" : "")}{DescribeRoster()}";
 
     private string DescribeRoster() =>
-        Engine.Roster.View is { Entries.Count: > 0 } view
-            ? $", roster {(view.IsComplete ? "complete" : "incomplete")}, found [{string.Join(", ", Engine.Roster.Report().Found.Select(static found => $"{found.Set % 1_000} {found.Stage}"))}] {Engine.WarmStart?.Wait}"
+        Engine.Restart.Roster.View is { Entries.Count: > 0 } view
+            ? $", roster {(view.IsComplete ? "complete" : "incomplete")}, found [{string.Join(", ", Engine.Restart.Roster.Report().Found.Select(static found => $"{found.Set % 1_000} {found.Stage}"))}] {Engine.Restart.WarmStart?.Wait}"
                 + string.Concat(
                     view.Entries.Where(static entry => !entry.IsRunning)
                         .Select(static entry =>

@@ -89,7 +89,7 @@ internal sealed class OverflowingCluster(int nodes, int seed = 1, ReplicationOpt
             Assert.That(Replaced.Where(key => CacheOf(node).Held(key)?.Value == Old), Is.Empty, () =>
                 $"{node.Name} holds old values. {Cluster.Simulation.Describe()}"
             );
-            Assert.That(CacheOf(node).Engine.Lagging.All, Is.Empty, () => Cluster.Simulation.Describe());
+            Assert.That(CacheOf(node).Engine.Data.Copies.Lagging.All, Is.Empty, () => Cluster.Simulation.Describe());
         }
 
         Assert.That(ReadEverywhere(Sessions), Is.All.EqualTo(Old), () => $"Sessions are lost. {Cluster.Simulation.Describe()}");

@@ -46,7 +46,7 @@ internal sealed class ReplicaReadCheck(CacheCluster cluster)
 
     private CacheProcess? PrimaryOf(string key, SimulatedNode viewer)
     {
-        var routing = CacheCluster.CacheOf(viewer).Engine.Routing.Current;
+        var routing = CacheCluster.CacheOf(viewer).Engine.Context.Routing.Current;
         var primary = routing[routing.SlotMap.Owners(Slot.Of(System.Text.Encoding.UTF8.GetBytes(key)))[0]].Record.Identity;
         return cluster.Simulation.RunningNodes.Select(CacheCluster.CacheOf).FirstOrDefault(process => process.Identity == primary);
     }

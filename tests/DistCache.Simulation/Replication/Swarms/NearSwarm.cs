@@ -51,7 +51,7 @@ public sealed class NearSwarm
         for (var round = 0; round < 2; round++)
         {
             // During the faults reads are promised where none has touched the reader or an owner of the key.
-            var calm = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current;
+            var calm = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current;
             faults.Touched.Clear();
             cluster.JudgesReads = false;
             cluster.JudgesRead = (reader, key) => !faults.Touched.Contains(reader) && !faults.Touched.Overlaps(cluster.OwnersOf(key, calm));
@@ -77,7 +77,7 @@ public sealed class NearSwarm
             Assert.That(HitsOf(cluster), Is.GreaterThan(before), () => $"Copies are used again. {cluster.Simulation.Describe()}");
 
             // A member that has failed often is held back for a while, and the slots may then lack an owner.
-            var hasAllOwners = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Routing.Current.MissingOwners == 0;
+            var hasAllOwners = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current.MissingOwners == 0;
             var waitsForAll = Quorum.CopiesNeeded(options.WriteAck, options.ReplicaCount) > options.ReplicaCount;
             if (options.ReplicaCount > 0 && waitsForAll && hasAllOwners)
             {

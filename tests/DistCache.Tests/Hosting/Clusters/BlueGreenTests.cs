@@ -119,7 +119,7 @@ internal sealed class BlueGreenTests
         var cache = hosts[0].Services.Cache();
         for (
             _entries = 0;
-            hosts.Average(static host => NodeOf(host).Engine.Store.Statistics.Bytes) < SizeLimit * 0.75;
+            hosts.Average(static host => NodeOf(host).Engine.Context.Store.Statistics.Bytes) < SizeLimit * 0.75;
             _entries += FillStep
         )
         {
@@ -193,5 +193,5 @@ internal sealed class BlueGreenTests
 
     private static Node NodeOf(IHost host) => host.Services.GetRequiredService<Node>();
 
-    private static int Owners(IHost host) => NodeOf(host).Engine.Routing.Current.Owners.Length;
+    private static int Owners(IHost host) => NodeOf(host).Engine.Context.Routing.Current.Owners.Length;
 }

@@ -190,7 +190,7 @@ internal sealed class ClientClusterTests
         var client = await StartClientAsync(static options => (options.Replication.ReplicaCount, options.Memory.SizeLimit) = (2, 64 << 20));
 
         Assert.That(Logged(client, 140).Single(), Does.Contain("Replication.ReplicaCount"));
-        Assert.That(Get<Node>(client).Engine.Budget.ForNearCopies, Is.InRange(60 << 20, 64 << 20));
+        Assert.That(Get<Node>(client).Engine.Memory.Budget.ForNearCopies, Is.InRange(60 << 20, 64 << 20));
     }
 
     [TestCase(WriteAck.All, 1)]

@@ -63,7 +63,8 @@ internal sealed class FullCacheTests(Eviction eviction)
     }
 
     private static bool Holds(TestNode<IHost> host, string key) =>
-        host.Services.GetRequiredService<Node>().Engine.Responder.ReadLocal(NodeRegistration.Bytes(key), [], renew: false, out _, out _)
+        host.Services.GetRequiredService<Node>()
+            .Engine.Data.Responder.ReadLocal(NodeRegistration.Bytes(key), [], renew: false, out _, out _)
         == DistCache.Storage.LookupOutcome.TooSmall;
 
     private static Task ForHotKeysAsync(Func<int, Task> use) => Task.WhenAll(Enumerable.Range(0, HotKeys).Select(use));

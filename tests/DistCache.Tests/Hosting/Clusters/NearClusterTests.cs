@@ -27,7 +27,7 @@ internal sealed class NearClusterTests
         var keys = KeysOfTheWriter();
 
         // Bounded by the test's patience: how soon there is a lease depends on the machine.
-        for (var value = 0; node.Engine.NearStore!.Statistics.Hits < WantedHits; value++)
+        for (var value = 0; node.Engine.Memory.NearStore!.Statistics.Hits < WantedHits; value++)
         {
             foreach (var key in keys)
             {
@@ -81,10 +81,10 @@ internal sealed class NearClusterTests
         var node = _cluster[1].Services.GetRequiredService<Node>();
         var keys = KeysOfTheWriter(2 * Limit / 4_000);
         await Task.WhenAll(keys.Select(key => writer.SetAsync(key, new byte[4_000], NodeRegistration.Forever, token)));
-        while (node.Engine.NearStore!.Statistics.EvictedForSize == 0)
+        while (node.Engine.Memory.NearStore!.Statistics.EvictedForSize == 0)
         {
             Assert.That(await Task.WhenAll(keys.Select(key => reader.GetAsync(key, token))), Has.All.Length.EqualTo(4_000));
-            Assert.That(node.Engine.NearStore!.Statistics.Bytes, Is.LessThanOrEqualTo(Limit));
+            Assert.That(node.Engine.Memory.NearStore!.Statistics.Bytes, Is.LessThanOrEqualTo(Limit));
         }
     }
 
@@ -96,8 +96,8 @@ internal sealed class NearClusterTests
         var nodes = _cluster.Nodes.Select(static node => node.Services.GetRequiredService<Node>()).ToList();
         var key = KeysOfTheWriter()[0];
         await writer.SetAsync(key, [1], NodeRegistration.Forever, token);
-        await Wait.UntilAsync(() => reader.Get(key) is not null && nodes[1].Engine.NearStore!.Statistics.Hits > 0);
-        nodes.ForEach(static node => node.Engine.Store.Clear());
+        await Wait.UntilAsync(() => reader.Get(key) is not null && nodes[1].Engine.Memory.NearStore!.Statistics.Hits > 0);
+        nodes.ForEach(static node => node.Engine.Context.Store.Clear());
         Assert.That(() => reader.Get(key), Is.Null.After(Patience.Milliseconds / 2, 20));
     }
 
@@ -109,7 +109,7 @@ internal sealed class NearClusterTests
         using var host = NodeRegistration.BuildHost(seed: null, log, options =>
             (options.Near.Enabled, options.Near.SizeLimit, options.Replication.ReadFrom) = (isEnabled, 4 << 20, readFrom)
         );
-        Assert.That(host.Services.GetRequiredService<Node>().Engine.NearStore?.Statistics, Is.Null);
+        Assert.That(host.Services.GetRequiredService<Node>().Engine.Memory.NearStore?.Statistics, Is.Null);
         Assert.That(log.Lines, Has.One.Contains(reason));
     }
 

@@ -352,7 +352,7 @@ public sealed class NodeClusterTests
             // Only what the others answer ends a takeover.
             await Wait.UntilAsync(() =>
                 hosts.All(host =>
-                    OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Engine.ReadStatistics().ImportingSlots == 0
+                    OwnersOf(host) == 3 && host.Services.GetRequiredService<Node>().Engine.Topology.ReadStatistics().ImportingSlots == 0
                 )
             );
         }

@@ -247,7 +247,7 @@ internal sealed class ProtectedEntryClusterTests
         }
     }
 
-    private static EntryStore StoreOf(IServiceProvider services) => services.GetRequiredService<Node>().Engine.Store;
+    private static EntryStore StoreOf(IServiceProvider services) => services.GetRequiredService<Node>().Engine.Context.Store;
 
     private static HashSet<string> KeysOf(IServiceProvider services)
     {
@@ -262,7 +262,7 @@ internal sealed class ProtectedEntryClusterTests
     /// <summary>Looks into the node's own store, because a read would be answered by another owner.</summary>
     private static int CountMissingCopies(TestNode<WebApplication> node, string[] keys)
     {
-        var routing = node.Services.GetRequiredService<Node>().Engine.Routing.Current;
+        var routing = node.Services.GetRequiredService<Node>().Engine.Context.Routing.Current;
         var owned = keys.Where(key => routing.RoleOf(Slot.Of(TierFace.Key(key))) != SlotRole.NonOwner).ToArray();
         Assert.That(owned, Has.Length.GreaterThan(keys.Length / 2));
         return owned.Except(KeysOf(node.Services)).Count();
@@ -325,7 +325,7 @@ internal sealed class ProtectedEntryClusterTests
         foreach (var node in cluster.Nodes)
         {
             Assert.That(KeysOf(node.Services), Has.Some.StartsWith("hybrid:").And.Some.Contains("/PAGE/"));
-            Assert.That(node.Services.GetRequiredService<Node>().Engine.ReadStatistics().UsedBytes, Is.AtMost(SizeLimit));
+            Assert.That(node.Services.GetRequiredService<Node>().Engine.Topology.ReadStatistics().UsedBytes, Is.AtMost(SizeLimit));
         }
     }
 

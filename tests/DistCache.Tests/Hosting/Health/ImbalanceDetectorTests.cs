@@ -88,7 +88,7 @@ internal sealed class ImbalanceDetectorTests : IDisposable
         await Wait.UntilAsync(() => busy.Services.View().Members.Count(static member => member.ShareOfSlots > 0) == 2);
 
         var node = busy.Services.GetRequiredService<Node>();
-        var detector = new ImbalanceDetector(node.Engine.Topology, node.Engine.Store, _time, _log);
+        var detector = new ImbalanceDetector(node.Engine.Topology, node.Engine.Context.Store, _time, _log);
         var key = Enumerable
             .Range(0, int.MaxValue)
             .Select(static i => $"key{i}")

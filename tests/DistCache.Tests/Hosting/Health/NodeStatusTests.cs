@@ -66,7 +66,7 @@ internal sealed class NodeStatusTests
         using var asker = NodeRegistration.BuildHost(asked.Services.Address());
         await asker.StartAsync(token);
         var engine = asker.Services.GetRequiredService<Node>().Engine;
-        var member = engine.Routing.Current.View.Members.Single(member => member.Address.ToString() == asked.Services.Address());
+        var member = engine.Context.Routing.Current.View.Members.Single(member => member.Address.ToString() == asked.Services.Address());
 
         // Lines may be added meanwhile, since the two have only just met.
         var numbers = await AskAsync(eventsAfter: null);

@@ -92,9 +92,9 @@ public sealed class NodeEndTests
         for (var i = 0; i < 20; i++)
         {
             await services.Cache().SetAsync($"key{i}", [1], Forever, token).ConfigureAwait(false);
-            Assert.That(engine.Lifecycle.IsIdle, "after a write");
+            Assert.That(engine.Data.IsIdle, "after a write");
             await services.Cache().GetAsync($"key{i}", token).ConfigureAwait(false);
-            Assert.That(engine.Lifecycle.IsIdle, "after a read");
+            Assert.That(engine.Data.IsIdle, "after a read");
         }
 
         await Task.Yield();

@@ -28,7 +28,7 @@ public sealed class NodeServiceTests
         var service = services.GetServices<IHostedService>().OfType<NodeService>().Single();
         var node = services.GetRequiredService<Node>();
         await service.StartingAsync(token);
-        node.Engine.RunningWrites.Begin();
+        node.Engine.Data.RunningWrites.Begin();
 
         var stopped = service.StoppedAsync(token);
         time.Advance(TimeSpan.FromMilliseconds(waitsMilliseconds - 10));

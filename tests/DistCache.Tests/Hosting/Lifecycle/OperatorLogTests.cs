@@ -102,7 +102,9 @@ internal sealed class OperatorLogTests
 
         await CrashAsync(cluster[0], until: (cluster[2], 310));
 
-        var entries = cluster.Nodes.Skip(1).Select(static node => node.Services.GetRequiredService<Node>().Engine.Store.Statistics.Entries);
+        var entries = cluster
+            .Nodes.Skip(1)
+            .Select(static node => node.Services.GetRequiredService<Node>().Engine.Context.Store.Statistics.Entries);
         Assert.That(entries, Is.All.EqualTo(keys.Length));
         Assert.That(
             Lines(cluster[2]),

@@ -218,9 +218,15 @@ internal sealed class ProgramShapeTests
         static bool WouldConfirmAnotherHolder(IServiceProvider services)
         {
             var engine = services.GetRequiredService<Node>().Engine;
-            var claim = engine.LockQuorum.NewClaim([EntryKey.LockMark, .. "leader"u8]);
-            var request = new WitnessRequest(WitnessAction.Claim, engine.Routing.Current.Origin, claim.Lock, Holder: 1, Milliseconds: 1);
-            return engine.LockWitness.Handle(request) is WitnessReply { IsAccepted: true };
+            var claim = engine.Locks.Quorum.NewClaim([EntryKey.LockMark, .. "leader"u8]);
+            var request = new WitnessRequest(
+                WitnessAction.Claim,
+                engine.Context.Routing.Current.Origin,
+                claim.Lock,
+                Holder: 1,
+                Milliseconds: 1
+            );
+            return engine.Locks.Witness.Handle(request) is WitnessReply { IsAccepted: true };
         }
     }
 

@@ -60,7 +60,7 @@ internal sealed class ClusterSingletonTests
         using var host = await StartAsync<Worker>(TimeSpan.FromSeconds(1), token);
         await Wait.UntilAsync(() => _journal.Runs.Count == 1);
 
-        host.Services.GetRequiredService<Node>().Engine.Store.Clear();
+        host.Services.GetRequiredService<Node>().Engine.Context.Store.Clear();
 
         await Wait.UntilAsync(() => _journal.Runs.Count >= 2);
         Assert.That(_journal.Lines.Take(4), Is.EqualTo(["runs", "ends", "disposed", "runs"]));
@@ -100,7 +100,7 @@ internal sealed class ClusterSingletonTests
         using var host = await StartAsync<Worker>(TimeSpan.FromSeconds(1), token, shutdownTimeout: TimeSpan.FromSeconds(1));
         await Wait.UntilAsync(() => _journal.Runs.Count == 1);
 
-        host.Services.GetRequiredService<Node>().Engine.Store.Clear();
+        host.Services.GetRequiredService<Node>().Engine.Context.Store.Clear();
 
         await Wait.UntilAsync(() => _log.Lines.Any(static line => line.Contains("after it was told to stop", StringComparison.Ordinal)));
         Assert.That((await host.Services.HealthAsync(token)).Description, Does.Contain("ignores its stopping token"));

@@ -40,7 +40,7 @@ internal abstract class TierTest
         Directory.Delete(Root, recursive: true);
     }
 
-    protected static EntryStore StoreOf(IServiceProvider node) => node.GetRequiredService<Node>().Engine.Store;
+    protected static EntryStore StoreOf(IServiceProvider node) => node.GetRequiredService<Node>().Engine.Context.Store;
 
     protected static TierStatistics TierOf(IServiceProvider node) => StoreOf(node).Tier!.Statistics;
 

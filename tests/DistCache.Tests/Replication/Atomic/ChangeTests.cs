@@ -171,7 +171,7 @@ internal sealed class ChangeTests
             new byte[leader.Store.SizeLimit * 7 / 100],
             0
         );
-        var reply = await leader.Engine.Changes.ChangeAsync(request, CancellationToken.None);
+        var reply = await leader.Engine.Data.Changes.ChangeAsync(request, CancellationToken.None);
         Assert.That((reply.Outcome, primary.Store.Statistics.Entries), Is.EqualTo((ChangeOutcome.Unknown, 1L)));
     }
 
@@ -217,7 +217,7 @@ internal sealed class ChangeTests
         var engine = cluster.Nodes[0].Engine;
         cluster.Time.Asked = () =>
         {
-            if (!engine.Lifecycle.IsIdle)
+            if (!engine.Data.IsIdle)
             {
                 engine.Lifecycle.RefuseCallers();
             }
@@ -227,7 +227,7 @@ internal sealed class ChangeTests
 
         Assert.That(increment.IsCompleted, "it waits for the clock");
         Assert.That((await increment).Outcome, Is.EqualTo(ChangeOutcome.Refused));
-        Assert.That(engine.Lifecycle.IsIdle);
+        Assert.That(engine.Data.IsIdle);
     }
 
     /// <summary>The write begins after the changes, but has a lower version than the entry that the last change was made from.</summary>
@@ -246,7 +246,7 @@ internal sealed class ChangeTests
     }
 
     private static Task<ChangeReply> IncrementAsync(InMemoryNode node, byte[] key) =>
-        node.Engine.Changes.ChangeAsync(new IncrementRequest(key, 1, RemainingTime.Unlimited, 0), CancellationToken.None);
+        node.Engine.Data.Changes.ChangeAsync(new IncrementRequest(key, 1, RemainingTime.Unlimited, 0), CancellationToken.None);
 
     private static string? Text(byte[]? value) => value is null ? null : Encoding.UTF8.GetString(value);
 }

@@ -67,7 +67,7 @@ public sealed class PendingReadTests
         _cluster.RepliesFollow = true;
         await Asker.GetAsync(key);
         _cluster.RepliesFollow = false;
-        var reads = Asker.Engine.Reads;
+        var reads = Asker.Engine.Data.Reads;
         Asker.See(_cluster.Nodes, node => node == Asker ? MemberState.Alive : MemberState.Suspect);
         var read = reads.Begin(key, Slot.Of(key), renew: true, withValue: true);
         Assert.That(read.IsFollowing, Is.False);
@@ -181,7 +181,7 @@ public sealed class PendingReadTests
         var key = await SetAsync(0);
         HoldReads();
         using var caller = new CancellationTokenSource();
-        var read = Asker.Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, caller.Token).AsTask();
+        var read = Asker.Engine.Data.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, caller.Token).AsTask();
         if (isHedged)
         {
             _cluster.Time.Advance(HedgeDelay);

@@ -42,10 +42,10 @@ public sealed class ReadCoordinatorTests
         using var cluster = new InMemoryCluster("b");
         var (newcomer, restarted) = (cluster.Nodes[0], cluster.Add("a", 2_000, isOpen: false));
         newcomer.See([restarted], [newcomer], MemberState.Alive);
-        var hash = newcomer.Engine.Routing.Current.SlotMap.Hash;
-        Assert.That(restarted.Engine.Routing.Current.SlotMap.Hash, Is.EqualTo(hash), "or nothing is tested");
+        var hash = newcomer.Engine.Context.Routing.Current.SlotMap.Hash;
+        Assert.That(restarted.Engine.Context.Routing.Current.SlotMap.Hash, Is.EqualTo(hash), "or nothing is tested");
 
-        var read = await newcomer.Engine.Reads.ReadAsync([1], Slot.Of([1]), renew: false, withValue: true, CancellationToken.None);
+        var read = await newcomer.Engine.Data.Reads.ReadAsync([1], Slot.Of([1]), renew: false, withValue: true, CancellationToken.None);
         var write = new WriteRequest(
             new byte[] { 1 },
             false,
@@ -88,7 +88,7 @@ public sealed class ReadCoordinatorTests
 
         return await cluster
                 .Nodes[0]
-                .Engine.Responder.HandleAsync(
+                .Engine.Data.Responder.HandleAsync(
                     new ReadRequest(key, 0, Renew: false, WithValue: true, AsHolder: false) { IsInline = isInline }
                 ) == PeerFault.ForBulk;
     }
@@ -103,7 +103,7 @@ public sealed class ReadCoordinatorTests
 
         cluster.Nodes[0].Engine.Lifecycle.RefuseCallers();
 
-        Assert.That(cluster.Nodes[0].Engine.Reads.CanReadLocally(Slot.Of(key)), Is.EqualTo(isAlone));
+        Assert.That(cluster.Nodes[0].Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.EqualTo(isAlone));
         Assert.That(isAlone || await cluster.Nodes[0].GetAsync(key) is null, Is.True);
     }
 
@@ -123,7 +123,7 @@ public sealed class ReadCoordinatorTests
         survivor.See(cluster.Nodes, node => node == survivor ? MemberState.Alive : MemberState.Dead);
 
         var engine = survivor.Engine;
-        using var cache = new DistributedCache(engine);
+        using var cache = survivor.CreateCache();
         if (hasStopped)
         {
             engine.Lifecycle.RefuseCallers();
@@ -157,8 +157,7 @@ public sealed class ReadCoordinatorTests
         await survivor.SetAsync(key, [1]);
         survivor.See(cluster.Nodes, node => node == survivor ? MemberState.Alive : MemberState.Dead);
 
-        var engine = survivor.Engine;
-        using var cache = new DistributedCache(engine);
+        using var cache = survivor.CreateCache();
         if (removes)
         {
             await cache.RemoveAsync(Encoding.UTF8.GetString(key));
@@ -208,7 +207,7 @@ public sealed class ReadCoordinatorTests
         var (cluster, asker, key) = OfTwoTables(out var holder);
         using var _ = cluster;
         holder.Store.Clear();
-        var read = asker.Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default).AsTask();
+        var read = asker.Engine.Data.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default).AsTask();
         Assert.That(read.IsCompleted, Is.False, "it waits for the slot maps to agree");
 
         cluster.Time.Advance(cluster.Options.Timeout);
@@ -272,7 +271,7 @@ public sealed class ReadCoordinatorTests
         );
         foreach (var owner in cluster.OwnersOf(key).Where((_, position) => position != behind))
         {
-            owner.Engine.ReplicaWrites.Take(newer, out _);
+            owner.Engine.Data.ReplicaWrites.Take(newer, out _);
         }
 
         cluster.Silent.Add(primary);
@@ -313,7 +312,7 @@ public sealed class ReadCoordinatorTests
             reader.See(cluster.Nodes, static _ => MemberState.Alive);
             return ValueTask.CompletedTask;
         };
-        var reply = await reader.Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
+        var reply = await reader.Engine.Data.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default);
         Assert.That(reply?.Outcome, Is.EqualTo(ReadOutcome.Miss));
     }
 
@@ -325,7 +324,7 @@ public sealed class ReadCoordinatorTests
         var stranger = cluster.Nodes.Except(cluster.OwnersOf(key)).Single();
         await stranger.SetAsync(key, [1]);
         cluster.Fault = (_, _, _) => Refused;
-        Assert.That(await stranger.Engine.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default), Is.Null);
+        Assert.That(await stranger.Engine.Data.Reads.ReadAsync(key, Slot.Of(key), renew: true, withValue: true, default), Is.Null);
     }
 
     [Test]
@@ -336,7 +335,10 @@ public sealed class ReadCoordinatorTests
         await cluster.Nodes[0].SetAsync(key, [1]);
         var second = cluster.OwnersOf(key).ElementAt(1);
         var newer = new EntryVersion(second.Clock.Next(), 5);
-        second.Engine.ReplicaWrites.Take(new EntryRecord(key, newer, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }), out _);
+        second.Engine.Data.ReplicaWrites.Take(
+            new EntryRecord(key, newer, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
+            out _
+        );
         Assert.That(await cluster.Nodes[0].GetAsync(key), Is.EqualTo(new byte[] { 2 }));
     }
 
@@ -350,7 +352,7 @@ public sealed class ReadCoordinatorTests
         var second = cluster.OwnersOf(key).ElementAt(1);
         var newer = new EntryVersion(second.Clock.Next(), 5);
         var flags = isTombstone ? EntryFlags.Tombstone : EntryFlags.None;
-        second.Engine.ReplicaWrites.Take(new EntryRecord(key, newer, new RemainingTime(60_000, 0, 0), flags, new byte[] { 2 }), out _);
+        second.Engine.Data.ReplicaWrites.Take(new EntryRecord(key, newer, new RemainingTime(60_000, 0, 0), flags, new byte[] { 2 }), out _);
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         await cluster.Nodes[0].GetAsync(key);
         cluster.Nodes[0].Store.Read(key, new byte[1], renew: false, out var info, out _);
@@ -368,7 +370,7 @@ public sealed class ReadCoordinatorTests
         var (behind, ahead) = (cluster.OwnersOf(key).ElementAt(1), cluster.OwnersOf(key).ElementAt(2));
         var reader = cluster.Nodes.Except(cluster.OwnersOf(key)).Single();
         await reader.SetAsync(key, [1]);
-        ahead.Engine.ReplicaWrites.Take(
+        ahead.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(reader.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
             out _
         );
@@ -419,7 +421,7 @@ public sealed class ReadCoordinatorTests
         );
         foreach (var node in before.Except([owners[1]]))
         {
-            node.Engine.ReplicaWrites.Take(newer, out _);
+            node.Engine.Data.ReplicaWrites.Take(newer, out _);
         }
 
         foreach (var reader in cluster.Nodes)
@@ -435,7 +437,7 @@ public sealed class ReadCoordinatorTests
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 1, ReadFrom = ReadFrom.Majority }, "a", "b");
         var (reader, other) = (cluster.Nodes[0], cluster.Nodes[1]);
         var key = InMemoryCluster.KeyLedBy(reader, reader);
-        other.Engine.ReplicaWrites.Take(
+        other.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(other.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
             out _
         );
@@ -455,7 +457,7 @@ public sealed class ReadCoordinatorTests
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 2, ReadFrom = ReadFrom.Majority }, "a", "b", "c");
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         var second = cluster.OwnersOf(key).ElementAt(1);
-        second.Engine.ReplicaWrites.Take(
+        second.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(second.Clock.Next(), 5), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
             out _
         );
@@ -471,8 +473,8 @@ public sealed class ReadCoordinatorTests
         var replica = cluster.OwnersOf(key).Last();
         Assert.Multiple(() =>
         {
-            Assert.That(replica.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.True);
-            Assert.That(cluster.Nodes.Except(cluster.OwnersOf(key)).Single().Engine.Reads.CanReadLocally(Slot.Of(key)), Is.False);
+            Assert.That(replica.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.True);
+            Assert.That(cluster.Nodes.Except(cluster.OwnersOf(key)).Single().Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.False);
         });
     }
 
@@ -512,7 +514,7 @@ public sealed class ReadCoordinatorTests
         for (var i = 0; i < 5; i++)
         {
             cluster.Time.Advance(TimeSpan.FromSeconds(window * 2 / 3.0));
-            using var cache = new DistributedCache(user.Engine);
+            using var cache = user.CreateCache();
             if (withValue)
             {
                 Assert.That(await cache.GetAsync(Encoding.UTF8.GetString(key)), Is.Not.Null);

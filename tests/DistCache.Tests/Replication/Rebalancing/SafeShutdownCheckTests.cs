@@ -13,28 +13,28 @@ public sealed class SafeShutdownCheckTests
         var key = InMemoryCluster.KeyLedBy(a, b);
         await a.SetAsync(key, [1]);
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
-        Assert.That(await b.Engine.ShutdownCheck.IsSafeAsync(default), Is.True);
+        Assert.That(await b.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.True);
 
         b.See(cluster.Nodes.ToArray(), node => node == c ? MemberState.Suspect : MemberState.Alive);
-        Assert.That(await b.Engine.ShutdownCheck.IsSafeAsync(default), Is.False, "a member is suspect");
+        Assert.That(await b.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False, "a member is suspect");
 
         b.See(cluster.Nodes.ToArray(), node => node == c ? MemberState.Leaving : MemberState.Alive);
-        Assert.That(await b.Engine.ShutdownCheck.IsSafeAsync(default), Is.False, "a member is leaving");
+        Assert.That(await b.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False, "a member is leaving");
 
         b.See(cluster.Nodes.ToArray(), node => node == c ? MemberState.Dead : MemberState.Alive);
         a.See(cluster.Nodes.ToArray(), node => node == c ? MemberState.Dead : MemberState.Alive);
-        Assert.That(await b.Engine.ShutdownCheck.IsSafeAsync(default), Is.False, "a member that has died is still an owner");
+        Assert.That(await b.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False, "a member that has died is still an owner");
 
         cluster.Settle();
         cluster.Silent.Add(c);
-        var unanswered = b.Engine.ShutdownCheck.IsSafeAsync(default);
+        var unanswered = b.Engine.Repair.ShutdownCheck.IsSafeAsync(default);
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         Assert.That(await unanswered, Is.False, "a member does not answer");
 
         cluster.Silent.Clear();
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         c.See([b, c], _ => MemberState.Alive);
-        Assert.That(await b.Engine.ShutdownCheck.IsSafeAsync(default), Is.False, "a member works by another table");
+        Assert.That(await b.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False, "a member works by another table");
     }
 
     /// <summary>It has what it needs itself, and owes nobody; but the only other copy of what it holds is not there yet.</summary>
@@ -48,8 +48,8 @@ public sealed class SafeShutdownCheckTests
         cluster.Nodes[1] = cluster.Add("b", restarts.Identity.Incarnation + 1_000);
         cluster.Settle();
         cluster.Time.Advance(TimeSpan.FromSeconds(3));
-        Assert.That(stays.Engine.Routing.Current.Import.IsComplete, Is.True, "it has all that it owns");
-        Assert.That(await stays.Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(stays.Engine.Context.Routing.Current.Import.IsComplete, Is.True, "it has all that it owns");
+        Assert.That(await stays.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False);
 
         await AssertSafeOnceMendedAsync(cluster, stays);
     }
@@ -61,7 +61,7 @@ public sealed class SafeShutdownCheckTests
         var debtor = cluster.Nodes[0];
         cluster.Fault = static (_, _, request) => request is ReplicateRequest or CompareRequest ? PeerFault.TimedOut : null;
         await debtor.SetAsync(InMemoryCluster.KeyLedBy(debtor, debtor), [1]);
-        Assert.That(await debtor.Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(await debtor.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False);
 
         await AssertSafeOnceMendedAsync(cluster, debtor);
     }
@@ -75,7 +75,7 @@ public sealed class SafeShutdownCheckTests
         counts.See([counts], [newcomer], MemberState.Alive);
         newcomer.See([counts], [newcomer], MemberState.Alive);
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
-        Assert.That(await counts.Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(await counts.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False);
 
         cluster.Settle();
         await AssertSafeOnceMendedAsync(cluster, counts);
@@ -85,9 +85,9 @@ public sealed class SafeShutdownCheckTests
     public async Task SafeToStop_IsNotSaidByTheOnlyOwner()
     {
         using var cluster = new InMemoryCluster(new ReplicationOptions { ReplicaCount = 0 }, "a", "b");
-        Assert.That(await cluster.Nodes[0].Engine.ShutdownCheck.IsSafeAsync(default), Is.True, "it holds nothing");
+        Assert.That(await cluster.Nodes[0].Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.True, "it holds nothing");
         await cluster.Nodes[0].SetAsync(InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]), [1]);
-        Assert.That(await cluster.Nodes[0].Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(await cluster.Nodes[0].Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False);
     }
 
     /// <summary>What was so when the others were asked need not be so when they have answered.</summary>
@@ -104,7 +104,7 @@ public sealed class SafeShutdownCheckTests
         cluster.Time.Advance(TimeSpan.FromSeconds(2));
         var onTheirWay = new TaskCompletionSource();
         cluster.HoldReply = (asker, reply) => asker == b && reply is SlotInventoryReply ? onTheirWay.Task : null;
-        var asked = b.Engine.ShutdownCheck.IsSafeAsync(default);
+        var asked = b.Engine.Repair.ShutdownCheck.IsSafeAsync(default);
         cluster.HoldReply = static (_, _) => null;
         switch (change)
         {
@@ -121,7 +121,7 @@ public sealed class SafeShutdownCheckTests
                 cluster.Nodes.Add(newcomer);
                 cluster.Settle();
                 cluster.Time.Advance(TimeSpan.FromMilliseconds(200));
-                Assert.That(b.Engine.Routing.Current.Import.IsComplete, Is.True);
+                Assert.That(b.Engine.Context.Routing.Current.Import.IsComplete, Is.True);
                 break;
         }
 
@@ -138,7 +138,7 @@ public sealed class SafeShutdownCheckTests
     {
         cluster.Fault = static (_, _, _) => null;
         cluster.Time.Advance(TimeSpan.FromSeconds(3));
-        Assert.That(await node.Engine.ShutdownCheck.IsSafeAsync(default), Is.True);
+        Assert.That(await node.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.True);
     }
 
     /// <summary>With "d" there are two owners of it: that node, and "d".</summary>

@@ -52,12 +52,12 @@ public sealed class SlotHandoffTests
         using var cluster = new InMemoryCluster("a", "b");
         var owner = cluster.Nodes[0];
         Hold(owner);
-        var offer = new CompareRequest([new KeyVersion(Key, default)], owner.Engine.Routing.Current.SlotMap.Hash + 1);
+        var offer = new CompareRequest([new KeyVersion(Key, default)], owner.Engine.Context.Routing.Current.SlotMap.Hash + 1);
         Assert.That(((CompareReply)owner.HandleAsync(cluster.Nodes[1].Identity, offer).Result).IsOwner, Is.False);
     }
 
     private static void Hold(InMemoryNode node) =>
-        node.Engine.ReplicaWrites.Take(
+        node.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(Key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
             out _
         );

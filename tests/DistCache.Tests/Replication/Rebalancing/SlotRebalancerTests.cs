@@ -139,7 +139,7 @@ public sealed class SlotRebalancerTests
         cluster.Nodes.Add(cluster.Add("b", 2_000));
         cluster.Settle();
         cluster.Time.Advance(DistCache.Replication.SlotHandoff.Interval / 2);
-        Assert.That(cluster.Nodes[1].Engine.Routing.Current.Import.IsComplete, Is.True);
+        Assert.That(cluster.Nodes[1].Engine.Context.Routing.Current.Import.IsComplete, Is.True);
         Assert.That(Enumerable.Range(0, Keys).Select(Key).Where(key => cluster.OwnersOf(key).Single().Held(key) is null), Is.Empty);
     }
 
@@ -154,8 +154,11 @@ public sealed class SlotRebalancerTests
         cluster.Fault = static (_, _, request) => request is SlotInventoryRequest ? new PeerFault(FaultKind.Unreachable, "refused") : null;
         cluster.Settle();
         cluster.Time.Advance(TimeSpan.FromMilliseconds(150));
-        var routing = joiner.Engine.Routing.Current;
-        Assert.That(routing.LiveMembers.Any(member => !routing.IsSelf(member) && joiner.Engine.PeerClient.IsUsable(member)), Is.False);
+        var routing = joiner.Engine.Context.Routing.Current;
+        Assert.That(
+            routing.LiveMembers.Any(member => !routing.IsSelf(member) && joiner.Engine.Context.PeerClient.IsUsable(member)),
+            Is.False
+        );
 
         var key = Enumerable.Range(0, Keys).Select(Key).First(key => cluster.OwnersOf(key).Single() == joiner);
         Assert.That(await joiner.GetAsync(key), Is.Not.Null);
@@ -219,13 +222,13 @@ public sealed class SlotRebalancerTests
             node.SeeLeaving(stay, leaver);
         }
 
-        for (var i = 0; i < 50 && !leaver.Engine.Handoff.IsDone; i++)
+        for (var i = 0; i < 50 && !leaver.Engine.Repair.Handoff.IsDone; i++)
         {
             cluster.Time.Advance(TimeSpan.FromSeconds(1));
             await Task.Yield();
         }
 
-        Assert.That(leaver.Engine.Handoff.IsDone, Is.True);
+        Assert.That(leaver.Engine.Repair.Handoff.IsDone, Is.True);
         cluster.Nodes.Remove(leaver);
         cluster.Settle();
         AssertHeldByExactlyTheOwners(cluster);
@@ -238,7 +241,7 @@ public sealed class SlotRebalancerTests
         var (asleep, key) = await SleepThroughAWriteAsync(cluster);
         Assert.That(asleep.Held(key), Is.EqualTo(new byte[] { 1 }), "it slept through the second write");
         Assert.That(
-            asleep.Engine.Reads.CanReadLocally(Slot.Of(key)),
+            asleep.Engine.Data.Reads.CanReadLocally(Slot.Of(key)),
             Is.False,
             "before any timer had its turn, and with nobody to compare with"
         );
@@ -248,7 +251,7 @@ public sealed class SlotRebalancerTests
         Assert.That(await asleep.GetAsync(key), Is.EqualTo(new byte[] { 2 }));
         Assert.That(await cluster.Nodes[2].GetAsync(key), Is.EqualTo(new byte[] { 2 }));
         cluster.Time.Advance(TimeSpan.FromSeconds(1));
-        Assert.That(asleep.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.True, "after the comparison");
+        Assert.That(asleep.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.True, "after the comparison");
         Assert.That(asleep.Held(key), Is.EqualTo(new byte[] { 2 }));
     }
 
@@ -267,7 +270,7 @@ public sealed class SlotRebalancerTests
 
         here.See([here], [there], MemberState.Alive);
 
-        Assert.That(here.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.False);
+        Assert.That(here.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.False);
         Assert.That(await here.GetAsync(key), Is.EqualTo(new byte[] { 2 }));
     }
 
@@ -321,7 +324,7 @@ public sealed class SlotRebalancerTests
 
         here.SeeLeaving([here, beside], there, MemberState.Alive);
 
-        Assert.That(here.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.True);
+        Assert.That(here.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.True);
     }
 
     /// <summary>It led writes that nobody else has; the table never changed, since it was back before that.</summary>
@@ -354,7 +357,7 @@ public sealed class SlotRebalancerTests
         cluster.Time.Advance(TimeSpan.FromSeconds(1));
         Assert.That(
             cluster
-                .Nodes.Where(node => others.Contains(node) && node.Engine.Reads.CanReadLocally(Slot.Of(key)))
+                .Nodes.Where(node => others.Contains(node) && node.Engine.Data.Reads.CanReadLocally(Slot.Of(key)))
                 .Select(node => node.Held(key)),
             Is.EqualTo(new[] { new byte[] { 2 } })
         );
@@ -394,7 +397,7 @@ public sealed class SlotRebalancerTests
 
         cluster.Time.Advance(TimeSpan.FromSeconds(1));
 
-        Assert.That(asleep.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.True);
+        Assert.That(asleep.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.True);
         Assert.That(asleep.Held(key), Is.EqualTo(new byte[] { 2 }));
     }
 
@@ -459,7 +462,7 @@ public sealed class SlotRebalancerTests
             await Task.Yield();
         }
 
-        Assert.That(cluster.Nodes.All(node => node.Engine.Routing.Current.Import.IsComplete), Is.True, "every import ends");
+        Assert.That(cluster.Nodes.All(node => node.Engine.Context.Routing.Current.Import.IsComplete), Is.True, "every import ends");
     }
 
     private static void AssertHeldByExactlyTheOwners(InMemoryCluster cluster, byte[]? changed = null)
@@ -496,7 +499,7 @@ public sealed class SlotRebalancerTests
         using var cluster = new InMemoryCluster("a", "b", "c");
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[1]);
         await cluster.Nodes[0].SetAsync(key, [1]);
-        var hash = cluster.Nodes[0].Engine.Routing.Current.SlotMap.Hash;
+        var hash = cluster.Nodes[0].Engine.Context.Routing.Current.SlotMap.Hash;
         var reborn = cluster.Add("b", 5_000, isOpen: false);
         var request = new ReadRequest(key, hash, Renew: true, WithValue: true, AsHolder: false);
         Assert.That(((ReadReply)await reborn.HandleAsync(reborn.Identity, request)).Outcome, Is.EqualTo(ReadOutcome.NotMine));
@@ -518,7 +521,7 @@ public sealed class SlotRebalancerTests
     }
 
     private static void Take(InMemoryNode node, byte[] key, byte value, RemainingTime? remaining = null) =>
-        node.Engine.ReplicaWrites.Take(
+        node.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(
                 key,
                 new EntryVersion(node.Clock.Next(), 1),

@@ -25,10 +25,16 @@ public sealed class UnsureTests
         var key = InMemoryCluster.KeyLedBy(Unsure, Unsure);
         Take(Unsure, key);
         BecomeUnsure();
-        Assert.That(Unsure.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.False);
+        Assert.That(Unsure.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.False);
         Assert.That(await Unsure.GetAsync(key), Is.Null, "read there");
         Assert.That(await _cluster.Nodes[1].GetAsync(key), Is.Null, "read elsewhere");
-        var request = new ReadRequest(key, Unsure.Engine.Routing.Current.SlotMap.Hash, Renew: false, WithValue: true, AsHolder: true);
+        var request = new ReadRequest(
+            key,
+            Unsure.Engine.Context.Routing.Current.SlotMap.Hash,
+            Renew: false,
+            WithValue: true,
+            AsHolder: true
+        );
         Assert.That(
             ((ReadReply)await Unsure.HandleAsync(_cluster.Nodes[1].Identity, request)).Outcome,
             Is.EqualTo(ReadOutcome.NotMine),
@@ -61,7 +67,7 @@ public sealed class UnsureTests
         var transfer = await Unsure.HandleAsync(_cluster.Nodes[1].Identity, new TransferRequest(SlotSet.All(), 0, 1_000));
         Assert.That(transfer, Is.TypeOf<PeerFault>());
         _cluster.Time.Advance(TimeSpan.FromSeconds(3));
-        await Unsure.Engine.AntiEntropy.CompareWithAllAsync();
+        await Unsure.Engine.Repair.AntiEntropy.CompareWithAllAsync();
         Assert.That(CopiesSentByUnsure, Is.Empty);
     }
 
@@ -106,10 +112,10 @@ public sealed class UnsureTests
         }
 
         Array.ForEach(sleepers, static node =>
-            node.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { })
+            node.Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { })
         );
         wentOn.See(_cluster.Nodes, static _ => MemberState.Alive);
-        Assert.That(wentOn.Engine.Routing.Current.SlotMap.Nodes.Length, Is.EqualTo(1), "they are strangers");
+        Assert.That(wentOn.Engine.Context.Routing.Current.SlotMap.Nodes.Length, Is.EqualTo(1), "they are strangers");
         _cluster.Time.Advance(TimeSpan.FromSeconds(15));
         Assert.That(wentOn.Held(key), Is.Not.Null);
     }
@@ -133,9 +139,9 @@ public sealed class UnsureTests
 
         var isGone = (InMemoryNode node) => node == gone ? MemberState.Dead : MemberState.Alive;
         wentOn.See(_cluster.Nodes, node => node == sleeper ? MemberState.Dead : MemberState.Alive);
-        wentOn.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { });
+        wentOn.Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { });
         wentOn.See(_cluster.Nodes, node => node == wentOn ? MemberState.Alive : MemberState.Dead);
-        sleeper.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { });
+        sleeper.Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromHours(1), static () => { });
         wentOn.See(_cluster.Nodes, isGone);
         sleeper.See(_cluster.Nodes, isGone);
         _cluster.Fault = (from, to, _) => from == gone || to == gone ? new PeerFault(FaultKind.Failed, "Not now.") : null;
@@ -150,13 +156,13 @@ public sealed class UnsureTests
         await _cluster.Nodes[1].SetAsync(key, [2]);
         BecomeUnsure();
         _cluster.Time.Advance(TimeSpan.FromSeconds(10));
-        Assert.That(Unsure.Engine.Routing.Current.IsDataPossiblyStale, Is.True, "nobody answers");
-        Assert.That(await Unsure.Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
-        Assert.That(Unsure.Engine.Handoff.IsDone, Is.False);
+        Assert.That(Unsure.Engine.Context.Routing.Current.IsDataPossiblyStale, Is.True, "nobody answers");
+        Assert.That(await Unsure.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(Unsure.Engine.Repair.Handoff.IsDone, Is.False);
 
         _cluster.Fault = static (_, _, _) => null;
         _cluster.Time.Advance(TimeSpan.FromSeconds(3));
-        Assert.That(Unsure.Engine.Reads.CanReadLocally(Slot.Of(key)), Is.True);
+        Assert.That(Unsure.Engine.Data.Reads.CanReadLocally(Slot.Of(key)), Is.True);
         Assert.That(Unsure.Held(key), Is.EqualTo(new byte[] { 2 }));
     }
 
@@ -164,7 +170,7 @@ public sealed class UnsureTests
     {
         _cluster.Fault = (from, _, request) =>
             from == Unsure && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
-        Unsure.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
+        Unsure.Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
     }
 
     private IEnumerable<PeerRequest> CopiesSentByUnsure =>
@@ -173,7 +179,7 @@ public sealed class UnsureTests
             .Select(delivery => delivery.Request);
 
     private static void Take(InMemoryNode node, byte[] key) =>
-        node.Engine.ReplicaWrites.Take(
+        node.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
             out _
         );

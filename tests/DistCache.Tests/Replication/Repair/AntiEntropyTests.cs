@@ -75,13 +75,13 @@ public sealed class AntiEntropyTests
         }
 
         cluster.Time.Advance(TwoRounds);
-        await cluster.Nodes[0].Engine.AntiEntropy.CompareWithAllAsync();
+        await cluster.Nodes[0].Engine.Repair.AntiEntropy.CompareWithAllAsync();
         await cluster.Nodes[0].SetAsync(key, [7]);
         cluster.Nodes[1].Store.Clear();
 
         for (var passed = TimeSpan.Zero; passed < AntiEntropy.MinimumAge; passed += AntiEntropy.MinimumAge / 5)
         {
-            await cluster.Nodes[0].Engine.AntiEntropy.CompareWithAllAsync();
+            await cluster.Nodes[0].Engine.Repair.AntiEntropy.CompareWithAllAsync();
             Assert.That(cluster.Nodes[1].Held(key), Is.Null);
             cluster.Time.Advance(AntiEntropy.MinimumAge / 5);
         }
@@ -298,7 +298,7 @@ public sealed class AntiEntropyTests
         (ulong)cluster.Time.GetUtcNow().AddSeconds(-6).ToUnixTimeMilliseconds() << HybridClock.CounterBits;
 
     private static void Apply(InMemoryNode node, byte[] key, ulong clock, byte value, RemainingTime? remaining = null) =>
-        node.Engine.ReplicaWrites.Take(
+        node.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(clock, 1), remaining ?? RemainingTime.Unlimited, EntryFlags.None, new[] { value }),
             out _
         );

@@ -42,7 +42,7 @@ public sealed class HintedHandoffTests : IDisposable
         await OweAsync(first);
         HoldThePayment();
         _cluster.Settle(Debtor, Owner);
-        Assert.That(Owner.Engine.Routing.Current.Import.IsComplete, Is.True, "it asks nobody for anything any more");
+        Assert.That(Owner.Engine.Context.Routing.Current.Import.IsComplete, Is.True, "it asks nobody for anything any more");
         await OweAsync(second);
         _onItsWay.SetResult();
         AssertHeldSoon(first, second);
@@ -72,15 +72,15 @@ public sealed class HintedHandoffTests : IDisposable
         var key = KeyOf(Debtor, Owner);
         await OweAsync(key);
         HoldThePayment();
-        Owner.Engine.ReplicaWrites.Take(
+        Owner.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(Debtor.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 2 }),
             out _
         );
-        Assert.That(await Debtor.Engine.ShutdownCheck.IsSafeAsync(default), Is.False, "it may still be owed");
+        Assert.That(await Debtor.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False, "it may still be owed");
 
         _onItsWay.SetResult();
         Assert.That(Owner.Held(key), Is.EqualTo(new byte[] { 2 }));
-        Assert.That(await Debtor.Engine.ShutdownCheck.IsSafeAsync(default), Is.True);
+        Assert.That(await Debtor.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.True);
     }
 
     /// <summary>Else the debts to others would wait for as long.</summary>
@@ -137,11 +137,11 @@ public sealed class HintedHandoffTests : IDisposable
         Assert.That(HeldByOwner(), Is.Zero);
         _cluster.Time.Advance(DistCache.Replication.HintedHandoff.Interval * 3);
         Assert.That(HeldByOwner(), Is.EqualTo(DistCache.Replication.HintedHandoff.MaximumHints));
-        Assert.That(await Debtor.Engine.ShutdownCheck.IsSafeAsync(default), Is.False);
+        Assert.That(await Debtor.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.False);
 
         await CompareAsync();
         Assert.That(
-            await Debtor.Engine.ShutdownCheck.IsSafeAsync(default),
+            await Debtor.Engine.Repair.ShutdownCheck.IsSafeAsync(default),
             Is.False,
             "What is younger than the least age is not compared."
         );
@@ -149,7 +149,7 @@ public sealed class HintedHandoffTests : IDisposable
         _cluster.Time.Advance(DistCache.Replication.AntiEntropy.MinimumAge + DistCache.Replication.HintedHandoff.Interval);
         await CompareAsync();
         Assert.That(HeldByOwner(), Is.EqualTo(keys.Length));
-        Assert.That(await Debtor.Engine.ShutdownCheck.IsSafeAsync(default), Is.True);
+        Assert.That(await Debtor.Engine.Repair.ShutdownCheck.IsSafeAsync(default), Is.True);
 
         int HeldByOwner() => keys.Count(key => Owner.Held(key) is not null);
     }
@@ -157,7 +157,7 @@ public sealed class HintedHandoffTests : IDisposable
     /// <summary>It rests after each batch.</summary>
     private async Task CompareAsync()
     {
-        var round = Debtor.Engine.AntiEntropy.CompareWithAllAsync();
+        var round = Debtor.Engine.Repair.AntiEntropy.CompareWithAllAsync();
         for (var rests = 0; !round.IsCompleted && rests < 100; rests++)
         {
             _cluster.Time.Advance(TimeSpan.FromMilliseconds(100));

@@ -76,7 +76,7 @@ public sealed class CoordinatorSelectorTests
             owners.Contains(from) && request is SlotInventoryRequest ? new PeerFault(FaultKind.Failed, "Not now.") : null;
         foreach (var owner in owners)
         {
-            owner.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
+            owner.Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
         }
 
         cluster.Delivered.Clear();
@@ -246,7 +246,7 @@ public sealed class CoordinatorSelectorTests
         };
         if (!otherIsSilent)
         {
-            replica.Engine.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
+            replica.Engine.Context.Routing.RequireRevalidation(static () => TimeSpan.FromHours(8), static () => { });
         }
 
         var write = writer.SetAsync(key, [1]);
@@ -290,7 +290,7 @@ public sealed class CoordinatorSelectorTests
     {
         if (request is WriteRequest write)
         {
-            at?.Engine.ReplicaWrites.Take(
+            at?.Engine.Data.ReplicaWrites.Take(
                 new EntryRecord(
                     write.Key,
                     new EntryVersion(write.Version.Clock + 1_000, 7),

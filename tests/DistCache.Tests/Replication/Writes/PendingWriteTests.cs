@@ -100,7 +100,10 @@ public sealed class PendingWriteTests
         var (writer, key) = FindStranger(cluster);
         var replica = cluster.OwnersOf(key).Last();
         var ahead = new EntryVersion((ulong)cluster.Time.GetUtcNow().AddHours(1).ToUnixTimeMilliseconds() << HybridClock.CounterBits, 7);
-        replica.Engine.ReplicaWrites.Take(new EntryRecord(key, ahead, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }), out _);
+        replica.Engine.Data.ReplicaWrites.Take(
+            new EntryRecord(key, ahead, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }),
+            out _
+        );
         replica.Clock.TryMerge(ahead.Clock);
         using var caller = new CancellationTokenSource();
         Task<WriteReply>? next = null;

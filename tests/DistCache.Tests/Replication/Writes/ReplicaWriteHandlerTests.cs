@@ -24,7 +24,7 @@ public sealed class ReplicaWriteHandlerTests
         var version = new EntryVersion(cluster.Nodes[1].Clock.Next(), 1);
         var reply = await cluster
             .Nodes[0]
-            .Engine.ReplicaWrites.HandleAsync(
+            .Engine.Data.ReplicaWrites.HandleAsync(
                 new WriteRequest(
                     key,
                     false,
@@ -87,7 +87,7 @@ public sealed class ReplicaWriteHandlerTests
         var future = (ulong)cluster.Time.GetUtcNow().AddHours(25).ToUnixTimeMilliseconds() << 16;
         var entry = new EntryRecord(key, new EntryVersion(future, 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 });
 
-        var reply = node.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: false));
+        var reply = node.Engine.Data.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: false));
 
         Assert.Multiple(() =>
         {
@@ -118,7 +118,7 @@ public sealed class ReplicaWriteHandlerTests
             SkipsPrimary: false
         );
 
-        var reply = (WriteReply)await node.Engine.ReplicaWrites.HandleAsync(request);
+        var reply = (WriteReply)await node.Engine.Data.ReplicaWrites.HandleAsync(request);
 
         Assert.Multiple(() =>
         {
@@ -141,13 +141,13 @@ public sealed class ReplicaWriteHandlerTests
         Assert.Multiple(() =>
         {
             Assert.That(
-                stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: false)).Outcome,
+                stranger.Engine.Data.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: false)).Outcome,
                 Is.EqualTo(ReplicateOutcome.NotMine)
             );
             Assert.That(stranger.Held(key), Is.Null);
             Assert.That(counted.Sum("not_mine"), Is.EqualTo(1));
             Assert.That(
-                stranger.Engine.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: true)).Outcome,
+                stranger.Engine.Data.ReplicaWrites.Handle(new ReplicateRequest(entry, 0, IsTemporary: true)).Outcome,
                 Is.EqualTo(ReplicateOutcome.Applied)
             );
         });
@@ -188,7 +188,7 @@ public sealed class ReplicaWriteHandlerTests
         // What remained when it was sent; of a window what was idle by then, which whoever sends it again counts on.
         void Take(TimeSpan late) =>
             Array.ForEach(batch, entry =>
-                node.Engine.ReplicaWrites.Take(
+                node.Engine.Data.ReplicaWrites.Take(
                     areSliding
                         ? entry with
                         {
@@ -210,10 +210,10 @@ public sealed class ReplicaWriteHandlerTests
         var node = cluster.Nodes[0];
         var key = InMemoryCluster.KeyLedBy(node, node);
         var (older, newer) = (new EntryVersion(node.Clock.Next(), 1), new EntryVersion(node.Clock.Next(), 1));
-        node.Engine.ReplicaWrites.Take(new EntryRecord(key, older, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
+        node.Engine.Data.ReplicaWrites.Take(new EntryRecord(key, older, RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }), out _);
         var tooLarge = new EntryRecord(key, newer, RemainingTime.Unlimited, EntryFlags.None, new byte[node.Store.SizeLimit]);
         Assert.That(
-            node.Engine.ReplicaWrites.Handle(new ReplicateRequest(tooLarge, 0, IsTemporary: false)).Outcome,
+            node.Engine.Data.ReplicaWrites.Handle(new ReplicateRequest(tooLarge, 0, IsTemporary: false)).Outcome,
             Is.EqualTo(ReplicateOutcome.Refused)
         );
         Assert.That(node.Held(key), Is.Null);

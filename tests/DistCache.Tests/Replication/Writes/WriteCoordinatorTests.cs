@@ -200,7 +200,7 @@ public sealed class WriteCoordinatorTests
     {
         using var cluster = new InMemoryCluster("a", "b", "c") { KeepsDelivered = false };
         var key = cluster.KeyOfOthers(cluster.Nodes[0], cluster.Nodes[1]);
-        var writes = cluster.Nodes[0].Engine.Writes;
+        var writes = cluster.Nodes[0].Engine.Data.Writes;
         var isOnItsWay = new TaskCompletionSource();
         cluster.Hold = (_, _, request) => request is WriteRequest ? isOnItsWay.Task : null;
         using var caller = new CancellationTokenSource();
@@ -463,7 +463,7 @@ public sealed class WriteCoordinatorTests
         var key = InMemoryCluster.KeyLedBy(cluster.Nodes[0], cluster.Nodes[0]);
         var ahead = (ulong)cluster.Time.GetUtcNow().AddHours(1).ToUnixTimeMilliseconds() << 16;
         var replica = cluster.OwnersOf(key).ElementAt(1);
-        replica.Engine.ReplicaWrites.Take(
+        replica.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(ahead, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }),
             out _
         );
@@ -485,7 +485,7 @@ public sealed class WriteCoordinatorTests
         var (writer, primary) = (cluster.Nodes[0], cluster.Nodes[1]);
         var key = InMemoryCluster.KeyLedBy(writer, primary);
         var ahead = (ulong)cluster.Time.GetUtcNow().AddHours(1).ToUnixTimeMilliseconds() << 16;
-        primary.Engine.ReplicaWrites.Take(
+        primary.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(ahead, 7), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 9 }),
             out _
         );
@@ -612,7 +612,7 @@ public sealed class WriteCoordinatorTests
             "its replica" => owners[1],
             _ => cluster.Nodes.Except(owners).Single(),
         };
-        node.Engine.ReplicaWrites.Take(
+        node.Engine.Data.ReplicaWrites.Take(
             new EntryRecord(key, new EntryVersion(node.Clock.Next(), 1), RemainingTime.Unlimited, EntryFlags.None, new byte[] { 1 }),
             out _
         );
@@ -738,7 +738,7 @@ public sealed class WriteCoordinatorTests
 
     internal static NodeName OwnerBy(InMemoryNode viewer, byte[] key)
     {
-        var slotMap = viewer.Engine.Routing.Current.SlotMap;
+        var slotMap = viewer.Engine.Context.Routing.Current.SlotMap;
         return slotMap.Nodes[slotMap.Owners(Slot.Of(key))[0]].Name;
     }
 }

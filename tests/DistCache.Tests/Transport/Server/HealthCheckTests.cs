@@ -64,7 +64,7 @@ internal sealed class HealthCheckTests
 
         async Task<byte> StatusAsync()
         {
-            using var call = Check("", node.Engine.Routing.Current.View.Self.Address);
+            using var call = Check("", node.Engine.Context.Routing.Current.View.Self.Address);
             return (await call.ReadAsync())![1];
         }
     }

@@ -1,0 +1,45 @@
+using DistCache.Storage;
+
+namespace DistCache.Engine;
+
+/// <summary>Divides a node's memory budget, and owns the stores that use it.</summary>
+internal sealed class EngineMemory : IDisposable
+{
+    public EngineMemory(DistCacheOptions options, EngineSeams seams)
+    {
+        var time = seams.LifetimeTime;
+        Budget = seams.Self.Self.IsClient ? MemoryBudget.OfClient(options) : MemoryBudget.Of(options, seams.MayHavePeers);
+
+        // Without peers and files nothing can bring a removed entry back, so no tombstones are needed.
+        var tombstoneLifetime = seams.EntriesOutliveProcess ? options.Replication.TombstoneLifetime : TimeSpan.Zero;
+        var protection = ProtectedPrefixes.RulesOf(options.Memory);
+        var tier = seams.TierDisk is { } tierDisk ? new TierSettings(tierDisk, options.DiskTier.SizeLimit ?? 0) : null;
+        Store = new EntryStore(
+            Budget.ForEntries,
+            options.Memory.Eviction,
+            time,
+            seams.Logger,
+            seams.StoreLayout,
+            tombstoneLifetime,
+            protection,
+            tier
+        )
+        {
+            SweepTimers = seams.EntriesOutliveProcess ? null : seams.LocalSweepTime,
+        };
+        NearStore = Budget.ForNearCopies > 0 ? new EntryStore(Budget.ForNearCopies, Eviction.Lru, time, null, seams.StoreLayout) : null;
+    }
+
+    public MemoryBudget Budget { get; }
+
+    public EntryStore Store { get; }
+
+    /// <summary>Holds the near copies; null if this node keeps none.</summary>
+    public EntryStore? NearStore { get; }
+
+    public void Dispose()
+    {
+        Store.Dispose();
+        NearStore?.Dispose();
+    }
+}

@@ -1,0 +1,26 @@
+namespace DistCache.Engine;
+
+/// <summary>The state of a node in its cluster. <see cref="EngineStateMachine"/> has the transitions.</summary>
+internal enum EngineState
+{
+    /// <summary>The node has not begun to join, is joining, or waits for saved files. A local cache without files stays here.</summary>
+    Starting,
+
+    /// <summary>The node answers other nodes. Its own callers wait until it has greeted the members and learned of their clears.</summary>
+    Open,
+
+    /// <summary>The start is complete.</summary>
+    Serving,
+
+    /// <summary>The node has announced that it leaves, and hands over its entries.</summary>
+    Leaving,
+
+    /// <summary>The node ends its last operations, or has stopped.</summary>
+    Stopping,
+
+    /// <summary>The node leaves after a start that ended before <see cref="Open"/>, so it still refuses reads and changes.</summary>
+    LeavingUnopened,
+
+    /// <summary>The node stops after a start that ended before <see cref="Open"/>, so it keeps its saved files.</summary>
+    StoppingUnopened,
+}

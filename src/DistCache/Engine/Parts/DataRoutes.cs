@@ -1,0 +1,96 @@
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Routing;
+
+namespace DistCache.Engine;
+
+/// <summary>Says which class of the <see cref="DataPath"/> answers which request of another node, and when this node refuses.</summary>
+internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuards guards)
+{
+    private readonly LaggingMembers _lagging = data.Copies.Lagging;
+    private readonly OutdatedCopies _outdated = data.Copies.Outdated;
+
+    public void AddTo(RequestRouter router)
+    {
+        AddEntries(router);
+        AddLeases(router);
+    }
+
+    private void AddEntries(RequestRouter router)
+    {
+        var replicaWrites = data.ReplicaWrites;
+        var patches = new PatchReceiver(context.Routing, context.Store, data.Leader, replicaWrites);
+        router.AddAwaited<ReadRequest>(ReadAsync, guards.SenderIsNotStale);
+        router.Add<TouchRequest>((_, touch) => data.Accesses.Handle(touch), guards.SenderIsNotStale);
+        router.AddAwaited<WriteRequest>((_, write) => WriteAsync(write), guards.SenderIsNotStale);
+        router.AddAwaited<ReplicateRequest>((from, copy) => ReplicateAsync(Sender(from), copy), guards.SenderIsNotStale);
+        router.AddAwaited<RoomRequest>((_, room) => data.Writes.Pressure.HandleAsync(room));
+        router.AddAwaited<IncrementRequest>(LeadAsync, guards.SenderIsNotStale);
+        router.AddAwaited<CompareAndSetRequest>(LeadAsync, guards.SenderIsNotStale);
+        router.AddAwaited<PermitRequest>(LeadAsync, guards.SenderIsNotStale);
+        router.AddAwaited<ChangeCopyRequest>((from, copy) => replicaWrites.HandleAsync(Sender(from), copy), guards.SenderIsNotStale);
+        router.AddAwaited<PatchRequest>((from, patch) => patches.HandleAsync(from, patch, guards.IsOpen), guards.SenderIsNotStale);
+        router.AddAwaited<PatchCopyRequest>((from, patch) => patches.HandleAsync(Sender(from), patch), guards.SenderIsNotStale);
+        router.Add<ClearRequest>((_, clear) => data.Cleaner.Handle(clear), guards.SenderIsNotStale);
+        router.Add<ClearedRequest>((_, cleared) => data.Cleaner.Handle(cleared), guards.SenderIsNotStale);
+    }
+
+    private void AddLeases(RequestRouter router)
+    {
+        router.Add<OwnerLeaseRequest>((from, _) => data.Arbiter.Grant(from.Name));
+        router.AddAwaited<SuspendRequest>((_, suspend) => data.Arbiter.HandleAsync(suspend));
+        router.AddAwaited<LeaseRequest>((from, lease) => GrantAsync(Sender(from), lease));
+        router.Add<DropRequest>((from, drop) => data.NearCopies.Handle(Sender(from), drop));
+        router.Add<RecallRequest>(data.NearRecall.Handle);
+    }
+
+    private NodeIdentity Sender(NodeIdentity connected) => data.NearRecall.Senders.Of(connected);
+
+    /// <summary>A primary that may lack writes cannot vouch for near copies and replicas.</summary>
+    private async ValueTask<PeerReply> GrantAsync(NodeIdentity to, LeaseRequest lease) =>
+        await data.OwnerLease.ConfirmAsync(context.Routing.Current).ConfigureAwait(false)
+            ? data.ReplicaLeases.Extend(to, lease, data.NearDirectory.Grant(to, lease))
+            : LeaseReply.None;
+
+    private async ValueTask<PeerReply> ReadAsync(NodeIdentity from, ReadRequest read)
+    {
+        if (_lagging.All.Count > 0)
+        {
+            _lagging.NoteRead(Sender(from));
+        }
+
+        return read.AsHolder switch
+        {
+            true when guards.IsReadingFiles => RequestGuards.StillStarting,
+            false when !guards.IsOpen => ReadResponder.NotMine(context.Routing.Current),
+            _ => WithDoubt(await data.Responder.HandleAsync(read).ConfigureAwait(false), read.Key.Span),
+        };
+    }
+
+    private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>
+        reply is ReadReply { Outcome: not ReadOutcome.Hit } miss && (data.Changes.HasSilentOwners(key) || data.Changes.MayReturn(key))
+            ? miss with
+            {
+                IsInDoubt = true,
+            }
+            : reply;
+
+    private ValueTask<PeerReply> ReplicateAsync(NodeIdentity from, ReplicateRequest copy) =>
+        _outdated.Refuses(from, copy)
+            ? new(new ReplicateReply(ReplicateOutcome.Refused, default, context.Routing.Current.SlotMap.Hash))
+            : data.ReplicaWrites.HandleAsync(from, copy);
+
+    private ValueTask<PeerReply> WriteAsync(WriteRequest write)
+    {
+        // A node that has the writer's slot map knows all owners, so it can coordinate while it still waits for a silent seed. A slot map
+        // with this node alone proves nothing: each node begins with one.
+        var routing = context.Routing.Current;
+        var knowsOwners = write.SlotMapHash == routing.SlotMap.Hash && routing.Owners.Length > 1;
+        var mayCoordinate = guards.IsOpen || (knowsOwners && !guards.IsReadingFiles);
+        return mayCoordinate
+            ? data.ReplicaWrites.HandleAsync(write)
+            : new(new WriteReply(WriteOutcome.NotMine, routing.SlotMap.Hash, NeededCopies: 0, Copies: 0));
+    }
+
+    private ValueTask<PeerReply> LeadAsync(NodeIdentity from, ChangeRequest change) => data.Leader.HandleAsync(from, change, guards.IsOpen);
+}

@@ -1,0 +1,34 @@
+using DistCache.Messaging;
+using DistCache.Protocol;
+using DistCache.Routing;
+
+namespace DistCache.Engine;
+
+/// <summary>
+/// The part of the engine for pub/sub, requests and reports of written keys. It needs no start: its work begins with the first message or
+/// subscription.
+/// </summary>
+internal sealed class MessagingPart(NodeContext context, EngineSeams seams, DataPath data)
+{
+    public MessageBus Bus { get; } =
+        new(
+            context.Routing,
+            context.PeerClient,
+            data.SilentClients,
+            data.Writes,
+            data.Cleaner,
+            seams.Time,
+            context.Replication.Timeout,
+            context.Logger
+        );
+
+    public void AddRoutes(RequestRouter router)
+    {
+        router.Add<EnvelopesRequest>((_, batch) => Bus.Handle(batch));
+        router.Add<PublishRequest>((_, publish) => Bus.Handle(publish));
+        router.Add<KeysChangedRequest>((_, keys) => Bus.Handle(keys));
+        router.Add<LastNumbersRequest>((_, last) => Bus.Handle(last));
+    }
+
+    public void Stop() => Bus.Stop();
+}

@@ -1,0 +1,27 @@
+using DistCache.Entries;
+using DistCache.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace DistCache.Routing;
+
+/// <summary>What nearly every class of a node needs. Whatever only a few classes need is passed to them separately.</summary>
+/// <param name="Routing">Has the members and the slot map.</param>
+/// <param name="Store">Holds this node's entries.</param>
+/// <param name="PeerClient">Sends requests to members.</param>
+/// <param name="Tasks">Runs background work until the node stops.</param>
+/// <param name="Clock">Gives versions.</param>
+/// <param name="Time">
+/// The node's timers, with the date by which entries expire (<c>EngineSeams.LifetimeTime</c>). An application's tests may move that date.
+/// </param>
+/// <param name="Replication">The validated options of the replication, with the time limits that derive from them.</param>
+/// <param name="Logger">The node's log.</param>
+internal sealed record NodeContext(
+    RoutingManager Routing,
+    EntryStore Store,
+    PeerClient PeerClient,
+    BackgroundTasks Tasks,
+    HybridClock Clock,
+    TimeProvider Time,
+    ReplicationOptions Replication,
+    ILogger Logger
+);

@@ -1,0 +1,23 @@
+using DistCache.Engine;
+
+namespace DistCache.Tests.Architecture;
+
+public sealed class CompositionTests
+{
+    private static readonly string[] CompositionRoot =
+    [
+        "DistCache/Engine/CacheEngine.cs",
+        "DistCache/Hosting/Lifecycle/Node.cs",
+        "DistCache/Hosting/Lifecycle/NodeCaches.cs",
+        "DistCache/Hosting/Registration/",
+    ];
+
+    [Test]
+    public void CacheEngine_OutsideTheCompositionRoot_IsNotUsed() =>
+        Violations.AssertNone(
+            from use in SourceCode.Library.Uses
+            where use.Type.Name == nameof(CacheEngine)
+            where !CompositionRoot.Any(root => use.Path.StartsWith(root, StringComparison.Ordinal))
+            select $"{use.Place}: uses {use.Name}. Remedy: pass the parts that the class needs to its constructor."
+        );
+}
