@@ -6,17 +6,19 @@ using DistCache.Simulation.Replication;
 
 namespace DistCache.Simulation.Changes;
 
-/// <summary>What a key's entry is in the model.</summary>
-/// <param name="Number">Its value; null if there is none.</param>
-/// <param name="Version">Its version; null if the caller who made it never heard of it.</param>
+/// <summary>The state of a key's entry in the model.</summary>
+/// <param name="Number">The value; null if there is no entry.</param>
+/// <param name="Version">The version; null if the caller that wrote the entry was not told its version.</param>
 internal readonly record struct KeyState(long? Number, EntryVersion? Version);
 
-/// <summary>The changes that callers made of one key, through the production code, with what each of them was told.</summary>
+/// <summary>Runs operations on one key through the production code, and records the result that each caller got.</summary>
 internal sealed class KeyHistory(CacheCluster cluster, string key)
 {
     private readonly byte[] _key = Encoding.UTF8.GetBytes(key);
 
-    /// <summary>Each as if its outcome was unknown, and as its caller knows it.</summary>
+    /// <summary>
+    /// Each operation in two forms: <c>Begun</c> has an unknown outcome, and <c>Ended</c> has the result that its caller got.
+    /// </summary>
     private readonly List<(Operation<KeyState> Begun, Operation<KeyState>? Ended)> _operations = [];
 
     /// <summary>The value of each version that a caller was told.</summary>
@@ -29,7 +31,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     /// <summary>A compare-and-set has a patch if the expected value is known.</summary>
     public bool SendsPatches { get; init; }
 
-    /// <summary>There are faults.</summary>
+    /// <summary>Whether an entry may get a new version without a new value, which happens only after a fault.</summary>
     public bool MayBeRenewed { get; init; }
 
     public int Acknowledged => _operations.Count(static operation => operation.Ended?.End is not null);
@@ -39,7 +41,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     /// <summary>The newest version that any caller was told.</summary>
     public EntryVersion Newest { get; private set; }
 
-    /// <summary>More copies were lost than the promise covers: what comes from now on says nothing.</summary>
+    /// <summary>Ignores all results after this time, because a split or the loss of too many copies has ended the guarantee.</summary>
     public void End(TimeSpan at) => _end = _end < at ? _end : at;
 
     public Task<ChangeReply> IncrementAsync(SimulatedNode node, long by) =>
@@ -54,7 +56,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
             reply => $"+{by} = {reply?.Number}"
         );
 
-    /// <summary>Sets a number that no other operation sets, if the version is the expected one; default expects that nothing is there.</summary>
+    /// <summary>Sets a unique number if the entry has the expected version. The default version expects that there is no entry.</summary>
     public Task<ChangeReply> CompareAndSetAsync(SimulatedNode node, EntryVersion expected, bool remove = false)
     {
         var number = _lastSet += 1_000_000;
@@ -111,8 +113,8 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
     }
 
     /// <summary>
-    /// Whether a caller who expected another version may be told that the entry has this one. After a fault it may have got a new one without a change: then a change
-    /// that was not made after all had left its traces, which had to be replaced.
+    /// Whether a compare-and-set may be refused with this version in this state. After a fault, the leader may have stored the same value
+    /// under a new version, to replace the copies that a failed operation left behind.
     /// </summary>
     private bool IsRefusal(KeyState state, EntryVersion expected, EntryVersion version) =>
         state.Number is null
@@ -128,7 +130,9 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
             ? new(expected, [new Splice(kept, old.Length - kept, value.AsMemory(kept))])
             : null;
 
-    /// <summary>Null if nobody can tell: the caller that made the entry never heard of its version.</summary>
+    /// <summary>
+    /// Whether the entry has the expected version; null if the model cannot tell, because it does not know the entry's version.
+    /// </summary>
     private bool? IsExpected(KeyState state, EntryVersion expected) =>
         expected == default ? state.Number is null
         : state.Number is null ? false
@@ -181,7 +185,7 @@ internal sealed class KeyHistory(CacheCluster cluster, string key)
             case ChangeOutcome.Unknown:
                 break;
             default:
-                // Certainly not made.
+                // The operation was refused, so it must not have taken effect.
                 _operations[index] = (begun, new Operation<KeyState>(start, null, static _ => null, $"{node.Name}: {reply.Outcome}"));
                 break;
         }

@@ -7,9 +7,9 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Changes;
 
 /// <summary>
-/// Each caller writes a key of its own, by changes and plain writes in turn, while requests arrive after their callers have timed out or
-/// cancelled. After a write that failed it writes once more, and leaves the key: so the late request meets exactly one later write, and must
-/// not replace it. Seeds as in <see cref="CacheSwarm"/>.
+/// Each caller writes its own key, with a random mix of atomic operations and plain writes. Some requests arrive after their callers have
+/// timed out or cancelled. After a failed write, the caller writes until one write is acknowledged, and then moves to a new key. So no
+/// further write can hide that the late request has replaced the acknowledged value. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class LateRequestSwarm
 {
@@ -27,7 +27,7 @@ public sealed class LateRequestSwarm
         var options = new ReplicationOptions { ReplicaCount = shape.Next(1, 3), WriteAck = (WriteAck)shape.Next(3) };
         using var cluster = new CacheCluster(shape.Next(3, 6), seed, options: options);
 
-        // Without cuts the clocks are wrong.
+        // A run may have cut links or wrong clocks, but not both.
         var withCuts = shape.Next(2) == 0;
         if (!withCuts)
         {

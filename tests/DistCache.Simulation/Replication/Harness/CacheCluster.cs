@@ -11,10 +11,10 @@ namespace DistCache.Simulation.Replication;
 /// <summary>A simulated cluster of caches, its callers, and what must be true of the entries in the end.</summary>
 internal sealed class CacheCluster : IDisposable
 {
-    /// <summary>A crash is noticed, the table changes, every import ends: all of that within this time.</summary>
+    /// <summary>The time limit for the views to agree after a fault, and again for all imports to end.</summary>
     private static readonly TimeSpan ConvergeLimit = TimeSpan.FromMinutes(2);
 
-    /// <summary>Two rounds of anti-entropy, and the age below which it leaves versions alone.</summary>
+    /// <summary>Two rounds of anti-entropy, plus the age that a version needs before anti-entropy repairs it.</summary>
     private static readonly TimeSpan TwoRounds =
         (2 * DistCache.Replication.AntiEntropy.Interval) + DistCache.Replication.AntiEntropy.MinimumAge;
 
@@ -111,19 +111,21 @@ internal sealed class CacheCluster : IDisposable
 
     public ReplicaReadCheck ReplicaReads => field ??= new(this);
 
-    /// <summary>Every read is judged when it ends; else, where the promise about reads does not hold, only those after quiet.</summary>
+    /// <summary>Whether the reads of the load are checked. Turn it off during faults that suspend the guarantee for reads.</summary>
     public bool JudgesReads { get; set; } = true;
 
     /// <summary>The reads, by node and key, that are judged even without <see cref="JudgesReads"/>.</summary>
     public Func<SimulatedNode, string, bool> JudgesRead { get; set; } = static (_, _) => false;
 
-    /// <summary>While tables differ reads are promised nothing; over good links that is too short to tell.</summary>
+    /// <summary>
+    /// Whether reads are checked while slot maps differ. Reads have no guarantee then, but on good links that time is too short to matter.
+    /// </summary>
     public bool JudgesWhileSlotMapsDiffer { get; set; } = true;
 
-    /// <summary>How many near copies were equal to their owner's entry after quiet.</summary>
+    /// <summary>How many near copies the final check has compared with their primary's entry.</summary>
     public int NearCopiesChecked { get; private set; }
 
-    /// <summary>So much older than promised a read may be, where messages are lost; one of which all messages were lost has no answer.</summary>
+    /// <summary>How stale a read may be in a test that loses messages. Above zero, a read may also get no answer.</summary>
     public TimeSpan Staleness { get; init; }
 
     /// <summary>Disks are faulty, so a read of the load may miss or fail. A value that it returns is still judged.</summary>
@@ -131,22 +133,24 @@ internal sealed class CacheCluster : IDisposable
 
     public int Reads { get; private set; }
 
-    /// <summary>But for those that a node refused because it had stopped.</summary>
+    /// <summary>The number of failed writes, without the writes of nodes that had stopped.</summary>
     public int UnacknowledgedWrites { get; private set; }
 
     /// <summary>
-    /// After so long callers write other keys, and only read these any more: so the last write of a key comes at any time, also while its
-    /// owners are away. Null for the same keys all the time.
+    /// The interval at which the callers move their writes to new keys; null for never. They keep reading the old keys. So the last write
+    /// of a key can happen at any time, also while its owners are away.
     /// </summary>
     public TimeSpan? EraLength { get; init; }
 
-    /// <summary>Of the entries that expire. Shorter than the quiet at the end: then none of them may be left.</summary>
+    /// <summary>
+    /// The longest lifetime of an expiring entry. Keep it below the wait before the final check, so that these entries are gone.
+    /// </summary>
     public TimeSpan LongestLifetime { get; init; } = TimeSpan.FromSeconds(8);
 
-    /// <summary>Of so many operations of a caller four are writes, and the rest are reads.</summary>
+    /// <summary>Out of this many operations, four are writes on average, and the rest are reads.</summary>
     public int OperationsPerFourWrites { get; init; } = 10;
 
-    /// <summary>Of all that callers write.</summary>
+    /// <summary>The size of each value that the load writes.</summary>
     public int ValueBytes { get; init; } = sizeof(int);
 
     private bool IsLoadOn { get; set; }
@@ -155,7 +159,7 @@ internal sealed class CacheCluster : IDisposable
 
     public static CacheProcess CacheOf(SimulatedNode node) => (CacheProcess)node.Process;
 
-    /// <summary>By the slot map of one node, the primary first.</summary>
+    /// <summary>The owners of a key in the viewer's slot map, the primary first.</summary>
     public SimulatedNode[] OwnersOf(string key, SimulatedNode viewer) => OwnersOf(key, CacheOf(viewer).Engine.Context.Routing.Current);
 
     public SimulatedNode[] OwnersOf(string key, RoutingSnapshot routing) =>
@@ -173,7 +177,7 @@ internal sealed class CacheCluster : IDisposable
         return this;
     }
 
-    /// <summary>All run and work by one table; nobody counts for it yet but by having started with all others.</summary>
+    /// <summary>Starts all nodes and waits until they agree on a slot map, but not until their first settle window has ended.</summary>
     public void StartNodes()
     {
         foreach (var node in Nodes)
@@ -184,7 +188,7 @@ internal sealed class CacheCluster : IDisposable
         Settle();
     }
 
-    /// <summary>All run, and the others do not let this one in.</summary>
+    /// <summary>Starts all nodes, and checks that the given node has found no other member after 20 s.</summary>
     public void StartNodesApart(SimulatedNode alone)
     {
         foreach (var node in Nodes)
@@ -196,7 +200,7 @@ internal sealed class CacheCluster : IDisposable
         Assert.That(Cluster.ViewOf(alone).Members, Has.Length.EqualTo(1), () => Simulation.Describe());
     }
 
-    /// <summary>One view, one table, nothing to import.</summary>
+    /// <summary>Runs until all nodes have the same view and slot map, and have finished their imports.</summary>
     public void Settle()
     {
         Members.Converge(ConvergeLimit);
@@ -206,19 +210,25 @@ internal sealed class CacheCluster : IDisposable
     public bool IsSettled() =>
         Members.IsOne() && Simulation.RunningNodes.All(node => CacheOf(node).Engine.Context.Routing.Current.Import.IsComplete);
 
-    /// <summary>A node that started where no seed answered knows nothing of the others yet. That is a split, in which both sides change the same keys.</summary>
+    /// <summary>
+    /// Whether the cluster is split although no link need be cut. For example, a node that started while no seed answered does not know the
+    /// other nodes yet. Both sides may then write the same keys.
+    /// </summary>
     public bool HasTwoClusters()
     {
         var joined = Simulation.RunningNodes.Where(static node => !node.IsClient && node.Process.Membership.HasJoined).ToArray();
         return joined.Any(node => joined.Any(other => Cluster.Find(node, other) is null)) || joined.Any(IsPausedAlone);
     }
 
-    /// <summary>It was the last node, so it has changes that no other one has. Those that go on without it are the other side of a split.</summary>
+    /// <summary>
+    /// Whether the node was paused while it saw no other running server as alive. It may have writes that no other node has, so the nodes
+    /// that go on without it are the other side of a split.
+    /// </summary>
     private bool IsPausedAlone(SimulatedNode node) =>
         node.IsPaused
         && !Simulation.RunningNodes.Any(other => other != node && !other.IsClient && Cluster.StateOf(node, other) == MemberState.Alive);
 
-    /// <summary>What the node itself says.</summary>
+    /// <summary>Asks the node's own shutdown check.</summary>
     public bool IsSafeToStop(SimulatedNode node)
     {
         var answer = CacheOf(node).Engine.Repair.ShutdownCheck.IsSafeAsync(CancellationToken.None);
@@ -236,10 +246,13 @@ internal sealed class CacheCluster : IDisposable
     private bool HasOneSlotMap =>
         Simulation.RunningNodes.Select(node => CacheOf(node).Engine.Context.Routing.Current.SlotMap.Hash).Distinct().Count() == 1;
 
-    /// <summary>Nobody is passed over because its answers take longer than a writer waits for a replica.</summary>
+    /// <summary>Whether the network is so fast that no writer skips a replica because of a late reply.</summary>
     private bool IsQuick => 2 * Members.Network.Default.MaximumDelay < Options.Timeout / 4 && Members.Network.Default.Lateness == 0;
 
-    /// <summary>Callers on every node, or on those, read, set and remove at random, each so many times a second, until <see cref="StopLoad"/>.</summary>
+    /// <summary>
+    /// Starts a caller on each given node, by default on all nodes. Each caller reads, sets and removes random keys until
+    /// <see cref="StopLoad"/>.
+    /// </summary>
     public void StartLoad(double operationsPerSecond = 50, IEnumerable<SimulatedNode>? on = null)
     {
         IsLoadOn = true;
@@ -280,7 +293,7 @@ internal sealed class CacheCluster : IDisposable
         }
     }
 
-    /// <summary>What is under way ends, as an acknowledgement or not.</summary>
+    /// <summary>Stops the callers, and lets their running operations succeed or time out.</summary>
     public void StopLoad()
     {
         IsLoadOn = false;
@@ -323,8 +336,8 @@ internal sealed class CacheCluster : IDisposable
     }
 
     /// <summary>
-    /// After quiet: every key read on every node is as promised; all owners hold the same, and so does a temporary replica; nobody else holds it, but for
-    /// temporary replicas of other slots.
+    /// Lets the cluster settle and repair itself, and then checks the reads and the copies of the keys. The owners and temporary replicas
+    /// of a key must hold the same entry. No other node may hold the key, unless that node is a temporary replica of other slots.
     /// </summary>
     public void CheckEverything()
     {
@@ -342,9 +355,9 @@ internal sealed class CacheCluster : IDisposable
         }
     }
 
-    /// <summary>Every key, read on every node, is as promised.</summary>
-    /// <param name="onlyAcknowledged">Not those of which no write was acknowledged: where no owner lives, nothing can be said of them.</param>
-    /// <param name="prefix">Only keys that begin so.</param>
+    /// <summary>Reads every key on every node, and checks the result against the history.</summary>
+    /// <param name="onlyAcknowledged">Skips the keys without an acknowledged write, which may have no live owner.</param>
+    /// <param name="prefix">Checks only the keys with this prefix.</param>
     public void CheckReads(bool onlyAcknowledged = false, string prefix = "")
     {
         var keys = History
@@ -362,7 +375,7 @@ internal sealed class CacheCluster : IDisposable
         }
     }
 
-    /// <summary>Where nobody writes, no copy moves: what differs was mended, or is no difference.</summary>
+    /// <summary>Checks that an idle cluster neither compares keys nor sends entries during one round of anti-entropy.</summary>
     public void CheckQuiet()
     {
         var copies = 0;
@@ -425,7 +438,7 @@ internal sealed class CacheCluster : IDisposable
         }
     }
 
-    /// <summary>Of what the writer can know of: on its side of a cut, or of two clusters that have not found each other yet.</summary>
+    /// <summary>The key's highest version on the nodes that the writer knows as live, without paused nodes.</summary>
     private EntryVersion? HighestHeld(SimulatedNode writer, string key)
     {
         var routing = CacheOf(writer).Engine.Context.Routing.Current;
@@ -486,7 +499,7 @@ internal sealed class CacheCluster : IDisposable
     private void CheckCopies(string key)
     {
         var slot = Slot.Of(Encoding.UTF8.GetBytes(key));
-        // A tombstone that all owners hold may go from one before it goes from the other: it is nothing, as an expired entry is.
+        // The owners delete a tombstone at different times, so a tombstone counts as no entry.
         var copies = new List<(EntryVersion Version, int? Value)?>();
         foreach (var node in Simulation.RunningNodes)
         {

@@ -3,7 +3,8 @@ using DistCache.Routing;
 namespace DistCache.Simulation.Replication;
 
 /// <summary>
-/// The same faults as in <see cref="CacheSwarm"/>, at nodes that read so often from each other that they keep copies. <see cref="Seeds"/> says which seeds run.
+/// Injects the faults of <see cref="CacheSwarm"/>, except late requests. The nodes read so often that they keep near copies.
+/// <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class NearSwarm
 {
@@ -12,12 +13,12 @@ public sealed class NearSwarm
 
     private static readonly TimeSpan War = TimeSpan.FromSeconds(15);
 
-    /// <summary>Reads are as promised from here on: owners that could not be reached for a moment have got what they missed.</summary>
+    /// <summary>The wait before the checks resume, in which briefly unreachable owners receive the writes that they missed.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan Peace = TimeSpan.FromSeconds(3);
 
-    /// <summary>The longest pause between two comparisons of a replica, and the comparison.</summary>
+    /// <summary>Covers the longest pause between two comparisons of a replica (16 s), plus the time for one comparison.</summary>
     private static readonly TimeSpan LongestDistrust = TimeSpan.FromSeconds(20);
 
     [TestCaseSource(typeof(Seeds), nameof(Seeds.Batches))]
@@ -50,7 +51,7 @@ public sealed class NearSwarm
         var faults = new CacheFaults(cluster, withCuts: shape.Next(3) > 0);
         for (var round = 0; round < 2; round++)
         {
-            // During the faults reads are promised where none has touched the reader or an owner of the key.
+            // During the faults, a read is checked only if no fault has affected the reader or an owner of the key.
             var calm = CacheCluster.CacheOf(cluster.Nodes[0]).Engine.Context.Routing.Current;
             faults.Touched.Clear();
             cluster.JudgesReads = false;
