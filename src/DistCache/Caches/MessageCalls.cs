@@ -21,8 +21,8 @@ internal sealed class MessageCalls(
     /// <summary>The longest time-out that a timer accepts.</summary>
     private static readonly TimeSpan LongestTimeout = TimeSpan.FromDays(49);
 
-    /// <summary>Completes when the last call that had to wait for the start has posted its message, or has given up.</summary>
-    private Task _lastTurn = Task.CompletedTask;
+    /// <summary>The calls that had to wait for the start. A turn ends when its call has posted its message, or has given up.</summary>
+    private readonly TurnQueue _turns = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public async ValueTask PublishAsync(string channel, ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
@@ -198,34 +198,22 @@ internal sealed class MessageCalls(
     /// Waits until the node has joined. Calls that wait would continue in any order, so each also waits until the call before it has posted
     /// its message.
     /// </summary>
-    private ValueTask<Turn> TakeTurnAsync(CancellationToken cancellationToken) =>
-        gate.IsOpen && Volatile.Read(ref _lastTurn).IsCompleted ? default : WaitForTurnAsync(cancellationToken);
+    private ValueTask<TurnQueue.Turn> TakeTurnAsync(CancellationToken cancellationToken) =>
+        gate.IsOpen && _turns.IsEmpty ? default : WaitForTurnAsync(cancellationToken);
 
-    private async ValueTask<Turn> WaitForTurnAsync(CancellationToken cancellationToken)
+    private async ValueTask<TurnQueue.Turn> WaitForTurnAsync(CancellationToken cancellationToken)
     {
-        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var before = Interlocked.Exchange(ref _lastTurn, ended.Task);
+        var turn = _turns.Join();
         try
         {
             await gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-            await before.WaitAsync(cancellationToken).ConfigureAwait(false);
-            return new Turn(ended);
+            await turn.Reached.WaitAsync(cancellationToken).ConfigureAwait(false);
+            return turn;
         }
         catch
         {
-            EndAfterAsync(before, ended).Forget();
+            turn.Dispose();
             throw;
         }
-
-        static async Task EndAfterAsync(Task before, TaskCompletionSource ended)
-        {
-            await before.ConfigureAwait(false);
-            ended.SetResult();
-        }
-    }
-
-    private readonly struct Turn(TaskCompletionSource? ended) : IDisposable
-    {
-        public void Dispose() => ended?.SetResult();
     }
 }

@@ -19,6 +19,7 @@ internal sealed class GuardRuleTests
     [TestCase("CancellationTokenSource _limit = new(5);")]
     [TestCase("void B(CancellationTokenSource source) => source.CancelAfter(5);")]
     [TestCase("void B(Task task) => task.GetAwaiter().OnCompleted(() => { });")]
+    [TestCase("void B() => ExecutionContext.SuppressFlow();")]
     [TestCase("async void B() { }")]
     [TestCase("Action B() => async () => { };")]
     [TestCase("void B() { _ = Task.Delay(1); }")]
@@ -63,6 +64,7 @@ internal sealed class GuardRuleTests
             ("Timer", ".ctor") => "CreateGuardedTimer",
             (_, "CreateTimer") when method.IsVirtual || method.IsOverride => "CreateGuardedTimer",
             ("Thread", ".ctor") => "Guard.StartThread",
+            ("ExecutionContext", "SuppressFlow") => "Guard.DetachFromCaller",
             ("ThreadPool", var name)
                 when name.Contains("Queue", StringComparison.Ordinal) || name.Contains("Register", StringComparison.Ordinal) =>
                 "Guard.Queue or GuardedJob",

@@ -351,7 +351,8 @@ internal sealed class LockLease : ILockLease
         bool wasHeld;
         lock (_lock)
         {
-            (wasHeld, _isLost) = (!_isLost && !_isReleased, true);
+            wasHeld = !_isLost && !_isReleased;
+            _isLost = true;
             StopTimersLocked();
         }
 
