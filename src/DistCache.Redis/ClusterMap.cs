@@ -20,8 +20,6 @@ internal sealed record RedisNode(string Id, string Host, int Port, bool IsSelf, 
 /// </summary>
 internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncDisposable
 {
-    private const string Prefix = "redis-port:";
-
     /// <summary>Marks the address of a loopback port, which is useless on another machine.</summary>
     private const string LocalMark = "local ";
 
@@ -32,7 +30,7 @@ internal sealed class ClusterMap(NodeEntrance node, TimeProvider time) : IAsyncD
     /// </summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(30);
 
-    private readonly IDistCache _ports = node.NoticesWithPrefix(Prefix);
+    private readonly IDistCache _ports = node.NoticesWithPrefix(KeySpaces.RedisPort.Text);
     private readonly CancellationTokenSource _stopping = new();
     private volatile Dictionary<NodeIdentity, (string Host, int Port)> _known = [];
     private volatile Rendered? _rendered;

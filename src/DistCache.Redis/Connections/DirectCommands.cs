@@ -36,7 +36,7 @@ internal static class DirectCommands
         var key = command.Span[found[1]];
         var entries = client.Port.Store.Node.Entries;
         return key.Length <= EntryKey.MaximumBytes
-            && !EntryKey.IsReserved(key)
+            && !KeySpaces.Has(key, KeyTraits.Unlisted)
             && client.FindRedirection(key) is null
             && (found.Count == 2 ? TryGet(entries, key, output, client.IsResp3) : TrySet(entries, key, command[found[2]], output));
     }

@@ -117,7 +117,7 @@ internal sealed class KeyPages : IDisposable
         void Collect(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value)
         {
             if (
-                !EntryKey.IsReserved(key)
+                !KeySpaces.Has(key, KeyTraits.Unlisted)
                 && pattern?.Matches(key) != false
                 && filter.Type?.Equals(RedisValue.Read(value.ToArray()).TypeName, StringComparison.OrdinalIgnoreCase) != false
             )

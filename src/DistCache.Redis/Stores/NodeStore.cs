@@ -246,15 +246,22 @@ internal sealed class NodeStore(
             throw new RedisException($"ERR the key has {key.Length} bytes; at most {EntryKey.MaximumBytes} are allowed");
         }
 
-        if (EntryKey.IsPinned(key))
+        if (!KeySpaces.Has(key, KeyTraits.Unlisted))
+        {
+            return;
+        }
+
+        if (KeySpaces.Lock.Contains(key))
         {
             throw new RedisException("ERR a key cannot begin with the byte FF, which locks have");
         }
 
-        if (EntryKey.IsRateLimit(key))
+        if (KeySpaces.RateLimit.Contains(key))
         {
             throw new RedisException("ERR a key cannot begin with the bytes FC 72 61 74 65 FC, which rate limits have");
         }
+
+        throw new RedisException($"ERR a key cannot begin with the reserved bytes {Convert.ToHexString(KeySpaces.Of(key).Prefix)}");
     }
 
     /// <summary>

@@ -14,7 +14,7 @@ internal sealed class SlotLocks(NodeEntrance node)
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(30);
 
     /// <summary>Release 0.2 takes the same locks to move the items of lists.</summary>
-    private readonly IDistCache _locks = node.NoticesWithPrefix("redis-move:");
+    private readonly IDistCache _locks = node.NoticesWithPrefix(KeySpaces.RedisSlotLock.Text);
 
     /// <summary>Takes the locks in the order of the slots, so that two commands cannot wait for each other.</summary>
     public async ValueTask<Reply> RunAsync(IEnumerable<ReadOnlyMemory<byte>> keys, Func<ValueTask<Reply>> command)

@@ -60,11 +60,11 @@ internal sealed class VersionedCache(
 
     /// <summary>Returns a cache for the records of unfinished database writes whose keys begin with a prefix.</summary>
     public VersionedCache RecordsWithPrefix(string added) =>
-        new(context, data, locks, _entries, startGate, plain, inner, added, mark: EntryKey.RecordMark.ToArray());
+        new(context, data, locks, _entries, startGate, plain, inner, added, mark: KeySpaces.SourceRecord.Prefix.ToArray());
 
     /// <summary>Returns a cache for notices, the internal entries that nodes share.</summary>
     public VersionedCache NoticesWithPrefix(string added) =>
-        new(context, data, locks, _entries, startGate, plain, inner, added, mark: EntryKey.NoticeMark.ToArray());
+        new(context, data, locks, _entries, startGate, plain, inner, added, mark: KeySpaces.Notice.Prefix.ToArray());
 
     public async ValueTask<CacheItem?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
@@ -211,7 +211,7 @@ internal sealed class VersionedCache(
         LockLimits.CheckLease(lease);
         waitAtMost = LockLimits.CheckWait(waitAtMost);
         return await Locks
-            .TryLockAsync([EntryKey.LockMark, .. Encode(name, isLock: true)], lease, waitAtMost, cancellationToken)
+            .TryLockAsync(KeySpaces.Lock.KeyOf(Encode(name, isLock: true)), lease, waitAtMost, cancellationToken)
             .ConfigureAwait(false);
     }
 

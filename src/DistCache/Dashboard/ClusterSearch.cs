@@ -56,7 +56,7 @@ internal sealed class ClusterSearch(NodeEntrance node, TimeProvider time)
     private async Task<SearchResult> MergeAsync(TopologyView view, Task<FoundKeys>[] searches, byte[] prefix)
     {
         // A scan of a large cache may end early. The likeliest keys are looked up directly, so that they are found in any case.
-        var exact = Task.WhenAll(new[] { prefix, [.. KeyName.HybridPrefix, .. prefix] }.Select(key => InTimeAsync(LookUpAsync(key))));
+        var exact = Task.WhenAll(new[] { prefix, KeySpaces.Hybrid.KeyOf(prefix) }.Select(key => InTimeAsync(LookUpAsync(key))));
         var answers = await Task.WhenAll(searches.Select(InTimeAsync)).ConfigureAwait(false);
         var keys = new SortedSet<byte[]>(
             answers.Concat(await exact.ConfigureAwait(false)).SelectMany(static answer => answer.Keys),

@@ -3,6 +3,7 @@ using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
 using DistCache.Engine;
+using DistCache.Entries;
 
 namespace DistCache.Dashboard;
 

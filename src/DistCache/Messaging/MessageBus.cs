@@ -328,7 +328,7 @@ internal sealed class MessageBus
     /// </summary>
     private void ReportWrite(ReadOnlySpan<byte> key, bool hasEnded)
     {
-        if (EntryKey.IsReserved(key))
+        if (KeySpaces.Has(key, KeyTraits.Unlisted))
         {
             return;
         }

@@ -113,8 +113,8 @@ internal sealed class NearCopyDirectory(
     /// <param name="writer">The writer and its version, if it invalidates its own near copy: see <see cref="NearCopyWrite"/>.</param>
     public Task DropAsync(ReadOnlySpan<byte> key, Slot slot, bool isLeading, (NodeIdentity, EntryVersion)? writer = null)
     {
-        // No node has a near copy of a rate limit's bucket. A drop would only hit other keys with the same hash.
-        if (EntryKey.IsRateLimit(key))
+        // No node has a near copy of such an entry. A drop would only hit other keys with the same hash.
+        if (KeySpaces.Has(key, KeyTraits.AtomicOnly))
         {
             return Task.CompletedTask;
         }

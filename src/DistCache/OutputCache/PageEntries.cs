@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using DistCache.Diagnostics;
+using DistCache.Entries;
 using DistCache.Hybrid;
 using DistCache.Protocol;
 using Microsoft.Extensions.Caching.Distributed;
@@ -15,9 +16,6 @@ namespace DistCache.OutputCache;
 /// <param name="hybrid">Knows the removed tags.</param>
 internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, CancellationToken, Task<byte[]?>> read, HybridStore hybrid)
 {
-    /// <summary>The control character keeps these keys apart from the application's keys.</summary>
-    private const string KeyPrefix = "\u0001output:";
-
     /// <summary>A longer key, of a request with a long address for example, is replaced by its hash.</summary>
     private const int LongestKey = 512;
 
@@ -25,13 +23,13 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     private const int PartBytes = PeerLimits.MaximumValueBytes - sizeof(long);
 
     /// <summary>The tag that each response has.</summary>
-    private static readonly ulong Everything = HybridStore.TagOf(KeyPrefix, HybridStore.Everything);
+    private static readonly ulong Everything = HybridStore.TagOf(KeySpaces.OutputPage.Text, HybridStore.Everything);
 
     /// <summary>The key of the entry that has the value with this key.</summary>
     public static string NameOf(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return KeyPrefix + (key.Length <= LongestKey && IsWellFormed(key) ? key : HashOf(key));
+        return KeySpaces.OutputPage.Text + (key.Length <= LongestKey && IsWellFormed(key) ? key : HashOf(key));
     }
 
     public static string HashOf(string text) => Convert.ToHexString(SHA256.HashData(MemoryMarshal.AsBytes(text.AsSpan())));
@@ -91,7 +89,8 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
         return !hybrid.IsRemoved(startedAt, header.Tags.Span, Everything);
     }
 
-    public Task RemoveTagAsync(string tag) => hybrid.RemoveTagsAsync([HybridStore.TagOf(KeyPrefix, tag)], CancellationToken.None);
+    public Task RemoveTagAsync(string tag) =>
+        hybrid.RemoveTagsAsync([HybridStore.TagOf(KeySpaces.OutputPage.Text, tag)], CancellationToken.None);
 
     /// <summary>The key of an entry is UTF-8, which has no form for half of a surrogate pair.</summary>
     private static bool IsWellFormed(string key) =>
@@ -108,7 +107,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
         }
 
         return distinct.Length <= OutputCacheHeader.MaximumTags
-            ? HybridStore.EncodeTags(KeyPrefix, distinct)
+            ? HybridStore.EncodeTags(KeySpaces.OutputPage.Text, distinct)
             : throw new ArgumentException(
                 $"The value has {distinct.Length} tags; at most {OutputCacheHeader.MaximumTags} are allowed. "
                     + $"Use fewer tags that each cover more.",

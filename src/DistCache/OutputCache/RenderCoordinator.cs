@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Hybrid;
 using DistCache.Protocol;
@@ -22,9 +23,6 @@ namespace DistCache.OutputCache;
 /// <param name="isAlone">Whether this node is the only member, so that it needs no claims.</param>
 internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid, Func<bool> isAlone)
 {
-    /// <summary>A claim is an entry beside its page, so nodes of release 0.2 store pages without touching it.</summary>
-    private const string KeyPrefix = "\u0001render:";
-
     /// <summary>
     /// The most claims that one look-up waits for: one render, and a second if the first fails. A busy instance may claim the page again
     /// faster than the others poll, so without this limit they would wait for the whole MaximumWait.
@@ -42,7 +40,7 @@ internal sealed class RenderCoordinator(PageEntries entries, HybridStore hybrid,
     public int Waiting => Volatile.Read(ref _waiting);
 
     /// <summary>The key of the entry with the claim on a page.</summary>
-    public static string ClaimNameOf(string name) => KeyPrefix + PageEntries.HashOf(name);
+    public static string ClaimNameOf(string name) => KeySpaces.RenderClaim.Text + PageEntries.HashOf(name);
 
     /// <summary>Returns the page that another instance has rendered; null if this instance must render it.</summary>
     public async ValueTask<ReadOnlySequence<byte>?> WaitOrBeginAsync(string name, CurrentRequest request)

@@ -7,8 +7,7 @@ namespace DistCache.Persistence;
 
 /// <summary>
 /// Buffers the records that are not on disk yet. If the disk falls too far behind, the heap is full, or all entries are dropped, the buffer
-/// is emptied. The log then has a gap, which only a new snapshot can close. The buckets of rate limits are not recorded, because each
-/// request changes one.
+/// is emptied. The log then has a gap, which only a new snapshot can close. Entries of unsaved key spaces are not recorded.
 /// </summary>
 internal sealed class LogBuffer : IEntryJournal
 {
@@ -38,7 +37,7 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Stored(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
-        if (EntryKey.IsRateLimit(key))
+        if (KeySpaces.Has(key, KeyTraits.Unsaved))
         {
             return;
         }
@@ -73,6 +72,11 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Used(ReadOnlySpan<byte> key, EntryVersion version, long lastAccess)
     {
+        if (KeySpaces.Has(key, KeyTraits.Unsaved))
+        {
+            return;
+        }
+
         lock (_lock)
         {
             if (TryReserve(RecordFormat.UseBytes(key.Length), out var record))
@@ -84,7 +88,7 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Forgotten(ReadOnlySpan<byte> key, EntryVersion version)
     {
-        if (EntryKey.IsRateLimit(key))
+        if (KeySpaces.Has(key, KeyTraits.Unsaved))
         {
             return;
         }
@@ -100,7 +104,7 @@ internal sealed class LogBuffer : IEntryJournal
 
     public void Evicted(ReadOnlySpan<byte> key, EntryVersion version, bool leavesTombstone)
     {
-        if (EntryKey.IsRateLimit(key))
+        if (KeySpaces.Has(key, KeyTraits.Unsaved))
         {
             return;
         }

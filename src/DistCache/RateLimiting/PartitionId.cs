@@ -28,9 +28,9 @@ internal readonly record struct PartitionId(UInt128 Hash, PermitRate Rate, int B
     /// <summary>The key of the bucket's entry.</summary>
     public byte[] ToEntryKey()
     {
-        var key = new byte[EntryKey.RateLimitMark.Length + HashBytes];
-        EntryKey.RateLimitMark.CopyTo(key);
-        BinaryPrimitives.WriteUInt128LittleEndian(key.AsSpan(EntryKey.RateLimitMark.Length), Hash);
+        var key = new byte[KeySpaces.RateLimit.Prefix.Length + HashBytes];
+        KeySpaces.RateLimit.Prefix.CopyTo(key);
+        BinaryPrimitives.WriteUInt128LittleEndian(key.AsSpan(KeySpaces.RateLimit.Prefix.Length), Hash);
         return key;
     }
 

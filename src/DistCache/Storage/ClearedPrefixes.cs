@@ -80,7 +80,7 @@ internal sealed class ClearedPrefixes(long lifetime, int maximum = ClearedPrefix
     public bool TryFind(ReadOnlySpan<byte> key, out EntryVersion version)
     {
         version = default;
-        if (IsEmpty || EntryKey.IsReserved(key))
+        if (IsEmpty || KeySpaces.Has(key, KeyTraits.Unlisted))
         {
             return false;
         }

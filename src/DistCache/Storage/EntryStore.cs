@@ -107,8 +107,8 @@ internal sealed class EntryStore : IDisposable
     /// <summary>The bytes up to which protected entries are not evicted. Before the first write the number is a little too high.</summary>
     public long ProtectedLimit => _state?.ProtectedShare.LimitBytes ?? (long)(SizeLimit * _protection.Share);
 
-    /// <summary>Whether any source record (an unfinished write to a database) is stored.</summary>
-    public bool HasRecords => _state?.RecordCount > 0;
+    /// <summary>Whether any <see cref="KeyTraits.Irreplaceable"/> entry is stored.</summary>
+    public bool HasIrreplaceable => _state?.IrreplaceableCount > 0;
 
     public MemoryStatistics Statistics
     {
@@ -169,7 +169,8 @@ internal sealed class EntryStore : IDisposable
         }
 
         var now = Now;
-        (info, valueLength) = (new EntryInfo(cleared, new Expiration(now + _tombstoneLifetime, 0), now, EntryFlags.Tombstone), 0);
+        info = new EntryInfo(cleared, new Expiration(now + _tombstoneLifetime, 0), now, EntryFlags.Tombstone);
+        valueLength = 0;
         return LookupOutcome.Tombstone;
     }
 
@@ -236,11 +237,11 @@ internal sealed class EntryStore : IDisposable
     /// <summary>
     /// Stores an entry that an earlier run saved, unless a higher version is stored. A tombstone gets its full lifetime again, because the
     /// other nodes may have been down just as long. An entry that has expired or does not fit becomes a tombstone, so that it still removes
-    /// older versions, here and on other nodes. The bucket of a rate limit is skipped: the log lacks its later versions.
+    /// older versions, here and on other nodes. An entry of an unsaved key space is skipped: the log lacks its later versions.
     /// </summary>
     public void Restore(ReadOnlySpan<byte> key, in EntryInfo info, in ReadOnlySequence<byte> value)
     {
-        if (EntryKey.IsRateLimit(key))
+        if (KeySpaces.Has(key, KeyTraits.Unsaved))
         {
             return;
         }
@@ -273,7 +274,7 @@ internal sealed class EntryStore : IDisposable
     /// Whether the entry may be evicted to free memory. An entry that cannot be evicted is refused while there is no room for it, and may
     /// fit later.
     /// </summary>
-    public bool IsEvictable(ReadOnlySpan<byte> key) => Eviction != Eviction.None && !EntryKey.IsPinned(key);
+    public bool IsEvictable(ReadOnlySpan<byte> key) => Eviction != Eviction.None && !KeySpaces.Has(key, KeyTraits.NeverEvicted);
 
     private ApplyOutcome Store(
         ReadOnlySpan<byte> key,
@@ -379,8 +380,16 @@ internal sealed class EntryStore : IDisposable
     }
 
     /// <summary>Removes any version of an entry without a tombstone, from a store that has no journal.</summary>
-    public bool Forget(ReadOnlySpan<byte> key) =>
-        TryGetMemory(out var state) && state.Hash.Compute(key) is var keyHash && state.ShardOf(keyHash).Forget(keyHash, key, version: null);
+    public bool Forget(ReadOnlySpan<byte> key)
+    {
+        if (!TryGetMemory(out var state))
+        {
+            return false;
+        }
+
+        var keyHash = state.Hash.Compute(key);
+        return state.ShardOf(keyHash).Forget(keyHash, key, version: null);
+    }
 
     /// <summary>The slots that have entries.</summary>
     public SlotSet HeldSlots() => _state?.HeldSlots() ?? [];

@@ -18,7 +18,8 @@ internal sealed class ExpirationScanner(EntryStore store, StoreState state, Time
     private static readonly TimeSpan DroppedLogInterval = TimeSpan.FromMinutes(10);
 
     /// <summary>
-    /// Evictions are logged at most once in this time. A full cache is not an error, but an operator who keeps sessions in it must know.
+    /// Evictions are logged at most once in this time. A full cache is not an error, but an operator who keeps visitors' data in it must
+    /// know.
     /// </summary>
     private static readonly TimeSpan EvictedLogInterval = TimeSpan.FromHours(1);
 

@@ -4,7 +4,8 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// What remains of tombstones that were dropped while another node may still have an older copy: the highest clock of their versions, for
-/// each group of slots. Each <see cref="KeyShape"/> has its own clocks, so a flood of pages casts no doubt on sessions. Thread-safe.
+/// each group of slots. Each <see cref="KeyShape"/> has its own clocks, so a flood of ordinary entries casts no doubt on protected ones.
+/// Thread-safe.
 /// </summary>
 internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protection)
 {
@@ -66,9 +67,10 @@ internal sealed class ForgottenVersions(long sizeLimit, ProtectionRules protecti
     }
 
     /// <summary>
-    /// Locks and pending writes to a database are never dropped on suspicion. An older bucket of a rate limit only refills.
+    /// An entry that is never evicted is not dropped on suspicion either. A loose copy does no harm if it is outdated.
     /// </summary>
-    public static bool Covers(ReadOnlySpan<byte> key) => !EntryKey.IsPinned(key) && !EntryKey.IsRateLimit(key);
+    public static bool Covers(ReadOnlySpan<byte> key) =>
+        !KeySpaces.Has(key, KeyTraits.NeverEvicted) && !KeySpaces.Has(key, KeyTraits.LooseCopies);
 
     private ref ulong ClockOf(KeyShape shape, Slot slot) => ref _clocks[((slot.Number * Shapes) + (int)shape) % _clocks.Length];
 

@@ -15,7 +15,7 @@ internal sealed class StoreState : IDisposable
     /// <summary>Tombstones take at most one tenth of the budget.</summary>
     public const int TombstoneShare = 10;
 
-    /// <summary>With the shard's number, a cursor has 46 bits. The scan cursor of the Redis port has no room for more.</summary>
+    /// <summary>With the shard's number, a cursor has 46 bits. A scan of the whole cluster needs the other bits of its cursor.</summary>
     private const int CursorPositionBits = 40;
 
     private const int BaseBuckets = 64;
@@ -55,10 +55,10 @@ internal sealed class StoreState : IDisposable
 
     private readonly uint[] _confirmed;
     private readonly Func<IEntryJournal?>? _journal;
-    private int _recordCount;
+    private int _irreplaceableCount;
     private int _askedShard;
     private long _pinnedBytes;
-    private long _rateLimitBytes;
+    private long _cappedBytes;
     private long _ranAt;
     private long _tombstonesStayUntil;
 
@@ -124,21 +124,21 @@ internal sealed class StoreState : IDisposable
     /// <summary>Is notified of evictions; null if nothing is recorded.</summary>
     public IEntryJournal? Journal => _journal?.Invoke();
 
-    /// <summary>The bytes of the pinned entries (locks, source records and notices) in all shards.</summary>
+    /// <summary>The bytes of the <see cref="KeyTraits.NeverEvicted"/> entries in all shards.</summary>
     public long PinnedBytes => Volatile.Read(ref _pinnedBytes);
 
-    /// <summary>The number of source records in all shards.</summary>
-    public int RecordCount => Volatile.Read(ref _recordCount);
+    /// <summary>The number of <see cref="KeyTraits.Irreplaceable"/> entries in all shards.</summary>
+    public int IrreplaceableCount => Volatile.Read(ref _irreplaceableCount);
 
-    /// <summary>The bytes of the buckets of rate limits in all shards.</summary>
-    public long RateLimitBytes => Volatile.Read(ref _rateLimitBytes);
+    /// <summary>The bytes of the <see cref="KeyTraits.Capped"/> entries in all shards.</summary>
+    public long CappedBytes => Volatile.Read(ref _cappedBytes);
 
-    public void CountRateLimit(long bytes) => Interlocked.Add(ref _rateLimitBytes, bytes);
+    public void CountCapped(long bytes) => Interlocked.Add(ref _cappedBytes, bytes);
 
     public void CountPinned(ReadOnlySpan<byte> key, int sign, long bytes)
     {
         Interlocked.Add(ref _pinnedBytes, sign * bytes);
-        Interlocked.Add(ref _recordCount, EntryKey.IsRecord(key) ? sign : 0);
+        Interlocked.Add(ref _irreplaceableCount, KeySpaces.Has(key, KeyTraits.Irreplaceable) ? sign : 0);
     }
 
     /// <summary>The part of the budget that is used from the start.</summary>

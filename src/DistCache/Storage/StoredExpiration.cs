@@ -5,7 +5,7 @@ namespace DistCache.Storage;
 
 /// <summary>
 /// The optional expiration after the header, in 48-bit milliseconds, which reach to the year 10,889. A later absolute expiration, which
-/// only a Redis client can set, has 16 more bits. Times before 1970 are stored as 1970.
+/// no <see cref="DateTimeOffset"/> can express, has 16 more bits. Times before 1970 are stored as 1970.
 /// </summary>
 internal static class StoredExpiration
 {

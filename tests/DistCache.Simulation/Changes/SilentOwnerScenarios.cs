@@ -45,7 +45,9 @@ public sealed class SilentOwnerScenarios
         Assert.That(IncrementSoon(cluster, owners), Is.EqualTo(1_001), cluster.Simulation.Describe);
     }
 
-    /// <summary>An orchestrator replaces the silent nodes. The new ones have never seen the slot map in which those owned the key.</summary>
+    /// <summary>
+    /// An orchestrator replaces the silent nodes. The new ones have never seen the slot map in which those owned the key.
+    /// </summary>
     [Test]
     [Category("Slow")]
     public void Counter_WhoseOwnersAreSilent_IsRefusedByNodesThatJoinToo([Values(0, 2, 15)] int afterSeconds, [Range(1, 3)] int seed)
@@ -132,7 +134,7 @@ public sealed class SilentOwnerScenarios
     {
         using var cluster = Form(1, out var owners, minimumMembers);
         var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks.Coordinator;
-        byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
+        byte[] name = [.. KeySpaces.Lock.Prefix, .. "{counter}"u8];
         var acquire = locks.NewAcquire(name, TimeSpan.FromHours(1));
         var version = Change(cluster, cluster.Nodes[0], acquire).Version;
         Array.ForEach(owners, static owner => owner.Pause());
@@ -155,7 +157,7 @@ public sealed class SilentOwnerScenarios
     {
         using var cluster = Form(1, out var owners, minimumMembers: 1);
         var locks = CacheCluster.CacheOf(cluster.Nodes.Except(owners).First()).Engine.Locks.Coordinator;
-        byte[] name = [EntryKey.LockMark, .. "{counter}"u8];
+        byte[] name = [.. KeySpaces.Lock.Prefix, .. "{counter}"u8];
         Change(cluster, cluster.Nodes[0], locks.NewAcquire(name, TimeSpan.FromHours(1)));
         Array.ForEach(owners, static owner => owner.Pause());
 
@@ -237,7 +239,7 @@ public sealed class SilentOwnerScenarios
         cluster.Simulation.Run(20 * Second);
         for (var i = 0; i < 50; i++)
         {
-            byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes($"job{i}")];
+            byte[] key = [.. KeySpaces.Lock.Prefix, .. Encoding.UTF8.GetBytes($"job{i}")];
             var acquire = new CompareAndSetRequest(
                 key,
                 ChangeCondition.Absent,

@@ -487,7 +487,7 @@ public sealed class LockScenarios
     private SimulatedNode[] OwnersOfLock()
     {
         var routing = CacheCluster.CacheOf(_cluster.Nodes[0]).Engine.Context.Routing.Current;
-        var owners = routing.SlotMap.Owners(Slot.Of([EntryKey.LockMark, .. Encoding.UTF8.GetBytes(Name)])).ToArray();
+        var owners = routing.SlotMap.Owners(Slot.Of([.. KeySpaces.Lock.Prefix, .. Encoding.UTF8.GetBytes(Name)])).ToArray();
         return [.. owners.Select(owner => _cluster.Nodes.First(node => node.Name == routing[owner].Name.ToString()))];
     }
 

@@ -67,7 +67,7 @@ public sealed class LockSwarm
         }
 
         var routing = CacheCluster.CacheOf(holder).Engine.Context.Routing.Current;
-        var slot = Slot.Of([EntryKey.LockMark, .. System.Text.Encoding.UTF8.GetBytes(name)]);
+        var slot = Slot.Of([.. KeySpaces.Lock.Prefix, .. System.Text.Encoding.UTF8.GetBytes(name)]);
         var owners = routing.SlotMap.Owners(slot).ToArray().Select(index => routing[index].Name.ToString()).ToArray();
         var random = cluster.Simulation.Random;
         var isolates = random.Next(3);

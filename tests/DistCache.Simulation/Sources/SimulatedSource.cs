@@ -56,7 +56,7 @@ internal sealed class SimulatedSource
         get
         {
             var holdsRecord = false;
-            _process.Engine.Entries.ScanHere((key, _, _) => holdsRecord |= EntryKey.IsRecord(key), onlyAsPrimary: false);
+            _process.Engine.Entries.ScanHere((key, _, _) => holdsRecord |= KeySpaces.SourceRecord.Contains(key), onlyAsPrimary: false);
             return Writer.Count == 0 && !holdsRecord;
         }
     }

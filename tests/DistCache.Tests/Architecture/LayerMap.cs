@@ -126,7 +126,6 @@ internal static class LayerMap
         [
             .. Entrance,
             "Caches.NodeEntrance",
-            "Engine.KeyKind",
             "Engine.KeyName",
             "Engine.KeySearch",
             "Hybrid.HybridEntry",

@@ -45,7 +45,7 @@ internal sealed class UnansweredReadTests : IDisposable
     public async Task Load_WhileThePendingValueCannotBeRead_ThrowsInsteadOfGivingTheOlderRow()
     {
         var table = new RowTable { BeforeCommit = static () => throw new TimeoutException() };
-        var rows = ApplicationWithout([.. EntryKey.RecordMark, .. "rows:k"u8]).AddSource(SourceWrite.Behind, table);
+        var rows = ApplicationWithout([.. KeySpaces.SourceRecord.Prefix, .. "rows:k"u8]).AddSource(SourceWrite.Behind, table);
         await rows.SetAsync("k", "acknowledged");
         LoseReads();
 

@@ -6,7 +6,9 @@ using Microsoft.Extensions.Caching.Distributed;
 
 namespace DistCache.Tests.Cancellation;
 
-/// <summary>A call that is cancelled or times out, at any of its messages, leaves no lock or claim behind and replaces no later write.</summary>
+/// <summary>
+/// A call that is cancelled or times out, at any of its messages, leaves no lock or claim behind and replaces no later write.
+/// </summary>
 internal sealed class InterruptedCallTests
 {
     [Test]
@@ -196,12 +198,14 @@ internal sealed class InterruptedCallTests
         await cluster.RunUntilAsync(async () => await rows.GetAsync("k") == "new", "the cache has the row of the database");
     }
 
-    /// <summary>The primary stores the record and is cut off at once. The writer finds nothing to save, until the primary is back.</summary>
+    /// <summary>
+    /// The primary stores the record and is cut off at once. The writer finds nothing to save, until the primary is back.
+    /// </summary>
     [Test]
     public async Task WriteBehind_ThatThrowsAndSurfacesLater_ReachesTheDatabase()
     {
         using var cluster = new InMemoryCluster("a", "b", "c") { KeepsDelivered = false };
-        InMemoryNode[] owners = [.. cluster.OwnersOf([.. EntryKey.RecordMark, .. "rows:k"u8])];
+        InMemoryNode[] owners = [.. cluster.OwnersOf([.. KeySpaces.SourceRecord.Prefix, .. "rows:k"u8])];
         InMemoryNode[] others = [.. cluster.Nodes.Except([owners[0]])];
         var table = new RowTable();
         var rows = new InMemoryApplication(others.Except(owners).Single()).AddSource(SourceWrite.Behind, table);

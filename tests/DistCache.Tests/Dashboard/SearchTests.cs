@@ -2,6 +2,7 @@ using System.Text;
 using DistCache.Dashboard;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Hosting;
 using DistCache.Membership;
 using DistCache.Tests.Hosting;

@@ -41,7 +41,7 @@ internal sealed class FloodTests
         TestContext.Out.WriteLine($"{CountEntries()} of {before} entries are left, and {refused} new partitions were refused.");
         Assert.That((first, second, await CountAsync(Exports, "bob")), Is.EqualTo(((2, 3), (0, 0), 3)));
         Assert.That(refused, Is.LessThan(10));
-        Assert.That(stores.Select(static store => store.Memory!.RateLimitBytes), Is.All.InRange(0.099 * Budget, 0.12 * Budget));
+        Assert.That(stores.Select(static store => store.Memory!.CappedBytes), Is.All.InRange(0.099 * Budget, 0.12 * Budget));
         Assert.That(CountEntries(), Is.InRange(0.8 * before, 0.92 * before));
 
         int CountEntries()
@@ -50,7 +50,7 @@ internal sealed class FloodTests
             foreach (var node in cluster.Nodes)
             {
                 var entries = node.Services.GetRequiredService<Node>().Engine.Entries;
-                entries.ScanHere((key, _, _) => count += DistCache.Entries.EntryKey.IsRateLimit(key) ? 0 : 1, onlyAsPrimary: false);
+                entries.ScanHere((key, _, _) => count += DistCache.Entries.KeySpaces.RateLimit.Contains(key) ? 0 : 1, onlyAsPrimary: false);
             }
 
             return count;

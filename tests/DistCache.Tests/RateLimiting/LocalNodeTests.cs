@@ -1,5 +1,6 @@
 using System.Threading.RateLimiting;
 using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Hosting;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;

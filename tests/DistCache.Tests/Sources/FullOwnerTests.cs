@@ -54,7 +54,7 @@ internal sealed class FullOwnerTests
         Assert.That(ordinary.Count(key => b.Store.Get(key) is null), Is.Zero);
     }
 
-    private static byte[] Key(int number) => [.. EntryKey.RecordMark, .. TierFace.Key($"items:{number}")];
+    private static byte[] Key(int number) => [.. KeySpaces.SourceRecord.Prefix, .. TierFace.Key($"items:{number}")];
 
     private static ApplyOutcome Take(InMemoryNode node, byte[] key, EntryVersion version, int length) =>
         node.Engine.Data.ReplicaWrites.Take(

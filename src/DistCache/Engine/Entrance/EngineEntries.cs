@@ -25,7 +25,7 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
 
     public int TagRemovals => _removedTags.RemovalCount;
 
-    public bool HoldsRecords => context.Store.HasRecords;
+    public bool HoldsRecords => context.Store.HasIrreplaceable;
 
     public bool HasStarted => gate.IsOpen;
 

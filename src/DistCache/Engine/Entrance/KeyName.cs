@@ -3,23 +3,9 @@ using DistCache.Entries;
 
 namespace DistCache.Engine;
 
-/// <summary>What an entry is, judged by the prefix of its key.</summary>
-internal enum KeyKind
-{
-    /// <summary>A key without a prefix of the library. <c>IDistributedCache</c>, <c>IDistCache</c> and Redis clients share these.</summary>
-    Plain,
-    HybridCache,
-    Source,
-    OutputCache,
-    Lock,
-
-    /// <summary>An entry that only the library uses. The dashboard never shows it.</summary>
-    Internal,
-}
-
 /// <summary>
-/// An entry's key, split into what the library has added and what the application has passed. The prefixes are part of the stored format,
-/// so they are the same in all releases:
+/// An entry's key, split into what the library has added and what the application has passed. The prefixes are rows of
+/// <see cref="KeySpaces"/>:
 /// <code>
 /// hybrid:NAME   hybrid/SCOPE:NAME   source/SCOPE:NAME   01 output:NAME   FF NAME (a lock)
 /// </code>
@@ -30,38 +16,38 @@ internal readonly ref struct KeyName
 
     public KeyName(ReadOnlySpan<byte> key)
     {
-        _key = Name = key;
-        if (EntryKey.IsPinned(key))
+        var space = KeySpaces.Of(key);
+        var rest = key[space.Prefix.Length..];
+        _key = key;
+        Name = key;
+        Kind = space.Kind;
+        if (space.Kind == KeyKind.Lock)
         {
-            var isInternal = EntryKey.IsRecord(key) || EntryKey.IsRecordLock(key) || key.StartsWith(EntryKey.NoticeMark);
-            Kind = isInternal ? KeyKind.Internal : KeyKind.Lock;
-            Name = key[1..];
+            Name = key[KeySpaces.Lock.Prefix.Length..];
         }
-        else if (key.StartsWith(HybridPrefix))
+        else if (space == KeySpaces.Hybrid)
         {
-            Kind = KeyKind.HybridCache;
-            Name = key[HybridPrefix.Length..];
+            Name = rest;
         }
-        else if ((key.StartsWith("hybrid/"u8) || key.StartsWith("source/"u8)) && key.IndexOf((byte)':') is > 0 and var end)
-        {
-            Kind = key.StartsWith("source/"u8) ? KeyKind.Source : KeyKind.HybridCache;
-            Scope = key[(key.IndexOf((byte)'/') + 1)..end];
-            Name = key[(end + 1)..];
-        }
-        else if (key.StartsWith(PagePrefix))
+        else if (space == KeySpaces.OutputPage)
         {
             // The byte 01 begins the number of a further part of a long response.
-            Name = key[PagePrefix.Length..];
-            Kind = Name.Contains((byte)1) ? KeyKind.Internal : KeyKind.OutputCache;
+            Name = rest;
+            Kind = rest.Contains((byte)1) ? KeyKind.Internal : KeyKind.OutputCache;
         }
-        else if (key.StartsWith(RenderClaimPrefix) || EntryKey.IsRateLimit(key))
+        else if (space == KeySpaces.KeyedHybrid || space == KeySpaces.Source)
         {
-            Kind = KeyKind.Internal;
+            var endOfScope = rest.IndexOf((byte)':');
+            if (endOfScope < 0)
+            {
+                Kind = KeyKind.Plain;
+                return;
+            }
+
+            Scope = rest[..endOfScope];
+            Name = rest[(endOfScope + 1)..];
         }
     }
-
-    /// <summary>The prefix of the HybridCache that has no service key.</summary>
-    public static ReadOnlySpan<byte> HybridPrefix => "hybrid:"u8;
 
     public KeyKind Kind { get; }
 
@@ -70,10 +56,6 @@ internal readonly ref struct KeyName
 
     /// <summary>The key as the application knows it.</summary>
     public ReadOnlySpan<byte> Name { get; }
-
-    private static ReadOnlySpan<byte> PagePrefix => "\u0001output:"u8;
-
-    private static ReadOnlySpan<byte> RenderClaimPrefix => "\u0001render:"u8;
 
     /// <summary>Whether the name, the whole key, <c>SCOPE:NAME</c> or the path of a page begins with the prefix.</summary>
     public bool Matches(ReadOnlySpan<byte> prefix) =>

@@ -3,6 +3,7 @@ using System.Collections.Frozen;
 using DistCache.Caches;
 using DistCache.Diagnostics;
 using DistCache.Engine;
+using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Hybrid;
 using DistCache.Protocol;
@@ -147,5 +148,5 @@ internal sealed class NodeCaches
         return Ack.Instance;
     }
 
-    private static string PrefixOfSource(string name) => $"source/{name}{HybridRegistration.End}";
+    private static string PrefixOfSource(string name) => $"{KeySpaces.Source.Text}{name}{HybridRegistration.End}";
 }

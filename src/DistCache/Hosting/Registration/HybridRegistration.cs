@@ -1,4 +1,5 @@
 using System.Text.Json;
+using DistCache.Entries;
 using DistCache.Hybrid;
 using DistCache.Serialization;
 using Microsoft.Extensions.Caching.Hybrid;
@@ -10,9 +11,6 @@ namespace DistCache.Hosting;
 /// <summary>Creates a <see cref="HybridCache"/> from the services of the application.</summary>
 internal static class HybridRegistration
 {
-    /// <summary>The prefix of all object keys, which keeps them apart from the entries of <c>IDistributedCache</c>.</summary>
-    private const string Prefix = "hybrid";
-
     /// <summary>Ends the prefix. Service keys must not contain this character, or the keys of two caches could collide.</summary>
     public const char End = ':';
 
@@ -22,7 +20,7 @@ internal static class HybridRegistration
         return new ClusterHybridCache(
             store,
             SerializersOf(provider),
-            serviceKey is null ? $"{Prefix}{End}" : $"{Prefix}/{serviceKey}{End}",
+            serviceKey is null ? KeySpaces.Hybrid.Text : $"{KeySpaces.KeyedHybrid.Text}{serviceKey}{End}",
             provider.GetRequiredService<LossWarning>(),
             HybridSettingsReader.Read(provider, serviceKey ?? Options.DefaultName, store.Options, store.Logger)
         );

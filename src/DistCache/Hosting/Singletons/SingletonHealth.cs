@@ -69,7 +69,7 @@ internal static class SingletonHealth
         CancellationToken limit
     )
     {
-        byte[] key = [EntryKey.LockMark, .. Encoding.UTF8.GetBytes(service.LockName)];
+        var key = KeySpaces.SingletonLock.KeyOf(Encoding.UTF8.GetBytes(service.Name));
         var read = await entries.ReadAsync(key, new ReadMode { WithValue = true, IsPassive = true }, limit).ConfigureAwait(false);
         if (!read.IsHit)
         {

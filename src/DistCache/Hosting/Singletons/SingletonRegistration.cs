@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -6,7 +7,7 @@ namespace DistCache.Hosting;
 /// <summary>One call of <c>AddClusterSingleton</c>.</summary>
 internal sealed record SingletonRegistration(string Name, Type Type, TimeSpan? Lease, IServiceCollection Services)
 {
-    public string LockName => $"distcache/singleton/{Name}";
+    public string LockName => KeySpaces.SingletonLock.Text + Name;
 
     /// <summary>Call it when all services are registered.</summary>
     /// <exception cref="InvalidOperationException">The service is also an ordinary hosted service.</exception>

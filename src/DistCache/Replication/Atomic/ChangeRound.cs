@@ -374,7 +374,7 @@ internal sealed class ChangeRound(
     /// <summary>Whether the request acquires a lock. The clock in the version of a lock is its fencing token.</summary>
     private static bool TakesLock(ChangeRequest request, in ChangeState held) =>
         !held.Exists
-        && EntryKey.IsPinned(request.Key.Span)
+        && KeySpaces.Has(request.Key.Span, KeyTraits.UniqueClocks)
         && request is CompareAndSetRequest { Condition: ChangeCondition.Absent, Remove: false };
 
     /// <summary>

@@ -47,7 +47,7 @@ internal sealed class ReplicaComparison(
         }
 
         List<KeyVersion>? lacking = [];
-        foreach (var (entries, isLast) in sync.Scan(differing, static (key, _) => !EntryKey.IsRateLimit(key)))
+        foreach (var (entries, isLast) in sync.Scan(differing, static (key, _) => !KeySpaces.Has(key, KeyTraits.AtomicOnly)))
         {
             if (
                 !isWanted()

@@ -75,8 +75,8 @@ internal sealed class ReplicaLeases(
     /// <param name="hasEntry">Whether a replica certainly has this version or a later one. Null if that is known of none.</param>
     public Task RevokeAsync(ReadOnlySpan<byte> key, Func<Member, bool>? hasEntry = null)
     {
-        // A comparison that begins later finds the entry. The buckets of rate limits are never read from replicas.
-        if (!_wasAsked || EntryKey.IsRateLimit(key))
+        // A comparison that begins later finds the entry. Atomic operations never read from replicas.
+        if (!_wasAsked || KeySpaces.Has(key, KeyTraits.AtomicOnly))
         {
             return Task.CompletedTask;
         }

@@ -211,18 +211,18 @@ internal sealed class SlotSync(
         var slot = Slot.Of(entry.Key.Span);
         return routingManager.Current.RoleOf(slot) == SlotRole.Primary
             && !store.IsConfirmed(slot, entry.Version)
-            && !EntryKey.IsRateLimit(entry.Key.Span);
+            && !KeySpaces.Has(entry.Key.Span, KeyTraits.LooseCopies);
     }
 
     /// <summary>
-    /// A refused entry counts as evicted at that member. An entry that must not be evicted is offered again if it waits to be written to a
-    /// database, if this node would otherwise drop it, or if the member still has an older version. In other cases it is not: a full owner
+    /// A refused entry counts as evicted at that member. An entry that must not be evicted is offered again if it is irreplaceable,
+    /// if this node would otherwise drop it, or if the member still has an older version. In other cases it is not: a full owner
     /// would get the same values forever, and the entries after them would never be repaired.
     /// </summary>
     private bool IsOfferedAgain(KeyVersion entry, EntryVersion held, RoutingSnapshot routing) =>
         !store.IsEvictable(entry.Key.Span)
         && (
-            EntryKey.IsRecord(entry.Key.Span)
+            KeySpaces.Has(entry.Key.Span, KeyTraits.Irreplaceable)
             || routing.RoleOf(Slot.Of(entry.Key.Span)) == SlotRole.NonOwner
             || (held != default && held < entry.Version.Previous())
         );

@@ -91,7 +91,7 @@ internal sealed class BackPressure(
     /// </summary>
     public RoomClaim? Claim(ReadOnlySpan<byte> key, int valueLength)
     {
-        if (_isClosed || EntryKey.IsPinned(key) || FindRooms(key) is not { } rooms)
+        if (_isClosed || KeySpaces.Has(key, KeyTraits.NeverEvicted) || FindRooms(key) is not { } rooms)
         {
             return null;
         }

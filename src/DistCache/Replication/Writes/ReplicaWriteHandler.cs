@@ -242,12 +242,12 @@ internal sealed class ReplicaWriteHandler(
     }
 
     /// <summary>
-    /// Adds a stored change to <see cref="MadeFrom"/>. The buckets of rate limits are left out, because they would displace all other
-    /// changes. A bucket has no plain writes, and a duplicate of its copy loses against the stored version.
+    /// Adds a stored change to <see cref="MadeFrom"/>. Keys without plain writes are left out, because their many changes would
+    /// displace all others. A duplicate of their copy loses against the stored version.
     /// </summary>
     public void RememberChange(EntryRecord entry, EntryVersion madeFrom)
     {
-        if (!EntryKey.IsRateLimit(entry.Key.Span))
+        if (!KeySpaces.Has(entry.Key.Span, KeyTraits.AtomicOnly))
         {
             MadeFrom.GetOrAdd(entry.Version, madeFrom);
         }

@@ -226,12 +226,12 @@ internal sealed class ReplicaWriter(
         }
     }
 
-    /// <summary>A change may replace a plain write that its primary has refused: the writer will write again. Buckets have none.</summary>
+    /// <summary>A change may replace a plain write that its primary has refused: the writer will write again.</summary>
     private bool MayReplace(Copy copy, EntryVersion held) =>
         madeFrom is not null
         && held < entry.Version
         && held != (copy.Replaces ?? madeFrom)
-        && !EntryKey.IsRateLimit(entry.Key.Span)
+        && !KeySpaces.Has(entry.Key.Span, KeyTraits.AtomicOnly)
         && !overtaken.TryInclude(held);
 
     /// <summary>
@@ -306,8 +306,8 @@ internal sealed class ReplicaWriter(
 
     private void AddHint(Member owner)
     {
-        // Permits would use up the hints of the application's entries. The next permit, or anti-entropy, repairs a bucket.
-        if (!EntryKey.IsRateLimit(entry.Key.Span))
+        // Loose copies would use up the hints of the application's entries. The next change, or anti-entropy, repairs them.
+        if (!KeySpaces.Has(entry.Key.Span, KeyTraits.LooseCopies))
         {
             hints.AddHint(owner, new KeyVersion(entry.Key.ToArray(), entry.Version));
         }

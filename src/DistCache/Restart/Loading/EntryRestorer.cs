@@ -93,12 +93,12 @@ internal sealed class EntryRestorer(SavedSet set, EntryStore store, Func<RosterV
         return ForgottenVersions.Covers(key) && Math.Max(own.HighestOf(shape), reported.Of(shape)) > _trustedUntil;
     }
 
-    /// <summary>Locks, pending writes to a database, sign-ins and sessions are loaded into a full store too.</summary>
+    /// <summary>Entries that are never evicted or may be protected are loaded into a full store too.</summary>
     private bool MayEvictOthers(ReadOnlySpan<byte> key, in EntryInfo info)
     {
         var shape = store.Forgotten?.ShapeOf(key) ?? KeyShape.Ordinary;
         var mayBeProtected = shape == KeyShape.Named || (shape != KeyShape.Ordinary && info.Expiration.Window > 0);
-        return EntryKey.IsPinned(key) || (mayBeProtected && _room.HasRoomForProtected);
+        return KeySpaces.Has(key, KeyTraits.NeverEvicted) || (mayBeProtected && _room.HasRoomForProtected);
     }
 
     /// <summary>Returns false if nothing is lost, because the store has this version or a later one.</summary>
@@ -117,7 +117,7 @@ internal sealed class EntryRestorer(SavedSet set, EntryStore store, Func<RosterV
     {
         store.Restore(key, info, new ReadOnlySequence<byte>(value));
         _room.Add(key.Length + value.Length);
-        var mayBeRefused = (value.Length > LargeValueBytes || EntryKey.IsPinned(key)) && _room.MayBeShort;
+        var mayBeRefused = (value.Length > LargeValueBytes || KeySpaces.Has(key, KeyTraits.NeverEvicted)) && _room.MayBeShort;
         if (mayBeRefused && store.VersionOf(key) < info.Version)
         {
             _withoutRoom++;

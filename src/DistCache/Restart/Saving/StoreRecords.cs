@@ -37,8 +37,7 @@ internal sealed class StoreRecords : IScanVisitor
     /// <summary>One entry always fits.</summary>
     public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
     {
-        // The buckets of rate limits are not restored.
-        if (EntryKey.IsRateLimit(key))
+        if (KeySpaces.Has(key, KeyTraits.Unsaved))
         {
             return true;
         }

@@ -79,14 +79,14 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
 
         void Collect(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value)
         {
-            if (!EntryKey.IsRecord(key) || value.Length < SourceRecord.HeadBytes)
+            if (!KeySpaces.SourceRecord.Contains(key) || value.Length < SourceRecord.HeadBytes)
             {
                 return;
             }
 
             if (version.Clock >> HybridClock.CounterBits < oldTime || IsAbandoned(SourceRecord.Read(value.ToArray())))
             {
-                var text = Encoding.UTF8.GetString(key[EntryKey.RecordMark.Length..]);
+                var text = Encoding.UTF8.GetString(key[KeySpaces.SourceRecord.Prefix.Length..]);
                 if (text.IndexOf(SourceRecord.EndOfName, StringComparison.Ordinal) is >= 0 and var end)
                 {
                     found.Add((text[..end], text[(end + 1)..]));

@@ -9,7 +9,7 @@ internal enum Reach
     /// <summary>Ordinary tombstones too.</summary>
     Tombstones,
 
-    /// <summary>Presumed sessions within the share too.</summary>
+    /// <summary>Presumed values within the share too.</summary>
     Presumed,
 
     /// <summary>Everything that is not pinned.</summary>
@@ -97,7 +97,8 @@ internal sealed class Victims(ProtectedShare share, ShardEntries store, RecencyL
 
     /// <summary>
     /// The tombstone to drop while tombstones take more than <paramref name="limit"/> bytes. Evictions leave tombstones too, so a flood of
-    /// pages would otherwise drop the tombstone of a sign-out, while a stale copy of the ticket stays protected on another node.
+    /// ordinary entries would otherwise drop the tombstone of a protected entry, while a stale copy of that entry stays protected on
+    /// another node.
     /// </summary>
     public uint TombstoneOverLimit(long limit) =>
         Older(OldestIn(Segment.Tombstones), counters.ProtectedTombstoneBytes > limit / 2 ? OldestIn(Segment.ProtectedTombstones) : 0);

@@ -29,12 +29,12 @@ internal sealed class ProtectedShare(long limitBytes, long pageLimitBytes)
     public bool IsExceeded => ExcessBytes(countsPresumed: true) > 0;
 
     /// <summary>
-    /// Whether the values in <see cref="Segment.Protected"/> may be evicted. Presumed sessions do not count here, so an application that
-    /// uses GUIDs as the keys of many ordinary entries does not push its sessions and tickets out of the share.
+    /// Whether the values in <see cref="Segment.Protected"/> may be evicted. Presumed values do not count here, so an application that
+    /// uses GUIDs as the keys of many ordinary entries does not push the other protected values out of the share.
     /// </summary>
     public bool IsExceededByCertain => ExcessBytes(countsPresumed: false) > 0;
 
-    /// <summary>The bytes of the values that are beyond the share, with or without the presumed sessions.</summary>
+    /// <summary>The bytes of the values that are beyond the share, with or without the presumed values.</summary>
     public long ExcessBytes(bool countsPresumed)
     {
         var bytes = countsPresumed ? UsedBytes : Volatile.Read(ref _certainBytes);

@@ -6,7 +6,9 @@ namespace DistCache.Storage;
 /// <summary>Warns when protection has failed, has cost a value, or covers less than was asked for. Only the sweep calls it.</summary>
 internal sealed class ProtectionLog(StoreState state, TimeProvider time, ILogger logger)
 {
-    /// <summary>Shorter than the hour between the reports of ordinary evictions, because visitors notice a lost session.</summary>
+    /// <summary>
+    /// Shorter than the hour between the reports of ordinary evictions, because visitors notice the loss of a protected entry.
+    /// </summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMinutes(10);
 
     private readonly LogThrottle _evictedLog = new(Interval, time);

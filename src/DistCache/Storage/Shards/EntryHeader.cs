@@ -155,16 +155,16 @@ internal enum Segment : byte
 
     Tombstones,
 
-    /// <summary>Locks, source records and notices, which are never evicted.</summary>
+    /// <summary>Values that are <see cref="KeyTraits.NeverEvicted"/>.</summary>
     Pinned,
 
-    /// <summary>Sessions, tickets and values under a named prefix, in LRU order with either policy.</summary>
+    /// <summary>Values that are protected by their prefix or their format, in LRU order with either policy.</summary>
     Protected,
 
-    /// <summary>Values with a session's key and expiration but not its format. A decorator may have encrypted them.</summary>
+    /// <summary>Presumed values: those whose need of protection is only <see cref="Protection.Presumed"/>.</summary>
     Presumed,
 
-    /// <summary>The tombstones of protected entries, such as that of a sign-out.</summary>
+    /// <summary>The tombstones of protected entries.</summary>
     ProtectedTombstones,
 
     /// <summary>Entries whose values are in the disk tier, in the order in which the values were written.</summary>

@@ -71,7 +71,8 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
             journal.Evicted(store.Index.KeyOf(handle), header.Version, !state.IsConfirmed(header.Shape.Slot, header.Clock));
         }
 
-        // The tombstone of an evicted session is an ordinary one. Otherwise a flood of sessions would drop the tombstones of sign-outs.
+        // An evicted protected entry leaves an ordinary tombstone. Otherwise a flood of such entries would drop the tombstones of those
+        // that the application has removed.
         Depart(handle, Segment.Window);
     }
 
@@ -103,7 +104,7 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
             store.Remove(held);
         }
 
-        var needsTombstone = !state.IsConfirmed(write.Slot, write.Info.Version.Clock) && !EntryKey.IsRateLimit(write.Key);
+        var needsTombstone = !state.IsConfirmed(write.Slot, write.Info.Version.Clock) && !KeySpaces.Has(write.Key, KeyTraits.LooseCopies);
         counters.EvictedOnArrival++;
         state.Journal?.Evicted(write.Key, write.Info.Version, needsTombstone);
         if (needsTombstone)
@@ -149,12 +150,12 @@ internal sealed class EntryRemoval(StoreState state, ShardEntries store, ShardCo
     {
         ref var header = ref _memory.Header(handle);
 
-        // The bucket of a rate limit needs no tombstone: an older copy only refills, and expires. With many partitions, their tombstones
+        // A loose copy needs no tombstone, because an older copy does no harm. If there are many such entries, their tombstones
         // would displace those of the application's entries.
         if (
             !state.IsConfirmed(header.Shape.Slot, header.Clock)
             && !header.Shape.IsTombstone
-            && !EntryKey.IsRateLimit(store.Index.KeyOf(handle))
+            && !KeySpaces.Has(store.Index.KeyOf(handle), KeyTraits.LooseCopies)
         )
         {
             QueueTombstone(store.Index.KeyOf(handle), header.Version, departed);

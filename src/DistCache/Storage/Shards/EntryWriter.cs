@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using DistCache.Entries;
 
 namespace DistCache.Storage;
@@ -11,21 +12,21 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// <summary>Copies of entries that another node has accepted leave only an eighth of the budget free.</summary>
     private const int PartForOthersBesideCopies = 8;
 
-    /// <summary>Locks, source records and notices are never evicted, so together they may take at most this share of the budget.</summary>
+    /// <summary>Pinned entries are never evicted, so together they may take at most this share of the budget.</summary>
     private const int PinnedPercent = 10;
 
-    /// <summary>The limit for source records is lower, which leaves room for the locks that are held while they are saved.</summary>
-    private const int RecordPercent = 9;
+    /// <summary>
+    /// The limit for irreplaceable entries is lower, which leaves room for the pinned entries that are needed to process them.
+    /// </summary>
+    private const int IrreplaceablePercent = 9;
 
     /// <summary>
-    /// The limit for new source records leaves room for a failover: if one of three nodes fails, the other two hold 50 % more.
+    /// The limit for new irreplaceable entries leaves room for a failover: if one of three nodes fails, the other two hold 50 % more.
     /// </summary>
-    private const int NewRecordPercent = 5;
+    private const int NewIrreplaceablePercent = 5;
 
-    /// <summary>
-    /// Clients can invent partition keys, so a node leads no new bucket of a rate limit while the buckets take this share of its budget.
-    /// </summary>
-    private const int RateLimitPercent = 10;
+    /// <summary>A node accepts no new <see cref="KeyTraits.Capped"/> entry while such entries take this share of its budget.</summary>
+    private const int CappedPercent = 10;
 
     /// <summary>
     /// Before anything is evicted for a value above a sixteenth of the budget, the writer checks that the value fits beside the protected
@@ -34,10 +35,10 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     private const int PartCheckedInAdvance = 16;
 
     /// <summary>
-    /// Serializes the writes of source records, so that concurrent writes cannot exceed the limit together. Lock order: this lock comes
-    /// before <c>_gatherLock</c> and the shards' locks.
+    /// Serializes the writes of irreplaceable entries, so that concurrent writes cannot exceed the limit together. Lock order: this lock
+    /// comes before <c>_gatherLock</c> and the shards' locks.
     /// </summary>
-    private readonly Lock _recordLock = new();
+    private readonly Lock _irreplaceableLock = new();
 
     /// <summary>
     /// Only one writer at a time takes pages for a large entry, because two half-finished ones could starve each other. Lock order: this
@@ -51,12 +52,12 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
     /// <exception cref="InsufficientMemoryException">No memory could be freed within ten seconds.</exception>
     public ApplyOutcome Apply(ref EntryWrite write, Admission admission)
     {
-        if (write.Info.IsTombstone || !EntryKey.IsRecord(write.Key))
+        if (write.Info.IsTombstone || !KeySpaces.Has(write.Key, KeyTraits.Irreplaceable))
         {
             return ApplyIfItFits(ref write, admission);
         }
 
-        lock (_recordLock)
+        lock (_irreplaceableLock)
         {
             return ApplyIfItFits(ref write, admission);
         }
@@ -92,7 +93,8 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
         {
             // Other large writes may hold all the pages. After a failure, hold the gather lock until the entry is linked: otherwise two
             // writers could keep taking pages from each other in a livelock.
-            for (var isDone = TryApplyLarge(shard, ref write, room); !isDone && MayTryAgain(shard, ref write, admission, ref room); )
+            var isDone = TryApplyLarge(shard, ref write, room);
+            while (!isDone && MayTryAgain(shard, ref write, admission, ref room))
             {
                 room.Wait();
                 lock (_gatherLock)
@@ -147,43 +149,50 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
             };
 
     /// <summary>
-    /// Whether there is room for a value. Only rate limits and values that cannot be evicted are limited. A value that replaces another
+    /// Whether there is room for a value. Only capped values and values that cannot be evicted are limited. A value that replaces another
     /// value needs room only for the difference in length.
     /// </summary>
     private bool Fits(Shard shard, in EntryWrite write, Admission admission)
     {
-        var room = long.MaxValue;
-        if (EntryKey.IsPinned(write.Key))
+        var room = RoomInKeySpace(write.Key, admission);
+        if (eviction == Eviction.None && admission != Admission.Restored && !KeySpaces.Has(write.Key, KeyTraits.AdmittedWhenFull))
         {
-            var percent =
-                !EntryKey.IsRecord(write.Key) ? PinnedPercent
-                : admission == Admission.New ? NewRecordPercent
-                : RecordPercent;
-            room = (state.SizeLimit * percent / 100) - state.PinnedBytes;
-        }
-        else if (admission == Admission.New && EntryKey.IsRateLimit(write.Key))
-        {
-            room = (state.SizeLimit * RateLimitPercent / 100) - state.RateLimitBytes;
+            var reserve = state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies);
+            room = Math.Min(room, state.SizeLimit - reserve - state.Pool.ChargedBytes);
         }
 
-        // The lock of a source record is exempt. Without the lock, the record could never be saved, and so would never free its memory.
-        if (eviction == Eviction.None && admission != Admission.Restored && !EntryKey.IsRecordLock(write.Key))
+        if (write.TotalBytes <= room)
         {
-            room = Math.Min(
-                room,
-                state.SizeLimit
-                    - (state.SizeLimit / (admission == Admission.New ? PartForOthers : PartForOthersBesideCopies))
-                    - state.Pool.ChargedBytes
-            );
+            return true;
         }
 
-        return write.TotalBytes <= room
-            || (
-                shard.Read(write.KeyHash, write.Key, [], renew: false, time, out _, out var held)
-                    is LookupOutcome.Hit
-                        or LookupOutcome.TooSmall
-                && write.Value.Length - held <= Math.Max(0, room)
-            );
+        var outcome = shard.Read(write.KeyHash, write.Key, [], renew: false, time, out _, out var heldLength);
+        var replacesValue = outcome is LookupOutcome.Hit or LookupOutcome.TooSmall;
+        return replacesValue && write.Value.Length - heldLength <= Math.Max(0, room);
+    }
+
+    /// <summary>The bytes that are left below the limit which the key's traits set.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private long RoomInKeySpace(ReadOnlySpan<byte> key, Admission admission)
+    {
+        if (KeySpaces.Has(key, KeyTraits.NeverEvicted))
+        {
+            return (state.SizeLimit * PinnedPercentFor(key, admission) / 100) - state.PinnedBytes;
+        }
+
+        return admission == Admission.New && KeySpaces.Has(key, KeyTraits.Capped)
+            ? (state.SizeLimit * CappedPercent / 100) - state.CappedBytes
+            : long.MaxValue;
+    }
+
+    private static int PinnedPercentFor(ReadOnlySpan<byte> key, Admission admission)
+    {
+        if (!KeySpaces.Has(key, KeyTraits.Irreplaceable))
+        {
+            return PinnedPercent;
+        }
+
+        return admission == Admission.New ? NewIrreplaceablePercent : IrreplaceablePercent;
     }
 
     /// <summary>Returns false if the shard needs memory and nothing can be evicted now.</summary>
@@ -263,15 +272,14 @@ internal sealed class EntryWriter(StoreState state, Eviction eviction, TimeProvi
 
     /// <summary>
     /// If the old and the new value do not both fit, the old value is removed before other keys are evicted, since it is about to be
-    /// replaced. A read of the key then misses until the new value is linked, which two kinds of entries cannot afford.
+    /// replaced. A read of the key then misses until the new value is linked, which irreplaceable and protected entries cannot afford.
     /// </summary>
     private bool TryMakeRoomForLarge(Shard shard, in EntryWrite write, in MemoryReclaimer room) =>
         state.Protection.SegmentOf(write) switch
         {
-            // A read that misses a source record would get an older value from the database.
-            Segment.Pinned when EntryKey.IsRecord(write.Key) => room.TryMake(),
+            Segment.Pinned when KeySpaces.Has(write.Key, KeyTraits.Irreplaceable) => room.TryMake(),
 
-            // A request that misses its session starts an empty one. So the old value stays while other writers may still release pages.
+            // The old value stays only while other writers may still release pages.
             Segment.Protected or Segment.Presumed when room.Reach < Reach.Presumed => room.TryMake(),
             _ => shard.TryDropLarge(write) || room.TryMake(),
         };

@@ -17,13 +17,13 @@ internal sealed class ShardCounters
     /// <summary>This shard's part of <see cref="ProtectedShare.UsedBytes"/>.</summary>
     public long ProtectedBytes { get; set; }
 
-    /// <summary>The part of <see cref="ProtectedBytes"/> that presumed sessions take.</summary>
+    /// <summary>The part of <see cref="ProtectedBytes"/> that presumed values take.</summary>
     public long PresumedBytes { get; set; }
 
     /// <summary>The bytes of the large entries that are protected or pinned.</summary>
     public long UnevictableLargeBytes { get; set; }
 
-    /// <summary>The part of <see cref="UnevictableLargeBytes"/> that presumed sessions take.</summary>
+    /// <summary>The part of <see cref="UnevictableLargeBytes"/> that presumed values take.</summary>
     public long PresumedLargeBytes { get; set; }
 
     /// <summary>Hits under the lock. <see cref="StripedReadBuffer"/> counts the other hits, and all misses.</summary>

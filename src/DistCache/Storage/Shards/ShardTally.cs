@@ -8,7 +8,7 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
     private readonly PageMemory _memory = state.Pool.Memory;
     private readonly SizeClasses _classes = state.Classes;
 
-    /// <summary>The numbers of protected values and of presumed sessions in each size class.</summary>
+    /// <summary>The numbers of protected values and of presumed values in each size class.</summary>
     private readonly (int Certain, int Presumed)[] _protectedCounts = new (int, int)[state.Classes.Count];
     private long _largeBytes;
 
@@ -52,9 +52,9 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
         {
             CountUnevictable(handle, sizeClass, sign);
         }
-        else if (!header.Shape.IsTombstone && EntryKey.IsRateLimit(store.Index.KeyOf(handle)))
+        else if (!header.Shape.IsTombstone && KeySpaces.Has(store.Index.KeyOf(handle), KeyTraits.Capped))
         {
-            state.CountRateLimit(sign * (long)header.Shape.TotalBytes);
+            state.CountCapped(sign * (long)header.Shape.TotalBytes);
         }
 
         if (header.Shape.IsTombstone)
@@ -107,7 +107,8 @@ internal sealed class ShardTally(StoreState state, ShardEntries store, ShardCoun
         ref var count = ref segment == Segment.Protected
             ? ref _protectedCounts[sizeClass].Certain
             : ref _protectedCounts[sizeClass].Presumed;
-        var others = sign > 0 ? count++ : --count;
+        var others = sign > 0 ? count : count - 1;
+        count += sign;
         return others % _classes.ChunksPerPage(sizeClass) == 0 ? _classes.PageBytes : 0;
     }
 }

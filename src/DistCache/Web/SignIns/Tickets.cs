@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using DistCache.Diagnostics;
+using DistCache.Entries;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.Extensions.Caching.Distributed;
@@ -18,7 +19,7 @@ namespace DistCache.Web;
 /// </summary>
 internal sealed class Tickets(IDistCache cache, UserStamps stamps, IDataProtector protector, TimeProvider time, ILogger logger)
 {
-    public const string KeyPrefix = "DistCache.Ticket:";
+    public static readonly string KeyPrefix = KeySpaces.SignIn.Text;
 
     private const int KeyBytes = 32;
 

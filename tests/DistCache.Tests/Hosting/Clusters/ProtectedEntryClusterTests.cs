@@ -390,7 +390,7 @@ internal sealed class ProtectedEntryClusterTests
 
         public bool Visit(ReadOnlySpan<byte> key, in EntryInfo info, StoredValue value)
         {
-            if (!info.IsTombstone && !EntryKey.IsReserved(key))
+            if (!info.IsTombstone && !KeySpaces.Has(key, KeyTraits.Unlisted))
             {
                 Found.Add(Encoding.UTF8.GetString(key));
             }

@@ -218,7 +218,7 @@ internal sealed class ProgramShapeTests
         static bool WouldConfirmAnotherHolder(IServiceProvider services)
         {
             var engine = services.GetRequiredService<Node>().Engine;
-            var claim = engine.Locks.Quorum.NewClaim([EntryKey.LockMark, .. "leader"u8]);
+            var claim = engine.Locks.Quorum.NewClaim([.. KeySpaces.Lock.Prefix, .. "leader"u8]);
             var request = new WitnessRequest(
                 WitnessAction.Claim,
                 engine.Context.Routing.Current.Origin,

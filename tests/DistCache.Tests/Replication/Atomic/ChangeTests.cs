@@ -4,7 +4,9 @@ using DistCache.Protocol;
 
 namespace DistCache.Tests.Replication;
 
-/// <summary>Changes and the writes and faults that they meet, one situation at a time. <c>CounterSwarm</c> in the simulation has the rest.</summary>
+/// <summary>
+/// Changes and the writes and faults that they meet, one situation at a time. <c>CounterSwarm</c> in the simulation has the rest.
+/// </summary>
 internal sealed class ChangeTests
 {
     [Test]
@@ -58,7 +60,9 @@ internal sealed class ChangeTests
         Assert.That(Text(primary.Held(key)), Is.EqualTo("1"));
     }
 
-    /// <summary>A stream that is closed for a protocol violation ends its calls as refused, also those that the leader has carried out.</summary>
+    /// <summary>
+    /// A stream that is closed for a protocol violation ends its calls as refused, also those that the leader has carried out.
+    /// </summary>
     [Test]
     public async Task Increment_ThatWasSent_IsNotRepeatedWhateverEndsItsStream([Values] FaultKind kind)
     {
@@ -155,7 +159,7 @@ internal sealed class ChangeTests
     public async Task Change_StoredAtThePrimary_ForWhichTheLeaderHasNoRoom_IsUnknown()
     {
         using var cluster = new InMemoryCluster("a", "b");
-        byte[] key = [.. EntryKey.RecordMark, 1];
+        byte[] key = [.. KeySpaces.SourceRecord.Prefix, 1];
         var (primary, leader) = (cluster.OwnersOf(key).First(), cluster.OwnersOf(key).Last());
         cluster.Fault = static (_, _, request) =>
             request is CompareAndSetRequest ? new PeerFault(FaultKind.Refused, "Test.") { IsUnsent = true } : null;

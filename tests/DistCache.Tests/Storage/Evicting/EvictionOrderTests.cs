@@ -3,7 +3,9 @@ using DistCache.Storage;
 
 namespace DistCache.Tests.Storage;
 
-/// <summary>Under LRU pages go from class to class, and the order of use stays: within a class exactly, between classes by their oldest entries.</summary>
+/// <summary>
+/// Under LRU pages go from class to class, and the order of use stays: within a class exactly, between classes by their oldest entries.
+/// </summary>
 internal sealed class EvictionOrderTests
 {
     private const int Small = 100;
@@ -28,7 +30,7 @@ internal sealed class EvictionOrderTests
         var stored = 0;
         for (var i = 0; i < 20_000; i++)
         {
-            byte[] key = [EntryKey.LockMark, .. TierFace.Key($"{i}")];
+            byte[] key = [.. KeySpaces.Lock.Prefix, .. TierFace.Key($"{i}")];
             stored += _tier.Apply(key, TierFace.Info(1), default, out _) == ApplyOutcome.Applied ? 1 : 0;
             _tier.Put($"{i}", 1, new byte[i % 2 == 0 ? Medium : Small]);
         }
@@ -36,7 +38,7 @@ internal sealed class EvictionOrderTests
         StoreConsistencyCheck.Verify(_tier.Memory!);
         Assert.That(stored, Is.InRange(4_000, 14_000), "a tenth of 4 MiB");
         Assert.That(
-            Enumerable.Range(0, stored).Count(i => _tier.Get([EntryKey.LockMark, .. TierFace.Key($"{i}")]) is not null),
+            Enumerable.Range(0, stored).Count(i => _tier.Get([.. KeySpaces.Lock.Prefix, .. TierFace.Key($"{i}")]) is not null),
             Is.EqualTo(stored)
         );
         _tier.Clear();

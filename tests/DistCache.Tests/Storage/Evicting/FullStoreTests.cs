@@ -21,7 +21,10 @@ internal sealed class FullStoreTests
             Assert.That((i + 1) * length, Is.LessThan(Budget / 10));
         }
 
-        Assert.That(store.Apply([EntryKey.LockMark, .. Record(0)], TierFace.Info(1), default, out _), Is.EqualTo(ApplyOutcome.Applied));
+        Assert.That(
+            store.Apply([.. KeySpaces.Lock.Prefix, .. Record(0)], TierFace.Info(1), default, out _),
+            Is.EqualTo(ApplyOutcome.Applied)
+        );
         Assert.That(store.Apply(Record(0), TierFace.Info(2), value, out _), Is.EqualTo(ApplyOutcome.Applied), "it takes no more room");
     }
 
@@ -60,7 +63,7 @@ internal sealed class FullStoreTests
         Assert.That(store.Get("key"), Is.Null);
     }
 
-    private static byte[] Record(int number) => [.. EntryKey.RecordMark, .. TierFace.Key($"items:{number}")];
+    private static byte[] Record(int number) => [.. KeySpaces.SourceRecord.Prefix, .. TierFace.Key($"items:{number}")];
 
     private EntryStore NewStore(Eviction eviction) => new(Budget, eviction, _time, tombstoneLifetime: TimeSpan.FromHours(1));
 }

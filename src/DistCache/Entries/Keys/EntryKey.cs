@@ -16,44 +16,7 @@ internal static class EntryKey
     /// <summary>The limit that options cannot raise. A key of this length still fits on the stack.</summary>
     public const int MaximumBytes = 4_096;
 
-    /// <summary>
-    /// The first byte of a lock's key. UTF-8 never contains this byte, so a lock and an entry with the same name do not collide.
-    /// </summary>
-    public const byte LockMark = 0xFF;
-
     private const int LastAscii = 0x7F;
-
-    /// <summary>
-    /// The prefix of the key of a source record, which describes an unfinished write to a database. A lock's name is UTF-8, which never
-    /// contains the second byte, so source records do not collide with locks.
-    /// </summary>
-    public static ReadOnlySpan<byte> RecordMark => [LockMark, 0xFE];
-
-    /// <summary>The prefix of the key of a notice: an entry in which a node publishes facts about itself, such as its Redis port.</summary>
-    public static ReadOnlySpan<byte> NoticeMark => [LockMark, 0xFD];
-
-    /// <summary>
-    /// The prefix of the key of a rate limit's bucket. UTF-8 never contains the first byte. The other bytes are there for Redis clients,
-    /// whose binary keys may begin with any byte but FF.
-    /// </summary>
-    public static ReadOnlySpan<byte> RateLimitMark => [0xFC, (byte)'r', (byte)'a', (byte)'t', (byte)'e', 0xFC];
-
-    /// <summary>Whether the key belongs to the bucket of a rate limit.</summary>
-    public static bool IsRateLimit(ReadOnlySpan<byte> key) => key.Length > 0 && key[0] == RateLimitMark[0] && key.StartsWith(RateLimitMark);
-
-    /// <summary>Whether the key is not the application's. Such keys are not cleared, listed or reported as written.</summary>
-    public static bool IsReserved(ReadOnlySpan<byte> key) => IsPinned(key) || IsRateLimit(key);
-
-    /// <summary>
-    /// Whether the key belongs to a lock, a source record or a notice. Such entries are never evicted or cleared by prefix.
-    /// </summary>
-    public static bool IsPinned(ReadOnlySpan<byte> key) => key.Length > 0 && key[0] == LockMark;
-
-    /// <summary>Whether the key belongs to a source record.</summary>
-    public static bool IsRecord(ReadOnlySpan<byte> key) => key.StartsWith(RecordMark);
-
-    /// <summary>Whether the key belongs to the lock that is held while a source record is saved to the database.</summary>
-    public static bool IsRecordLock(ReadOnlySpan<byte> key) => IsPinned(key) && IsRecord(key[1..]);
 
     /// <summary>Encodes <paramref name="key"/> into <paramref name="buffer"/> and returns the part that it fills.</summary>
     /// <param name="key">A well-formed string, which may be empty.</param>

@@ -1,0 +1,79 @@
+using System.Buffers;
+
+namespace DistCache.Entries;
+
+/// <summary>How sure it is that an entry must be protected from eviction.</summary>
+internal enum Protection
+{
+    None,
+
+    /// <summary>The entry has a session's key and expiration, but not its format. A decorator may have encrypted it.</summary>
+    Presumed,
+
+    Certain,
+}
+
+/// <summary>
+/// Recognizes sessions, the one family of keys that has no prefix in <see cref="KeySpaces"/>. A session's key ends with a GUID; a keyed
+/// cache or a decorator may have put a prefix before it. Sessions are protected, because a request that misses one starts an empty one.
+/// </summary>
+internal static class GuidKeys
+{
+    private const int GuidLength = 36;
+
+    /// <summary>The distance of a GUID's last hyphen from its end.</summary>
+    private const int LastHyphen = 13;
+
+    /// <summary>ASP.NET Core begins a session with its format's revision, three bytes for the number of items, and 16 for an id.</summary>
+    private const int SessionHeadBytes = 20;
+
+    private static readonly SearchValues<byte> HexDigits = SearchValues.Create("0123456789abcdef"u8);
+
+    /// <summary>The revision, and the highest byte of the number of items.</summary>
+    private static ReadOnlySpan<byte> SessionStart => [2, 0];
+
+    /// <summary>The shape of a key that no prefix protects.</summary>
+    public static KeyShape ShapeOf(ReadOnlySpan<byte> key)
+    {
+        if (key.Length < GuidLength || !IsGuid(key[^GuidLength..]))
+        {
+            return KeyShape.Ordinary;
+        }
+
+        return key.Length == GuidLength ? KeyShape.Guid : KeyShape.EndsWithGuid;
+    }
+
+    /// <summary>
+    /// Judges an entry with a sliding expiration. The GUID's version bits do not tell sessions from the application's ids, because one
+    /// random key in 32 has the bits of version 4 or 7. The value's format does.
+    /// </summary>
+    public static Protection ProtectionOfSliding(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value)
+    {
+        if (key.Length < GuidLength || key[^LastHyphen] != '-')
+        {
+            return Protection.None;
+        }
+
+        if (value.Length >= SessionHeadBytes && new SequenceReader<byte>(value).IsNext(SessionStart))
+        {
+            return IsGuid(key[^GuidLength..]) ? Protection.Certain : Protection.None;
+        }
+
+        return key.Length == GuidLength && IsGuid(key) ? Protection.Presumed : Protection.None;
+    }
+
+    private static bool IsGuid(ReadOnlySpan<byte> text)
+    {
+        foreach (var digits in (ReadOnlySpan<int>)[8, 4, 4, 4])
+        {
+            if (text.IndexOfAnyExcept(HexDigits) != digits || text[digits] != '-')
+            {
+                return false;
+            }
+
+            text = text[(digits + 1)..];
+        }
+
+        return !text.ContainsAnyExcept(HexDigits);
+    }
+}
