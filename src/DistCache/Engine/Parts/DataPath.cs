@@ -16,7 +16,7 @@ internal sealed class DataPath
         EngineMemory memory,
         DepartedMembers departed,
         PauseDetector pauseDetector,
-        LockQueues lockQueues
+        IChangeQueues changeQueues
     )
     {
         _context = context;
@@ -125,26 +125,16 @@ internal sealed class DataPath
         );
 
         // Atomic operations.
-        Leader = new ChangeLeader(NewRound, lockQueues, routing, RunningWrites);
+        var nextEntryWriter = new NextEntryWriter(context, ReplicaWrites, NearDirectory);
+        Leader = new ChangeLeader(NewRound, changeQueues, routing, RunningWrites);
         Changes = new ChangeCoordinator(routing, Leader, Writes, replicaReads, RunningWrites, peerClient, clock, time, replication);
         UpdateTurns = new UpdateTurns(time, replication.Timeouts);
 
-        ChangeRound NewRound(IReadOnlyList<PendingChange> batch) =>
-            new(
-                batch,
-                routing,
-                store,
-                ReplicaWrites,
-                peerClient,
-                pauseDetector,
-                OwnerLease,
-                Copies.Outdated,
-                NearDirectory,
-                RunningWrites,
-                clock,
-                time,
-                replication
-            );
+        ChangeRound NewRound(IReadOnlyList<PendingChange> batch)
+        {
+            var present = new PresentEntry(batch[0].Request.Key, context, OwnerLease, Copies.Outdated, ReplicaWrites.Overtaken);
+            return new ChangeRound(batch, context, present, nextEntryWriter, pauseDetector, RunningWrites);
+        }
     }
 
     public CopyTracking Copies { get; }

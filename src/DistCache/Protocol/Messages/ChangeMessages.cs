@@ -24,7 +24,17 @@ internal abstract record ChangeRequest(ReadOnlyMemory<byte> Key, ulong SlotMapHa
     /// </summary>
     public virtual bool NeedsPresentEntry => true;
 
+    /// <summary>
+    /// The caller has stored the entry itself, as the holder of a lock has. If the leader finds no entry, such a request always waits for
+    /// silent owners. Otherwise the caller's entry would remain at these owners, or the tombstone would erase another caller's entry when
+    /// they return.
+    /// </summary>
+    public virtual bool ExpectsOwnEntry => false;
+
     public override PeerChannel Channel => PeerChannel.Data;
+
+    /// <summary>Whether the next version's clock serves as a fencing token; see <see cref="KeyTraits.UniqueClocks"/>.</summary>
+    public virtual bool NeedsUniqueClock(in ChangeState held) => false;
 }
 
 /// <summary>Adds to a number, which is stored as decimal text. The entry keeps its expiration.</summary>
@@ -90,6 +100,8 @@ internal sealed record CompareAndSetRequest(
 
     public override bool NeedsPresentEntry => !IsExpendable && (Condition != ChangeCondition.Always || KeepsExpiration);
 
+    public override bool ExpectsOwnEntry => !LockId.IsEmpty;
+
     public override PeerChannel Channel => Value.Length > PeerLimits.InlineBytes ? PeerChannel.Bulk : PeerChannel.Data;
 
     /// <summary>The value travels twice: to the leader, and from there to the other owners.</summary>
@@ -101,6 +113,18 @@ internal sealed record CompareAndSetRequest(
     /// </summary>
     public static CompareAndSetRequest IsAbsent(ReadOnlyMemory<byte> key) =>
         new(key, ChangeCondition.Absent, default, Remove: true, KeepsExpiration: false, default, default, 0);
+
+    public override bool NeedsUniqueClock(in ChangeState held) =>
+        !held.Exists && Condition == ChangeCondition.Absent && !Remove && KeySpaces.Has(Key.Span, KeyTraits.UniqueClocks);
+
+    /// <summary>The same request with a condition that no entry fulfills.</summary>
+    public CompareAndSetRequest WithFailingCondition() =>
+        this with
+        {
+            Condition = ChangeCondition.Version,
+            Expected = default,
+            LockId = default,
+        };
 }
 
 internal enum ChangeCondition : byte

@@ -113,7 +113,8 @@ internal sealed class ChangeCoordinator(
         cancellationToken.ThrowIfCancellationRequested();
         runningWrites.Begin();
         var outcome = ChangeOutcome.Unknown;
-        if (request is not PermitRequest)
+        var hasReplicaReads = !KeySpaces.Has(request.Key.Span, KeyTraits.AtomicOnly);
+        if (hasReplicaReads)
         {
             replicaReads.BeginChange(request.Key.Span);
         }
@@ -129,7 +130,7 @@ internal sealed class ChangeCoordinator(
         }
         finally
         {
-            if (request is not PermitRequest)
+            if (hasReplicaReads)
             {
                 replicaReads.EndChange(request.Key.Span, hasSucceeded: outcome == ChangeOutcome.Changed);
             }

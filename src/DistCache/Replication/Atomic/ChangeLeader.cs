@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text;
+using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
@@ -15,13 +16,26 @@ internal sealed class PendingChange(ChangeRequest request) : TaskCompletionSourc
     public ChangeReply? Reply { get; set; }
 }
 
+/// <summary>Lets a higher layer order the callers that compete for a key, before their requests join a batch.</summary>
+internal interface IChangeQueues
+{
+    /// <summary>Whether the request must go through <see cref="LeadAsync"/>.</summary>
+    bool Concerns(CompareAndSetRequest request);
+
+    /// <summary>Runs the request, or refuses it because it is not its turn.</summary>
+    /// <param name="from">The caller's node.</param>
+    /// <param name="request">The request.</param>
+    /// <param name="run">Makes the change, after all changes of the key that have begun before.</param>
+    Task<ChangeReply> LeadAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run);
+}
+
 /// <summary>
 /// Leads the atomic operations on keys that this node owns, one batch per key at a time: see <see cref="ChangeRound"/>. Operations that
 /// arrive meanwhile form the next batch, so a hot counter costs no more copies than a cold counter.
 /// </summary>
 internal sealed class ChangeLeader(
     Func<IReadOnlyList<PendingChange>, ChangeRound> roundOf,
-    LockQueues lockQueues,
+    IChangeQueues queues,
     RoutingManager routingManager,
     RunningWrites runningWrites
 )
@@ -29,8 +43,10 @@ internal sealed class ChangeLeader(
     private readonly Lock _lock = new();
     private readonly RecentVersions<Task<ChangeReply>> _recent = new();
 
-    /// <summary>Requests for permits are so frequent that they would displace all other changes from <see cref="_recent"/>.</summary>
-    private readonly RecentVersions<Task<ChangeReply>> _recentPermits = new();
+    /// <summary>
+    /// Each use of an atomic-only key is a change, so these changes would displace all others from <see cref="_recent"/>.
+    /// </summary>
+    private readonly RecentVersions<Task<ChangeReply>> _recentAtomicOnly = new();
 
     /// <summary>The keys with a running batch, each with the changes that wait for that batch to end.</summary>
     private readonly Dictionary<string, List<PendingChange>> _waiting = [];
@@ -50,7 +66,8 @@ internal sealed class ChangeLeader(
     )
     {
         var change = new PendingChange(request);
-        var first = (request is PermitRequest ? _recentPermits : _recent).GetOrAdd(request.Id, change.Task);
+        var recent = KeySpaces.Has(request.Key.Span, KeyTraits.AtomicOnly) ? _recentAtomicOnly : _recent;
+        var first = recent.GetOrAdd(request.Id, change.Task);
         if (ReferenceEquals(first, change.Task))
         {
             if (mayLead)
@@ -69,13 +86,13 @@ internal sealed class ChangeLeader(
         LeadAsync(routingManager.Current.View.Self.Name, new PendingChange(request));
 
     private Task<ChangeReply> LeadAsync(NodeName from, PendingChange change) =>
-        change.Request is CompareAndSetRequest request && LockQueues.Concerns(request)
-            ? LeadLockAsync(from, request, change)
+        change.Request is CompareAndSetRequest request && queues.Concerns(request)
+            ? LeadQueuedAsync(from, request, change)
             : RunAsync(change);
 
-    private async Task<ChangeReply> LeadLockAsync(NodeName from, CompareAndSetRequest request, PendingChange change)
+    private async Task<ChangeReply> LeadQueuedAsync(NodeName from, CompareAndSetRequest request, PendingChange change)
     {
-        var reply = await lockQueues.LeadAsync(from, request, () => RunAsync(change)).ConfigureAwait(false);
+        var reply = await queues.LeadAsync(from, request, () => RunAsync(change)).ConfigureAwait(false);
 
         // If the queue has refused the request, a duplicate must get that reply too.
         change.TrySetResult(reply);

@@ -18,8 +18,7 @@ internal sealed class PatchReceiver(RoutingManager routingManager, EntryStore st
         {
             // After a higher version the whole value would fail too. So the leader gets a condition that never holds, and says what it has.
             var mayLead = isOpen && held > patch.Base;
-            var failing = change with { Condition = ChangeCondition.Version, Expected = default, LockId = default };
-            return await leader.HandleAsync(from, failing, mayLead, ChangeOutcome.Refused).ConfigureAwait(false);
+            return await leader.HandleAsync(from, change.WithFailingCondition(), mayLead, ChangeOutcome.Refused).ConfigureAwait(false);
         }
 
         var reply = await leader

@@ -6,7 +6,7 @@ namespace DistCache.Replication;
 
 /// <summary>
 /// Lets this node's read-modify-write updates of one key take turns, so that only nodes compete for the compare-and-set. Without turns,
-/// each success makes all other running updates fail. A turn is no lock: an update without one is just as correct.
+/// each success makes all other running updates fail. A turn guarantees nothing: an update without one is just as correct.
 /// </summary>
 internal sealed class UpdateTurns(TimeProvider time, Timeouts timeouts)
 {

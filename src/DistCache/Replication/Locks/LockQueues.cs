@@ -25,7 +25,7 @@ internal sealed class LockQueues(
     PeerClient peerClient,
     TimeProvider time,
     Timeouts timeouts
-)
+) : IChangeQueues
 {
     /// <summary>A node that has not asked for so long has lost its waiters, or asks another leader.</summary>
     private static readonly TimeSpan PlaceLifetime = 3 * LockWaiters.Poll;
@@ -41,16 +41,18 @@ internal sealed class LockQueues(
     /// <summary>
     /// Whether a request acquires a lock in turn or releases one. A node of release 0.2 has no ticket, and skips the queue.
     /// </summary>
-    public static bool Concerns(CompareAndSetRequest request) => request.Ticket != 0 || request is { Remove: true, LockId.IsEmpty: false };
+    public bool Concerns(CompareAndSetRequest request) => request.Ticket != 0 || request is { Remove: true, LockId.IsEmpty: false };
 
-    /// <summary>Runs a request that <see cref="Concerns"/> a queue, or refuses it because it is not its turn.</summary>
-    /// <param name="from">The caller's node.</param>
-    /// <param name="request">The request.</param>
-    /// <param name="run">Makes the change, after all changes of the key that have begun before.</param>
-    public Task<ChangeReply> LeadAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run) =>
-        request.Remove ? ReleaseAsync(NameOf(request), run)
-        : routingManager.Current.RoleOf(Slot.Of(request.Key.Span)) == SlotRole.NonOwner ? run()
-        : AcquireAsync(from, request, run);
+    public Task<ChangeReply> LeadAsync(NodeName from, CompareAndSetRequest request, Func<Task<ChangeReply>> run)
+    {
+        if (request.Remove)
+        {
+            return ReleaseAsync(NameOf(request), run);
+        }
+
+        var isOwner = routingManager.Current.RoleOf(Slot.Of(request.Key.Span)) != SlotRole.NonOwner;
+        return isOwner ? AcquireAsync(from, request, run) : run();
+    }
 
     private static string NameOf(CompareAndSetRequest request) => Encoding.Latin1.GetString(request.Key.Span);
 

@@ -1,9 +1,8 @@
 using System.Text;
 using DistCache.Entries;
 using DistCache.Protocol;
-using DistCache.Replication;
 
-namespace DistCache.Tests.Replication;
+namespace DistCache.Tests.Protocol;
 
 /// <summary>What each change makes of an entry.</summary>
 internal sealed class ChangeFunctionTests

@@ -1,8 +1,7 @@
 using System.Globalization;
 using DistCache.Entries;
-using DistCache.Protocol;
 
-namespace DistCache.Replication;
+namespace DistCache.Protocol;
 
 /// <summary>An entry or its absence, as the input and the result of an atomic operation.</summary>
 /// <param name="Version">The version of the entry or its tombstone; default if nothing is known of the key.</param>

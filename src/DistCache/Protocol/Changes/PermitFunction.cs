@@ -1,8 +1,7 @@
 using System.Buffers.Binary;
 using DistCache.Entries;
-using DistCache.Protocol;
 
-namespace DistCache.Replication;
+namespace DistCache.Protocol;
 
 /// <summary>
 /// Computes the next state of a rate limit's token bucket, at the key's leader. A full bucket has no entry. Otherwise the entry expires at

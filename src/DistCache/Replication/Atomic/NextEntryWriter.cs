@@ -1,0 +1,196 @@
+using System.Buffers;
+using DistCache.Entries;
+using DistCache.Near;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>How an attempt to store the result of a <see cref="ChangeRound"/> has ended.</summary>
+internal enum StoreOutcome
+{
+    /// <summary>Enough owners have the entry.</summary>
+    Stored,
+
+    /// <summary>The entry does not fit, and no node has it.</summary>
+    TooLarge,
+
+    /// <summary>Some nodes may have the entry, but too few to rely on.</summary>
+    Unknown,
+
+    /// <summary>
+    /// Another write or a new slot map came in between. The attempt is abandoned, and the changes must be computed again.
+    /// </summary>
+    Overtaken,
+
+    /// <summary>
+    /// The attempt is abandoned, but callers may have seen its entry, so the changes must not be applied again. What earlier attempts have
+    /// stored must still be replaced.
+    /// </summary>
+    GivenUp,
+}
+
+/// <summary>
+/// Stores the entry that a <see cref="ChangeRound"/> has computed.
+/// <list type="number">
+/// <item>A leader that is not the primary first sends the entry to the <see cref="PresentEntry.PrecedingOwner"/>.</item>
+/// <item>The leader stores the entry, unless a write came in between.</item>
+/// <item>The leader sends the entry to the other owners, with the version from which the entry was computed.</item>
+/// </list>
+/// </summary>
+internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler replicaWrites, NearCopyDirectory nearDirectory)
+{
+    private long Now => context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>
+    /// Members outside of the slot map do not count: the side of a partition that has more of the slot map's nodes goes on.
+    /// </summary>
+    public async ValueTask<bool> HasTooFewMembersAsync(RoutingSnapshot routing) =>
+        context.Replication.MinimumMembers > 1
+        && await replicaWrites.Answering.CountAsync(routing, routing.Owners).ConfigureAwait(false) < context.Replication.MinimumMembers;
+
+    /// <summary>Stores the new entry and its copies. An attempt that is abandoned is recorded in <paramref name="present"/>.</summary>
+    public async ValueTask<StoreOutcome> TryStoreAsync(RoutingSnapshot routing, PresentEntry present, ChangeState next)
+    {
+        var isAlone = routing.IsAlone && routing.Owners.Length == 1;
+        var preceding = present.PrecedingOwner;
+        var now = Now;
+        var entry = RecordOf(present.Key, next, now, out var expiration);
+
+        // A writer copies the value, which a node without peers can spare.
+        using var copies = replicaWrites.WriterOf(
+            isAlone ? entry with { Value = default } : entry,
+            present.Held.Version,
+            routing,
+            context.Replication.Timeouts.LongestWrite(entry.Value.Length),
+            next.Patch
+        );
+        if (preceding is not null)
+        {
+            copies.SendToHolder(preceding);
+        }
+
+        await copies.WaitAsync(needed: int.MaxValue).ConfigureAwait(false);
+        if (copies.HasFailed || copies.Ahead.Count > 0 || !context.Routing.IsCurrent(routing))
+        {
+            return EndBeforeStoring(present, next.Version, copies);
+        }
+
+        // The store refuses a write with a condition if it does not fit, instead of evicting it on arrival.
+        var condition = new ReplaceCondition(preceding is not null ? next.Version : present.HighestReplaced);
+        var info = new EntryInfo(next.Version, expiration, now, entry.Flags);
+        var value = new ReadOnlySequence<byte>(isAlone ? entry.Value : copies.Entry.Value);
+        switch (context.Store.Apply(present.Key.Span, info, value, condition, out _))
+        {
+            case ApplyOutcome.TooLarge:
+                // The preceding owner may have had room for the entry.
+                return copies.Stored > 1 ? StoreOutcome.Unknown : StoreOutcome.TooLarge;
+            case ApplyOutcome.Older when preceding is null:
+                present.Abandon(next.Version, ahead: []);
+                return StoreOutcome.Overtaken;
+        }
+
+        var dropped = nearDirectory.DropAsync(present.Key.Span, present.Slot, isLeading: true);
+        replicaWrites.RememberChange(entry, present.HighestReplaced);
+        if (isAlone && context.Routing.Current.IsAlone)
+        {
+            // A cache without peers needs no tombstone, because no other node has an older copy.
+            if (info.IsTombstone && !context.Store.KeepsTombstones)
+            {
+                context.Store.Forget(present.Key.Span, info.Version);
+            }
+
+            return StoreOutcome.Stored;
+        }
+
+        if (isAlone || (!context.Routing.IsCurrent(routing) && preceding is null))
+        {
+            // A new owner may have finished its import from this node before the change.
+            present.Abandon(next.Version, ahead: []);
+            return StoreOutcome.Overtaken;
+        }
+
+        return await ReplicateAsync(routing, present, next.Version, copies, dropped).ConfigureAwait(false);
+    }
+
+    /// <summary>Stores the held entry on this node under its own version, which replaces abandoned attempts with lower versions.</summary>
+    public void StoreHeldHere(PresentEntry present) => replicaWrites.Take(RecordOf(present.Key, present.Held, Now, out _), out _);
+
+    private static StoreOutcome EndBeforeStoring(PresentEntry present, EntryVersion version, ReplicaWriter copies)
+    {
+        // If the preceding owner has the new entry, callers may have seen it there. So the change is neither repeated, which could apply it
+        // twice, nor undone.
+        var mayHaveBeenSeen = copies.HasFailed || copies.Stored > 1;
+        if (mayHaveBeenSeen && !present.HasAbandonedAttempts)
+        {
+            return StoreOutcome.Unknown;
+        }
+
+        present.Abandon(version, copies.Ahead);
+        return mayHaveBeenSeen ? StoreOutcome.GivenUp : StoreOutcome.Overtaken;
+    }
+
+    private async ValueTask<StoreOutcome> ReplicateAsync(
+        RoutingSnapshot routing,
+        PresentEntry present,
+        EntryVersion version,
+        ReplicaWriter copies,
+        Task nearCopiesDropped
+    )
+    {
+        copies.SendToOwners(except: present.PrecedingOwner);
+        await copies.WaitAsync(CopiesNeeded(present.Key.Span, routing)).ConfigureAwait(false);
+        await nearCopiesDropped.ConfigureAwait(false);
+        var isSuperseded = present.ReadLocal().Version != version;
+        if (copies.Ahead.Count > 0 && !isSuperseded && present.PrecedingOwner is null && context.Routing.IsCurrent(routing))
+        {
+            present.Abandon(version, copies.Ahead);
+            return StoreOutcome.Overtaken;
+        }
+
+        await replicaWrites.RevokeUnreachedAsync(copies).ConfigureAwait(false);
+
+        // A member that failed meanwhile is no longer reachable, and not needed either.
+        var hasTooFewCopies = copies.Stored < CopiesNeeded(present.Key.Span, routing) && !(copies.Ahead.Count > 0 && isSuperseded);
+        return hasTooFewCopies || await HasTooFewMembersAsync(routing).ConfigureAwait(false) ? StoreOutcome.Unknown : StoreOutcome.Stored;
+    }
+
+    /// <summary>
+    /// The copies that a change needs: at least a majority, even with <c>WriteAck.Primary</c>, because the next change is computed from the
+    /// result. A member that has not answered recently still counts until the membership suspects it. Otherwise two nodes that are slow to
+    /// answer each other could both go on alone.
+    /// </summary>
+    private int CopiesNeeded(ReadOnlySpan<byte> key, RoutingSnapshot routing)
+    {
+        if (KeySpaces.Has(key, KeyTraits.LooseCopies))
+        {
+            return 1;
+        }
+
+        var alive = routing.LiveServers.Count(member =>
+            routing.IsSelf(member) || (member.State == MemberState.Alive && !member.IsHeldBack)
+        );
+        return Math.Min(
+            Quorum.CopiesNeeded(
+                context.Replication.WriteAck == WriteAck.All ? WriteAck.All : WriteAck.Majority,
+                routing.SlotMap.ReplicaCount
+            ),
+            alive
+        );
+    }
+
+    private EntryRecord RecordOf(ReadOnlyMemory<byte> key, in ChangeState state, long now, out Expiration expiration)
+    {
+        expiration = state.Exists
+            ? state.Expiration
+            : new RemainingTime((long)context.Replication.TombstoneLifetime.TotalMilliseconds, 0, 0).ToExpiration(now);
+        return new EntryRecord(
+            key,
+            state.Version,
+            expiration.ToRemaining(now, now),
+            state.Exists ? EntryFlags.None : EntryFlags.Tombstone,
+            state.Value
+        );
+    }
+}

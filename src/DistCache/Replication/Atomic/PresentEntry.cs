@@ -1,0 +1,235 @@
+using DistCache.Entries;
+using DistCache.Membership;
+using DistCache.Protocol;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Replication;
+
+/// <summary>
+/// Finds the entry from which a <see cref="ChangeRound"/> computes the next one, and keeps what the round's attempts have learned. The
+/// slot's primary reads its own memory. Any other leader asks all live members, and takes the highest version.
+/// </summary>
+internal sealed class PresentEntry(
+    ReadOnlyMemory<byte> key,
+    NodeContext context,
+    OwnerLease lease,
+    OutdatedCopies outdated,
+    OvertakenWrites overtaken
+)
+{
+    /// <summary>The versions of abandoned attempts. They must be replaced, and no entry may be computed from them.</summary>
+    private readonly List<EntryVersion> _abandoned = [];
+
+    /// <summary>The members that have a version which this node lacks.</summary>
+    private IReadOnlyList<Member> _ahead = [];
+
+    /// <summary>This node is the slot's primary, but lacks a write: a caller knows of a higher version.</summary>
+    private bool _isBehind;
+
+    /// <summary>This node has no <see cref="OwnerLease"/>, so the other owners may have writes that it lacks.</summary>
+    private bool _lacksLease;
+
+    public ReadOnlyMemory<byte> Key { get; } = key.ToArray();
+
+    public Slot Slot { get; } = Slot.Of(key.Span);
+
+    /// <summary>The entry with the highest known version, apart from the attempts of this round.</summary>
+    public ChangeState Held { get; private set; } = new(default, Exists: false, Expiration.None, default);
+
+    /// <summary>Why the key may have an entry that this node could not read; null if <see cref="Held"/> is the present one.</summary>
+    public SlotDoubt? Doubt { get; private set; }
+
+    /// <summary>
+    /// The first owner before this node in ring order that answered. That owner must store the new entry before any other node does,
+    /// because callers that reach it send their changes there.
+    /// </summary>
+    public Member? PrecedingOwner { get; private set; }
+
+    /// <summary>An earlier attempt of this round may have stored its entry on some nodes.</summary>
+    public bool HasAbandonedAttempts => _abandoned.Count > 0;
+
+    /// <summary>The highest version that the next entry replaces: the held version, or that of an abandoned attempt.</summary>
+    public EntryVersion HighestReplaced => _abandoned.Append(Held.Version).Max();
+
+    private bool HasPlainWrites => !KeySpaces.Has(Key.Span, KeyTraits.AtomicOnly);
+
+    /// <summary>Finds the present entry; false if a member that may have a later one does not answer.</summary>
+    /// <param name="routing">The routing of this attempt.</param>
+    /// <param name="role">This node's role for the slot when the attempt began.</param>
+    /// <param name="heedsSilentOwners">Whether to find out the <see cref="Doubt"/>.</param>
+    public async ValueTask<bool> TryReadAsync(RoutingSnapshot routing, SlotRole role, bool heedsSilentOwners)
+    {
+        var local = ReadLocal();
+        if (IsNews(local.Version))
+        {
+            Held = local;
+        }
+
+        Doubt = heedsSilentOwners ? context.Routing.Silent.DoubtOf(Slot, routing) : null;
+        var isFormerOwnerBack = Doubt is not null && routing.OtherServers.Any(IsFormerOwner);
+        if (role != SlotRole.Primary || _isBehind || isFormerOwnerBack)
+        {
+            return await TryAskAllAsync(routing, role).ConfigureAwait(false);
+        }
+
+        var needed = _lacksLease ? [.. _ahead.Union(LiveReplicas(routing))] : _ahead;
+        if (needed.Count == 0)
+        {
+            return true;
+        }
+
+        var answered = await AskAsync(routing, needed).ConfigureAwait(false);
+        return answered.Count == needed.Count;
+    }
+
+    /// <summary>
+    /// Whether this node had all writes when it read the entry. If not, the next read asks more members. Only a result that stores nothing
+    /// needs this proof, because the replicas check each stored change.
+    /// </summary>
+    /// <param name="routing">The routing of this attempt.</param>
+    /// <param name="role">This node's role for the slot when the attempt began.</param>
+    /// <param name="isHigherExpected">A caller knows of a version above <see cref="Held"/>.</param>
+    /// <param name="startedAt">The timestamp at which the round began.</param>
+    public async ValueTask<bool> TryConfirmAsync(RoutingSnapshot routing, SlotRole role, bool isHigherExpected, long startedAt)
+    {
+        if (isHigherExpected && !_isBehind)
+        {
+            _isBehind = true;
+            return false;
+        }
+
+        // Only plain writes pass a primary over.
+        var reliedOnLease = role == SlotRole.Primary && !_lacksLease && HasPlainWrites;
+        if (reliedOnLease && !await WasLeasedAsync(routing, startedAt).ConfigureAwait(false))
+        {
+            _lacksLease = true;
+            return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Abandons an attempt, so that the next attempt replaces its entry on all nodes.</summary>
+    /// <param name="version">The version of the attempt's entry.</param>
+    /// <param name="ahead">The members that have refused the entry for a later version. The next read asks them.</param>
+    public void Abandon(EntryVersion version, IReadOnlyList<Member> ahead)
+    {
+        _abandoned.Add(version);
+        _ahead = ahead;
+        PrecedingOwner = null;
+    }
+
+    /// <summary>
+    /// The entry in this node's memory. A value that is too long for a number is left out, since only its version matters.
+    /// </summary>
+    public ChangeState ReadLocal()
+    {
+        Span<byte> text = stackalloc byte[ChangeState.LongestNumber];
+        var outcome = context.Store.Read(Key.Span, text, renew: true, out var info, out var length);
+        return outcome switch
+        {
+            LookupOutcome.Hit => new ChangeState(info.Version, Exists: true, info.Expiration, text[..length].ToArray()),
+            LookupOutcome.TooSmall or LookupOutcome.OnDisk => new ChangeState(
+                info.Version,
+                Exists: true,
+                info.Expiration,
+                default,
+                IsWhole: false
+            ),
+            _ => new ChangeState(info.Version, Exists: false, Expiration.None, default),
+        };
+    }
+
+    /// <summary>
+    /// A suspension outlasts the delivery of the missed writes, so a lease also vouches for the moments before it. Waiting for the lease
+    /// before the read would let the caller's next write overtake the change.
+    /// </summary>
+    private async ValueTask<bool> WasLeasedAsync(RoutingSnapshot routing, long startedAt) =>
+        await lease.ConfirmAsync(routing).ConfigureAwait(false)
+        && (!LeaseArbiter.ExistsIn(routing) || context.Time.GetElapsedTime(startedAt) < context.Replication.Timeouts.Suspension / 2);
+
+    private async ValueTask<bool> TryAskAllAsync(RoutingSnapshot routing, SlotRole role)
+    {
+        var holders = role == SlotRole.Importing ? routing.Import.HoldersOf(Slot) : [];
+        var owners = routing.SlotMap.Owners(Slot).ToArray();
+        var position = Array.IndexOf(owners, (ushort)routing.SelfIndex);
+        var earlier = owners.Take(position).Select(owner => routing[owner]).ToArray();
+
+        // Also ask members that have not answered recently: only the membership can say that a member no longer leads changes.
+        var members = routing.LiveServers.Where(member =>
+            !routing.IsSelf(member)
+            && (member.State == MemberState.Alive || context.PeerClient.IsUsable(member) || holders.Contains(member.Address))
+        );
+        var answered = await AskAsync(routing, [.. members]).ConfigureAwait(false);
+        if (answered.Exists(answer => IsFormerOwner(answer.Member)))
+        {
+            Doubt = null;
+        }
+
+        PrecedingOwner = Array.Find(earlier, owner => answered.Exists(answer => answer.Member == owner));
+        if (
+            holders.Any(holder => !answered.Exists(answer => answer.Member.Address == holder))
+            || earlier.Any(owner => owner.State == MemberState.Alive && !answered.Exists(answer => answer.Member == owner))
+            || answered.Exists(answer => answer.SlotMapHash != routing.SlotMap.Hash)
+        )
+        {
+            // Under another slot map, another node may lead the key at the same time.
+            return false;
+        }
+
+        // As in a read that the primary did not answer: enough owners must have answered that each acknowledged write is at one of them.
+        var complete = 1 + answered.Count(static answer => answer.Role is SlotRole.Primary or SlotRole.Replica);
+        var copies = Math.Min(Quorum.CopiesNeeded(context.Replication.WriteAck, routing.SlotMap.ReplicaCount), owners.Length);
+        return position == 0 || complete + copies > owners.Length;
+    }
+
+    private IEnumerable<Member> LiveReplicas(RoutingSnapshot routing) =>
+        routing.SlotMap.Owners(Slot)[1..].ToArray().Select(owner => routing[owner]).Where(static owner => owner.State == MemberState.Alive);
+
+    /// <summary>The member was silent, and is back with all entries of the slot.</summary>
+    private bool IsFormerOwner(Member member) => Doubt?.Owners.Contains(member.Record.Identity) == true;
+
+    /// <summary>Asks members for their entries, takes the highest version into account, and returns who answered.</summary>
+    private async ValueTask<List<(Member Member, SlotRole Role, ulong SlotMapHash)>> AskAsync(
+        RoutingSnapshot routing,
+        IReadOnlyList<Member> members
+    )
+    {
+        var request = new ReadRequest(Key, routing.SlotMap.Hash, Renew: false, WithValue: true, AsHolder: true);
+        var replies = await Task.WhenAll(
+                members.Select(member =>
+                    context
+                        .PeerClient.SendAsync(member, request, routing, context.Replication.Timeouts.ReplicaReply, CancellationToken.None)
+                        .AsTask()
+                )
+            )
+            .ConfigureAwait(false);
+        List<(Member, SlotRole, ulong)> answered = [];
+        for (var i = 0; i < replies.Length; i++)
+        {
+            if (replies[i] is ReadReply { Outcome: not ReadOutcome.NotMine } read)
+            {
+                answered.Add((members[i], read.Role, read.SlotMapHash));
+                Consider(members[i], read);
+            }
+
+            replies[i].Release();
+        }
+
+        return answered;
+    }
+
+    /// <summary>Takes a member's entry if it is later, unless this node has refused that write, which its writer will repeat.</summary>
+    private void Consider(Member member, ReadReply read)
+    {
+        var exists = read.Outcome == ReadOutcome.Hit && !outdated.IsOutdated(member.Record.Identity, Key.Span, read.Version);
+        if (IsNews(read.Version) && (!HasPlainWrites || overtaken.TryInclude(read.Version)))
+        {
+            var now = context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+            Held = new ChangeState(read.Version, exists, read.Remaining.ToExpiration(now), read.Value.ToArray());
+        }
+    }
+
+    private bool IsNews(EntryVersion version) => version > Held.Version && !_abandoned.Contains(version);
+}
