@@ -4,9 +4,9 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Locks;
 
 /// <summary>
-/// Renewing locks under splits, partial partitions, pauses, restarts and cancellations. With <c>MinimumMembers</c> above half of the nodes
-/// a lock never has two holders that believe in it, and its tokens rise. With any setting no waiter is forgotten. <see cref="Seeds"/> says
-/// which seeds run.
+/// Uses renewing locks under splits, partial partitions, pauses, restarts and cancellations. If <c>MinimumMembers</c> is a majority of the
+/// nodes, two callers never believe at once that they hold a lock, and the fencing tokens rise. With any setting, every wait for a lock
+/// ends. <see cref="Seeds"/> says which seeds run.
 /// </summary>
 public sealed class LockSwarm
 {
@@ -21,7 +21,7 @@ public sealed class LockSwarm
     public void RenewingLocks_WithClients_HaveOneHolderAndForgetNoWaiter(int batch) =>
         Seeds.Run(batch, static seed => Run(seed, clients: 2), unlessSet: 10);
 
-    /// <summary>Returns what tells one run from another.</summary>
+    /// <summary>Runs one seed, and returns the run's fingerprint.</summary>
     internal static string Run(int seed) => Run(seed, clients: 0);
 
     private static string Run(int seed, int clients)
@@ -33,7 +33,8 @@ public sealed class LockSwarm
         using var cluster = new CacheCluster(nodes, seed, options: options, clients: clients).Form();
         var simulation = cluster.Simulation;
 
-        // With clients or an even number of nodes, a further node may hold a lock until the longest confirmation has passed.
+        // With clients or an even number of nodes, the cluster cannot rule out an unseen node that holds a lock. Wait until the longest
+        // confirmation of such a lock would have ended.
         simulation.Run(TimeSpan.FromSeconds((nodes % 2 == 0 || clients > 0) && options.MinimumMembers > 1 ? 31 : 1));
         RunCalm(cluster, "before", lease);
 
