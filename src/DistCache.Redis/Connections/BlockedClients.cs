@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text;
 using DistCache.Caches;
+using DistCache.Engine;
 using DistCache.Guarding;
 using DistCache.Redis.Commands;
 using DistCache.Redis.Protocol;
@@ -223,7 +224,7 @@ internal sealed class BlockedClients(NodeEntrance node) : IDisposable
         var read = await node.Entries.ReadAsync(line.Key, default, CancellationToken.None).ConfigureAwait(false);
         if (!read.IsHit)
         {
-            if ((read.Failure is not null || read.IsInDoubt) && line.RetryPause.IsCompleted)
+            if (read.Verdict == ReadVerdict.Unknown && line.RetryPause.IsCompleted)
             {
                 line.RetryPause = Task.Delay(RetryDelay);
                 WakeAfterAsync(line, line.RetryPause).Forget();

@@ -274,8 +274,7 @@ internal sealed class NodeStore(
         {
             var held = await ReadAsync(key, isUse, withValue, Purpose.Change).ConfigureAwait(false);
             if (
-                held.Exists
-                || !(held.IsInDoubt || node.Entries.HasSilentOwners(key.Span))
+                !held.IsUnknown
                 || (await ChangeAsync(CompareAndSetRequest.IsAbsent(key)).ConfigureAwait(false)).Outcome == ChangeOutcome.Changed
             )
             {
@@ -302,6 +301,7 @@ internal sealed class NodeStore(
         {
             IsUse = isUse,
             WithValue = withValue,
+            IsForChange = isForChange,
             Admit = purpose == Purpose.Reply ? _countUnsent ??= CountUnsent : null,
         };
 
@@ -329,7 +329,7 @@ internal sealed class NodeStore(
             {
                 EndsAt = read.EndsAt,
             }
-            : new RedisEntry { IsInDoubt = read.IsInDoubt };
+            : new RedisEntry { IsUnknown = read.Verdict == ReadVerdict.Unknown };
     }
 
     private void CountUnsent(int length)

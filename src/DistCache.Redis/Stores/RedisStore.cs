@@ -15,8 +15,8 @@ internal readonly record struct RedisEntry(RedisValue? Value, EntryVersion Versi
 {
     public bool Exists => Version != default;
 
-    /// <inheritdoc cref="Engine.EntryRead.IsInDoubt"/>
-    public bool IsInDoubt { get; init; }
+    /// <inheritdoc cref="Engine.ReadVerdict.Unknown"/>
+    public bool IsUnknown { get; init; }
 
     /// <summary>The absolute expiration by the owner's clock, in milliseconds since 1970; 0 if there is none or it is unknown.</summary>
     public long EndsAt { get; init; }

@@ -208,13 +208,19 @@ internal sealed class DistributedCache(NodeContext context, DataPath data, IEntr
             : Expiration.From(entryOptions, now);
     }
 
-    private Task<byte[]?> GetAsync(ReadOnlySpan<byte> key, CancellationToken token) =>
-        _reader.TryGetHere(key, out var slot, out var value) && (value is not null || !CertainRead.RefusesDoubtfulMiss)
-            ? Task.FromResult(value)
-        : CertainRead.RefusesDoubtfulMiss ? GetUndoubtedAsync(key.ToArray(), token)
-        : ToArrayAsync(_reads.ReadAsync(key, slot, renew: true, withValue: true, token));
+    private Task<byte[]?> GetAsync(ReadOnlySpan<byte> key, CancellationToken token)
+    {
+        var isAnswered = _reader.TryGetHere(key, out var slot, out var value);
+        var isHit = isAnswered && value is not null;
+        if (!isHit && CertainRead.RefusesDoubtfulMiss)
+        {
+            return GetUndoubtedAsync(key.ToArray(), token);
+        }
 
-    /// <summary>Reads through the engine's entrance, which knows whether a miss is in doubt.</summary>
+        return isAnswered ? Task.FromResult(value) : ToArrayAsync(_reads.ReadAsync(key, slot, renew: true, withValue: true, token));
+    }
+
+    /// <summary>Reads through the engine's entrance, where <see cref="ReadJudge"/> decides what a miss proves.</summary>
     private async Task<byte[]?> GetUndoubtedAsync(byte[] key, CancellationToken token)
     {
         var read = await entries.ReadAsync(key, ReadMode.Get, token).ConfigureAwait(false);

@@ -82,21 +82,9 @@ internal sealed class VersionedCache(
         using var operation = _observer.Observe(Operation.Get, bytes);
         var read = await _entries.ReadAsync(bytes, ReadMode.Get, cancellationToken).ConfigureAwait(false);
         var item = ItemOf(read);
-        if (
-            item is null
-            && CertainRead.IsRunning
-            && (read.IsInDoubt || _entries.HasSilentOwners(bytes))
-            && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false)
-        )
+        if (read.Verdict == ReadVerdict.Unknown && CertainRead.IsRunning)
         {
-            // Another caller may just have created the entry.
-            item = await ReadAsync(bytes, ReadMode.Get with { WaitsForOwnWrites = false }, cancellationToken).ConfigureAwait(false);
-            if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
-            {
-                throw new DistCacheUnavailableException(
-                    "The read was not answered: the key exists, but its owners have not imported it yet."
-                );
-            }
+            item = await ConfirmMissAsync(key, bytes, cancellationToken).ConfigureAwait(false);
         }
 
         operation?.Found(item is not null);
@@ -322,8 +310,24 @@ internal sealed class VersionedCache(
         return inner.ExpirationOf(options ?? Default, valueLength).ToRemaining(now, now);
     }
 
-    private async ValueTask<CacheItem?> ReadAsync(byte[] key, ReadMode mode, CancellationToken cancellationToken) =>
-        ItemOf(await _entries.ReadAsync(key, mode, cancellationToken).ConfigureAwait(false));
+    /// <summary>Asks the key's leader about a miss that proves nothing. Returns the entry if it exists after all.</summary>
+    private async ValueTask<CacheItem?> ConfirmMissAsync(string key, byte[] bytes, CancellationToken cancellationToken)
+    {
+        if (await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+        {
+            return null;
+        }
+
+        // Another caller may just have created the entry.
+        var mode = ReadMode.Get with { WaitsForOwnWrites = false };
+        var item = ItemOf(await _entries.ReadAsync(bytes, mode, cancellationToken).ConfigureAwait(false));
+        if (item is null && !await IsAbsentAsync(key, cancellationToken).ConfigureAwait(false))
+        {
+            throw new DistCacheUnavailableException("The read was not answered: the key exists, but its owners have not imported it yet.");
+        }
+
+        return item;
+    }
 
     private CacheItem? ItemOf(in EntryRead read)
     {

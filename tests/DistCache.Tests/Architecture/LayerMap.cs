@@ -34,6 +34,7 @@ internal static class LayerMap
         "Engine.ReadFailurePolicy",
         "Engine.ReadMode",
         "Engine.ReadStatus",
+        "Engine.ReadVerdict",
         "Engine.ScannedValue",
         "Engine.ScanPosition",
         "Engine.TopologyView",

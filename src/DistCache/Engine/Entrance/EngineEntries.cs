@@ -13,6 +13,7 @@ namespace DistCache.Engine;
 internal sealed class EngineEntries(NodeContext context, DataPath data, StartGate gate, ReadFailurePolicy readFailures) : IEntries
 {
     private readonly EntryReader _reader = data.Reader;
+    private readonly ReadJudge _judge = data.Judge;
     private readonly RemovedTags _removedTags = context.Store.Cleared.Tags;
     private readonly TimeProvider _time = context.Time;
     private readonly EntryScanner _scanner = new(context.Store, context.PeerClient, context.Replication);
@@ -53,20 +54,18 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
         var knowsRemovals = KnowsRemovals(startedAt);
         if (_reader.TryReadHere(key, mode, out var slot, out var read))
         {
-            return RefuseIfInDoubt(key.Span, read, isDoubtedByOwner: false);
+            return _judge.Decide(key.Span, read, mode.IsForChange, isDoubtedByOwner: false);
         }
 
         var reply = await data.Reads.ReadAsync(key.Span, slot, mode.IsUse, mode.WithValue, cancellationToken).ConfigureAwait(false);
         var isDoubtedByOwner = reply is { IsInDoubt: true };
-        read = reply is null
-            ? new EntryRead(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(data.Reads.WhyUnanswered) }
-            : _reader.FromReply(key, slot, mode, reply);
+        read = reply is null ? EntryRead.Unanswered(data.Reads.WhyUnanswered) : _reader.FromReply(key, slot, mode, reply);
         if (!knowsRemovals && reply is not null)
         {
             await data.Cleaner.Lease.CoverAsync(startedAt, cancellationToken).ConfigureAwait(false);
         }
 
-        return RefuseIfInDoubt(key.Span, read, isDoubtedByOwner);
+        return _judge.Decide(key.Span, read, mode.IsForChange, isDoubtedByOwner);
     }
 
     public bool KnowsRemovals(long now) =>
@@ -87,8 +86,6 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
     }
 
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => _reader.IsCurrent(ticket, now, ref reportedRound);
-
-    public bool HasSilentOwners(ReadOnlySpan<byte> key) => data.Changes.HasSilentOwners(key);
 
     public bool TryWriteAlone(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> value, Expiration expiration) =>
         gate.IsOpen && context.Routing.Current.Owners.Length == 1 && data.LoneWriter.SetIfRoom(key, value, expiration) == LoneWrite.Stored;
@@ -152,14 +149,4 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
             .ConfigureAwait(false) is Ack;
 
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => context.Tasks.Retry(part, within, attempt);
-
-    private EntryRead RefuseIfInDoubt(ReadOnlySpan<byte> key, in EntryRead read, bool isDoubtedByOwner) =>
-        read.Status == ReadStatus.Miss && CertainRead.RefusesDoubtfulMiss && (isDoubtedByOwner || data.Changes.MayReturn(key))
-            ? new EntryRead(ReadStatus.Unanswered)
-            {
-                Failure = ReadFailure.Unanswered(
-                    "members that are silent or have not loaded their files may hold the entry, and a new value would replace it"
-                ),
-            }
-            : read;
 }

@@ -29,10 +29,27 @@ internal readonly record struct ReadMode
     /// <summary>The read neither starts the node nor waits for its start.</summary>
     public bool IsPassive { get; init; }
 
+    /// <summary>An atomic operation depends on the read, so a miss that only the leader can confirm counts as unknown.</summary>
+    public bool IsForChange { get; init; }
+
     /// <summary>Gets the length of a value before an array is allocated for it. It may throw to refuse the value.</summary>
     public Action<int>? Admit { get; init; }
 }
 
+/// <summary>What a read proves. <see cref="ReadJudge"/> decides that.</summary>
+internal enum ReadVerdict
+{
+    Miss,
+
+    Hit,
+
+    /// <summary>
+    /// There may be an entry. Either the read has a <see cref="EntryRead.Failure"/>, or only the key's leader can confirm the miss.
+    /// </summary>
+    Unknown,
+}
+
+/// <summary>What a read has found.</summary>
 internal enum ReadStatus
 {
     /// <summary>There is no entry.</summary>
@@ -69,11 +86,21 @@ internal readonly record struct EntryRead(
     /// </summary>
     public ReadFailure? Failure { get; init; }
 
-    /// <summary>This node is a client, and the server has said that its miss proves nothing: see <c>IEntries.HasSilentOwners</c>.</summary>
-    public bool IsInDoubt { get; init; }
+    /// <summary>No entry was found, but silent members or saved files may hold one. Callers use <see cref="Verdict"/>.</summary>
+    public bool IsInDoubt { private get; init; }
 
     /// <inheritdoc cref="Expiration.EndsAt"/>
     public long EndsAt { get; init; }
 
     public bool IsHit => Status == ReadStatus.Hit;
+
+    public ReadVerdict Verdict =>
+        Status switch
+        {
+            ReadStatus.Hit => ReadVerdict.Hit,
+            ReadStatus.Miss or ReadStatus.Removed when !IsInDoubt => ReadVerdict.Miss,
+            _ => ReadVerdict.Unknown,
+        };
+
+    public static EntryRead Unanswered(string reason) => new(ReadStatus.Unanswered) { Failure = ReadFailure.Unanswered(reason) };
 }

@@ -161,8 +161,7 @@ internal sealed class EntryReader(
         {
             if (reply.Outcome != ReadOutcome.Hit)
             {
-                var miss = reply.Outcome == ReadOutcome.Tombstone ? new EntryRead(ReadStatus.Removed, Version: reply.Version) : default;
-                return miss with { IsInDoubt = reply.IsInDoubt && routingManager.Current.IsClient };
+                return reply.Outcome == ReadOutcome.Tombstone ? new EntryRead(ReadStatus.Removed, Version: reply.Version) : default;
             }
 
             mode.Admit?.Invoke(reply.Value.Length);

@@ -61,11 +61,6 @@ internal interface IEntries
     bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound);
 
     /// <summary>
-    /// The key's only copies may be at silent members. A miss then proves nothing, and only a change can say that it is absent.
-    /// </summary>
-    bool HasSilentOwners(ReadOnlySpan<byte> key);
-
-    /// <summary>
     /// Stores an entry at once if this node has started, is the only member and need not wait for its disk tier. False if nothing was
     /// stored for certain.
     /// </summary>

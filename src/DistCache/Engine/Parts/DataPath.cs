@@ -84,6 +84,7 @@ internal sealed class DataPath
         );
 
         // Reads.
+        Judge = new ReadJudge(routing, replication);
         var repair = new ReadRepair(routing, ReplicaWrites, peerClient, Copies.Stable, replication);
         Accesses = new AccessSync(routing, store, peerClient, tasks, time, replication);
         Responder = new ReadResponder(
@@ -168,6 +169,8 @@ internal sealed class DataPath
     public ReadResponder Responder { get; }
 
     public ReadCoordinator Reads { get; }
+
+    public ReadJudge Judge { get; }
 
     public EntryReader Reader { get; }
 

@@ -1,3 +1,4 @@
+using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -68,7 +69,7 @@ internal sealed class DataRoutes(NodeContext context, DataPath data, RequestGuar
     }
 
     private PeerReply WithDoubt(PeerReply reply, ReadOnlySpan<byte> key) =>
-        reply is ReadReply { Outcome: not ReadOutcome.Hit } miss && (data.Changes.HasSilentOwners(key) || data.Changes.MayReturn(key))
+        reply is ReadReply { Outcome: not ReadOutcome.Hit } miss && data.Judge.Doubts(Slot.Of(key))
             ? miss with
             {
                 IsInDoubt = true,

@@ -46,16 +46,6 @@ internal sealed class ChangeCoordinator(
             );
     }
 
-    /// <summary>Whether a miss of this key may prove nothing, so that only its leader can say that there is no entry.</summary>
-    public bool HasSilentOwners(ReadOnlySpan<byte> key) =>
-        routingManager.Files.MayHaveKeysOf(Slot.Of(key))
-        || (options.MinimumMembers > 1 && routingManager.Silent.DoubtOf(Slot.Of(key), routingManager.Current) is not null);
-
-    /// <summary>Whether saved files, or a silent member that this node still waits for, may hold an entry that the owners lack.</summary>
-    public bool MayReturn(ReadOnlySpan<byte> key) =>
-        routingManager.Files.MayHaveKeysOf(Slot.Of(key))
-        || routingManager.Silent.DoubtOf(Slot.Of(key), routingManager.Current) is { Owners.Count: > 0 };
-
     /// <summary>Makes a change. If the caller cancels, it may still be made, and the request's memory is still read.</summary>
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     public Task<ChangeReply> ChangeAsync(ChangeRequest request, CancellationToken cancellationToken)

@@ -1,0 +1,58 @@
+using DistCache.Entries;
+using DistCache.Routing;
+
+namespace DistCache.Engine;
+
+/// <summary>
+/// Decides the <see cref="ReadVerdict"/> of a read that the owners have answered. A miss may prove nothing while silent members or saved
+/// files may hold the entry. Whether that matters depends on the caller:
+/// <list type="bullet">
+/// <item>An ordinary read takes the miss, because a cache may forget.</item>
+/// <item>A read on which an atomic operation depends is unknown until the key's leader confirms the miss.</item>
+/// <item>A read whose caller would overwrite the entry fails: see <see cref="CertainRead.RefusesDoubtfulMiss"/>.</item>
+/// </list>
+/// </summary>
+internal sealed class ReadJudge(RoutingManager routingManager, ReplicationOptions options)
+{
+    private const string MayReturnReason =
+        "members that are silent or have not loaded their files may hold the entry, and a new value would replace it";
+
+    /// <summary>Returns the read, with a failure or a doubt if its miss proves too little for the caller.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="read">What this node's memory or the owners have answered.</param>
+    /// <param name="isForChange">See <see cref="ReadMode.IsForChange"/>.</param>
+    /// <param name="isDoubtedByOwner">The owner's reply says that it <see cref="Doubts"/> its miss.</param>
+    public EntryRead Decide(ReadOnlySpan<byte> key, in EntryRead read, bool isForChange, bool isDoubtedByOwner)
+    {
+        if (read.Verdict != ReadVerdict.Miss)
+        {
+            return read;
+        }
+
+        var isCertain = CertainRead.IsRunning;
+        var hasTombstone = read.Status == ReadStatus.Removed;
+        if (isCertain && CertainRead.RefusesDoubtfulMiss && !hasTombstone && (isDoubtedByOwner || MayReturn(Slot.Of(key))))
+        {
+            return EntryRead.Unanswered(MayReturnReason);
+        }
+
+        // A client does not track silent owners, so it relies on the server's word.
+        var isDoubtedByServer = isDoubtedByOwner && routingManager.Current.IsClient;
+        var isDoubtedHere = (isForChange || isCertain) && NeedsLeader(Slot.Of(key));
+        return read with { IsInDoubt = isDoubtedByServer || isDoubtedHere };
+    }
+
+    /// <summary>Whether a miss of this owner may prove too little for some caller on another node.</summary>
+    public bool Doubts(Slot slot) => NeedsLeader(slot) || MayReturn(slot);
+
+    /// <summary>Whether saved files, or a silent member that this node still waits for, may hold an entry that the owners lack.</summary>
+    private bool MayReturn(Slot slot) =>
+        routingManager.Files.MayHaveKeysOf(slot) || routingManager.Silent.DoubtOf(slot, routingManager.Current) is { Owners.Count: > 0 };
+
+    /// <summary>
+    /// Whether only a key's leader can say that there is no entry. Leaders wait for silent owners only if MinimumMembers is above 1.
+    /// </summary>
+    private bool NeedsLeader(Slot slot) =>
+        routingManager.Files.MayHaveKeysOf(slot)
+        || (options.MinimumMembers > 1 && routingManager.Silent.DoubtOf(slot, routingManager.Current) is not null);
+}

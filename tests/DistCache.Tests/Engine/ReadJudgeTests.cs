@@ -1,0 +1,63 @@
+using DistCache.Engine;
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Tests.Replication;
+
+namespace DistCache.Tests.Engine;
+
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+public sealed class ReadJudgeTests : IDisposable
+{
+    private readonly InMemoryCluster _cluster = new("a");
+
+    private CacheEngine Engine => _cluster.Nodes[0].Engine;
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Test]
+    public void Miss_WhileNothingIsAwaited_IsAMissForEveryCaller()
+    {
+        using var certain = CertainRead.Begin(refusesDoubtfulMiss: true);
+
+        Assert.That(Decide(ReadStatus.Miss, isForChange: true).Verdict, Is.EqualTo(ReadVerdict.Miss));
+    }
+
+    [Test]
+    public void Miss_WhileFilesAreAwaited_IsUnknownOnlyBeforeAChange([Values] bool isForChange, [Values] bool isCertain)
+    {
+        Engine.Context.Routing.Files.Update(areAny: true, intact: []);
+        using var certain = isCertain ? CertainRead.Begin() : null;
+
+        var read = Decide(ReadStatus.Miss, isForChange);
+
+        Assert.That(read.Verdict, Is.EqualTo(isForChange || isCertain ? ReadVerdict.Unknown : ReadVerdict.Miss));
+        Assert.That(read.Failure, Is.Null);
+    }
+
+    [TestCase(1, false)]
+    [TestCase(2, true)]
+    public void MissBeforeAChange_WhileAnOwnerIsSilent_IsUnknownOnlyWithAQuorum(int minimumMembers, bool isUnknown)
+    {
+        var routing = Engine.Context.Routing;
+        routing.Silent.Merge([new SilentOwner(new(NodeName.Parse("b"), 1), new("b", 1), SlotSet.All(), 0, 1_000)], routing.Current);
+        var judge = new ReadJudge(routing, new ReplicationOptions { MinimumMembers = minimumMembers });
+
+        var read = judge.Decide("k"u8, default, isForChange: true, isDoubtedByOwner: false);
+
+        Assert.That(read.Verdict, Is.EqualTo(isUnknown ? ReadVerdict.Unknown : ReadVerdict.Miss));
+        Assert.That(judge.Doubts(Slot.Of("k"u8)));
+    }
+
+    [Test]
+    public void ReadBeforeAnOverwrite_ThatTheOwnerDoubts_FailsUnlessSomethingIsFound()
+    {
+        using var certain = CertainRead.Begin(refusesDoubtfulMiss: true);
+
+        Assert.That(Decide(ReadStatus.Miss, isDoubtedByOwner: true).Failure, Is.Not.Null);
+        Assert.That(Decide(ReadStatus.Removed, isDoubtedByOwner: true).Verdict, Is.EqualTo(ReadVerdict.Miss));
+        Assert.That(Decide(ReadStatus.Hit, isDoubtedByOwner: true).Verdict, Is.EqualTo(ReadVerdict.Hit));
+    }
+
+    private EntryRead Decide(ReadStatus status, bool isForChange = false, bool isDoubtedByOwner = false) =>
+        Engine.Data.Judge.Decide("k"u8, new EntryRead(status), isForChange, isDoubtedByOwner);
+}
