@@ -4,6 +4,7 @@ using System.Globalization;
 using DistCache.Diagnostics;
 using DistCache.Engine;
 using DistCache.Entries;
+using DistCache.Locks;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
@@ -47,9 +48,7 @@ internal sealed class VersionedCache(
 
     // Do not count internal locks, such as the locks of sources.
     private LockCalls Locks =>
-        field ??= new LockCalls(context, locks, data.Changes, _entries, startGate, _observer, change =>
-            plain.CountLocks(mark is null ? change : 0)
-        );
+        field ??= locks.CreateCalls(_entries, startGate, _observer, change => plain.CountLocks(mark is null ? change : 0));
 
     /// <summary>How the typed methods store objects.</summary>
     public TypedValues Values { get; private init; } = TypedValues.Default;

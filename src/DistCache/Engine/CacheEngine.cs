@@ -1,4 +1,4 @@
-using DistCache.Replication;
+using DistCache.Locks;
 using DistCache.Routing;
 
 namespace DistCache.Engine;

@@ -66,6 +66,7 @@ internal static class LayerMap
         ["Restart"] = [.. Basics, "Partitioning", "Membership", "Storage", "Persistence", "Routing", "Replication.PrefixCleaner"],
         ["Messaging"] = [.. Basics, "Membership", "Routing", "Near.ReceivedNumbers", "Replication"],
         [Root] = [PublicTypes, "Entries", "Protocol", "Partitioning", "Membership", "Routing"],
+        ["Locks"] = [.. Basics, "Partitioning", "Membership", "Storage", "Routing", "Replication", Root],
         ["Engine"] =
         [
             .. Basics,
@@ -79,6 +80,7 @@ internal static class LayerMap
             "Restart",
             "Messaging",
             Root,
+            "Locks",
         ],
         ["Caches"] =
         [
@@ -91,6 +93,8 @@ internal static class LayerMap
             "Restart.ClusterSave",
             "Messaging",
             Root,
+            "Locks.LockCalls",
+            "Locks.LockLimits",
             "Engine",
         ],
 
@@ -113,6 +117,8 @@ internal static class LayerMap
             "Restart.WarmStart",
             "Restart.RosterKeeper",
             Root,
+            "Locks.LockId",
+            "Locks.LockLimits",
             "Engine",
             "Caches",
             "Hybrid",

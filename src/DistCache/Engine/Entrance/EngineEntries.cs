@@ -98,22 +98,9 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
         }
 
         var reply = data.Changes.ChangeAsync(change, cancellationToken);
-        return await (mode.HasFlag(ChangeMode.ContinuesInline) ? new(reply) : LeaveLeaderAsync(reply, _time)).ConfigureAwait(false);
-    }
-
-    /// <summary>
-    /// Awaits a change, and then leaves the thread that makes the changes of its key, which the caller's code might block.
-    /// </summary>
-    public static async ValueTask<ChangeReply> LeaveLeaderAsync(Task<ChangeReply> change, TimeProvider time)
-    {
-        var hasWaited = !change.IsCompleted;
-        var reply = await change.ConfigureAwait(false);
-        if (hasWaited)
-        {
-            await time.Yield();
-        }
-
-        return reply;
+        return mode.HasFlag(ChangeMode.ContinuesInline)
+            ? await reply.ConfigureAwait(false)
+            : await ChangeCoordinator.LeaveLeaderAsync(reply, _time).ConfigureAwait(false);
     }
 
     public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)

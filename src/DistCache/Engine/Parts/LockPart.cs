@@ -1,5 +1,6 @@
+using DistCache.Diagnostics;
+using DistCache.Locks;
 using DistCache.Protocol;
-using DistCache.Replication;
 using DistCache.Routing;
 
 namespace DistCache.Engine;
@@ -7,32 +8,40 @@ namespace DistCache.Engine;
 /// <summary>The part of the engine that acquires, witnesses and releases locks. Its background work ends with the node's tasks.</summary>
 internal sealed class LockPart
 {
-    private readonly RoutingManager _routingManager;
+    private readonly NodeContext _context;
+    private readonly NodeLocks _locks;
 
     public LockPart(NodeContext context, EngineSeams seams, DataPath data, LockWaiters waiters)
     {
         var (routing, _, peerClient, tasks, clock, time, replication, _) = context;
-        _routingManager = routing;
-        LocksOutliveProcess = seams.EntriesOutliveProcess;
+        _context = context;
         Waiters = waiters;
         Coordinator = new LockCoordinator(routing, data.Changes, data.RunningWrites, tasks, clock);
-        LateRelease = new LateRelease(routing, data.RunningWrites, seams.ConnectAfterStop, clock, time, replication);
+        var lateRelease = new LateRelease(routing, data.RunningWrites, seams.ConnectAfterStop, clock, time, replication);
         Witness = new LockWitness(routing, peerClient, tasks, time, replication);
         Quorum = new LockQuorum(routing, Witness, peerClient, tasks, clock, time, replication);
+        _locks = new NodeLocks(waiters, Coordinator, Quorum, lateRelease, data.Changes, seams.EntriesOutliveProcess);
     }
-
-    /// <summary>A lock can outlive this process, on other nodes or in files.</summary>
-    public bool LocksOutliveProcess { get; }
 
     public LockWaiters Waiters { get; }
 
     public LockCoordinator Coordinator { get; }
 
-    public LateRelease LateRelease { get; }
-
     public LockWitness Witness { get; }
 
     public LockQuorum Quorum { get; }
+
+    /// <summary>Creates the lock operations of one cache.</summary>
+    public LockCalls CreateCalls(IEntries entries, StartGate gate, OperationObserver observer, Action<int> countLocks)
+    {
+        return new LockCalls(_context, _locks, gate.WaitToWriteAsync, ReadAsync, observer, countLocks);
+
+        async ValueTask<StoredLock?> ReadAsync(ReadOnlyMemory<byte> key)
+        {
+            var read = await entries.ReadAsync(key, new ReadMode { WithValue = true, IsPassive = true }, default).ConfigureAwait(false);
+            return read.IsHit ? new StoredLock(read.Version, read.Value) : null;
+        }
+    }
 
     public void AddRoutes(RequestRouter router)
     {
@@ -43,7 +52,7 @@ internal sealed class LockPart
 
     public void Start()
     {
-        if (!_routingManager.Current.IsClient)
+        if (!_context.Routing.Current.IsClient)
         {
             Witness.Start();
         }

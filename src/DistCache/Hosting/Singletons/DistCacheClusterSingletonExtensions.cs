@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DistCache;
-using DistCache.Caches;
 using DistCache.Hosting;
+using DistCache.Locks;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 

@@ -2,6 +2,7 @@ using System.Text;
 using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Guarding;
+using DistCache.Locks;
 
 namespace DistCache.Hosting;
 

@@ -58,6 +58,21 @@ internal sealed class ChangeCoordinator(
         return change.IsCompleted || !cancellationToken.CanBeCanceled ? change : WaitAsync(request, change, cancellationToken);
     }
 
+    /// <summary>
+    /// Awaits a change, and then leaves the thread that makes the changes of its key, which the caller's code might block.
+    /// </summary>
+    public static async ValueTask<ChangeReply> LeaveLeaderAsync(Task<ChangeReply> change, TimeProvider time)
+    {
+        var hasWaited = !change.IsCompleted;
+        var reply = await change.ConfigureAwait(false);
+        if (hasWaited)
+        {
+            await time.Yield();
+        }
+
+        return reply;
+    }
+
     private async Task<ChangeReply> RunWithRoomAsync(CompareAndSetRequest set, RoomClaim room, CancellationToken cancellationToken)
     {
         using var claim = room;

@@ -2,9 +2,10 @@ using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Protocol;
-using DistCache.Replication;
+using DistCache.Routing;
+using Microsoft.Extensions.Logging;
 
-namespace DistCache.Caches;
+namespace DistCache.Locks;
 
 /// <summary>
 /// The lease of one held lock: when it ends, and how it is extended and renewed. A lease counts from the moment before its request was
@@ -29,7 +30,10 @@ internal sealed class LockLease : ILockLease
     private readonly TurnQueue _steps = new();
     private readonly LockCalls _calls;
     private readonly TimeProvider _time;
+    private readonly ILogger _logger;
     private readonly LockQuorum _quorum;
+    private readonly LockCall _call;
+    private readonly bool _outlivesProcess;
 
     /// <summary>Fixed for this lease. A client takes the setting from its servers, which may be replaced meanwhile.</summary>
     private readonly bool _needsQuorum;
@@ -50,11 +54,28 @@ internal sealed class LockLease : ILockLease
     private bool _isLost;
     private bool _isReleased;
 
-    public LockLease(LockCalls calls, CompareAndSetRequest acquire, EntryVersion version, Moment start, TimeSpan lease)
+    public LockLease(
+        NodeContext context,
+        NodeLocks locks,
+        LockCalls calls,
+        LockCall call,
+        CompareAndSetRequest acquire,
+        EntryVersion version,
+        Moment start
+    )
     {
-        (_calls, _time, _quorum) = (calls, calls.Context.Time, calls.Locks.Quorum);
+        _calls = calls;
+        _call = call;
+        _time = context.Time;
+        _logger = context.Logger;
+        _quorum = locks.Quorum;
+        _outlivesProcess = locks.OutliveProcess;
         _needsQuorum = _quorum.IsNeeded;
-        (_acquire, _version, _start, _lease, _duration) = (acquire, version, start, lease, lease);
+        _acquire = acquire;
+        _version = version;
+        _lease = call.Lease;
+        _start = start;
+        _duration = call.Lease;
         Token = (long)version.Clock;
         _end = CreateTimer(WatchEnd);
         Set(_end, Left);
@@ -71,10 +92,7 @@ internal sealed class LockLease : ILockLease
         }
     }
 
-    /// <summary>The timestamp at which the call for the lock began, and its time limit.</summary>
-    public required (long BeganAt, TimeSpan AtMost) Wait { get; init; }
-
-    public TimeSpan WaitLeft => Wait.AtMost - _time.GetElapsedTime(Wait.BeganAt);
+    public TimeSpan WaitLeft => _call.WaitAtMost - _time.GetElapsedTime(_call.BeganAt);
 
     private TimeSpan Left => IsEndless ? _duration : _duration - _start.AgeBy(_time);
 
@@ -82,7 +100,7 @@ internal sealed class LockLease : ILockLease
     /// Without peers and files a lock ends with its process, so a renewing lock needs no end. Then it also survives a debugger, and a test
     /// that advances the application's clock.
     /// </summary>
-    private bool IsEndless => _renewal is not null && !_calls.Locks.LocksOutliveProcess;
+    private bool IsEndless => _renewal is not null && !_outlivesProcess;
 
     /// <summary>The time within which a renewing lock must be renewed.</summary>
     private TimeSpan Period => _needsQuorum && _lease > LockQuorum.LongestConfirmation ? LockQuorum.LongestConfirmation : _lease;
@@ -93,7 +111,13 @@ internal sealed class LockLease : ILockLease
         cancellationToken.ThrowIfCancellationRequested();
         var step = _steps.RunAsync(() => ExtendInTurnAsync(lease));
         var failure = await _time.Rejoin(step.WaitAsync(cancellationToken)).ConfigureAwait(false);
-        return IsHeld() && (failure is null ? true : throw failure);
+        var isHeld = IsHeld();
+        if (isHeld && failure is not null)
+        {
+            throw failure;
+        }
+
+        return isHeld;
     }
 
     public async ValueTask<bool> TryBeginRenewalsAsync(CacheLock handle, bool asksWitnesses, CancellationToken cancellationToken)
@@ -130,7 +154,8 @@ internal sealed class LockLease : ILockLease
                 return;
             }
 
-            (wasLost, _isReleased) = (_isLost, true);
+            wasLost = _isLost;
+            _isReleased = true;
             StopTimersLocked();
         }
 
@@ -144,7 +169,7 @@ internal sealed class LockLease : ILockLease
             {
                 if (!await _calls.ReleaseAsync(_acquire, _version, _isVersionInDoubt, _claim).ConfigureAwait(false) && !wasLost)
                 {
-                    Log.LockNotReleased(_calls.Context.Logger, Token);
+                    Log.LockNotReleased(_logger, Token);
                 }
 
                 return null;
@@ -161,23 +186,12 @@ internal sealed class LockLease : ILockLease
         for (var retries = 0L; IsHeld(); retries++)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var claim = _quorum.NewClaim(_acquire.Key.Span);
-            var confirmation = await ConfirmAsync(claim, _start, isRenewal: false).ConfigureAwait(false);
+            var confirmation = await ClaimOnceAsync().ConfigureAwait(false);
             if (confirmation == Confirmation.Confirmed)
             {
-                // Another holder may have come and gone since the entry was locked. The replies have advanced the clock beyond its token,
-                // and the second round advances the witnesses' clocks beyond this one.
-                Token = _quorum.NewToken();
-                confirmation = await ConfirmAsync(claim, _start, isRenewal: true).ConfigureAwait(false);
-            }
-
-            if (confirmation == Confirmation.Confirmed)
-            {
-                _claim = claim;
                 return true;
             }
 
-            _quorum.WithdrawAsync(claim).Forget();
             var isUnanswered = confirmation == Confirmation.TooFewAnswers;
             if (WaitLeft <= TimeSpan.Zero || (isUnanswered && _quorum.LacksUpgradedMembers))
             {
@@ -201,11 +215,34 @@ internal sealed class LockLease : ILockLease
         return false;
     }
 
+    /// <summary>Asks the members once. A claim that too few of them confirm is withdrawn.</summary>
+    private async Task<Confirmation> ClaimOnceAsync()
+    {
+        var claim = _quorum.NewClaim(_acquire.Key.Span);
+        var confirmation = await ConfirmAsync(claim, _start, isRenewal: false).ConfigureAwait(false);
+        if (confirmation == Confirmation.Confirmed)
+        {
+            // Another holder may have come and gone since the entry was locked. The replies have advanced the clock beyond its token,
+            // and the second round advances the witnesses' clocks beyond this one.
+            Token = _quorum.NewToken();
+            confirmation = await ConfirmAsync(claim, _start, isRenewal: true).ConfigureAwait(false);
+        }
+
+        if (confirmation == Confirmation.Confirmed)
+        {
+            _claim = claim;
+            return confirmation;
+        }
+
+        _quorum.WithdrawAsync(claim).Forget();
+        return confirmation;
+    }
+
     private async Task RenewAsync(WeakReference<CacheLock> handle)
     {
         if (!IsAlive(handle) && IsHeld())
         {
-            Log.LockNotDisposed(_calls.Context.Logger, Token);
+            Log.LockNotDisposed(_logger, Token);
             Lose();
             await ReleaseAsync().ConfigureAwait(false);
             return;
@@ -260,13 +297,13 @@ internal sealed class LockLease : ILockLease
         }
 
         (_version, _lease) = (reply.Version, lease);
-        if (
-            _claim is { } claim
-            && IsHeld()
-            && await ConfirmAsync(claim, start, isRenewal: true).ConfigureAwait(false) is var confirmation and not Confirmation.Confirmed
-        )
+        if (_claim is { } claim && IsHeld())
         {
-            return _calls.FailureOf(confirmation);
+            var confirmation = await ConfirmAsync(claim, start, isRenewal: true).ConfigureAwait(false);
+            if (confirmation != Confirmation.Confirmed)
+            {
+                return _calls.FailureOf(confirmation);
+            }
         }
 
         RelyOn(start, isRenewing ? ReliedOn * Period : lease);
@@ -356,7 +393,6 @@ internal sealed class LockLease : ILockLease
             StopTimersLocked();
         }
 
-        var logger = _calls.Context.Logger;
         if (wasHeld)
         {
             _calls.CountEnd();
@@ -365,7 +401,7 @@ internal sealed class LockLease : ILockLease
         CancelLostAsync().Forget();
         if (wasHeld && _renewal is not null && reason is not null)
         {
-            Log.LockLost(logger, Token, reason);
+            Log.LockLost(_logger, Token, reason);
         }
     }
 
@@ -378,7 +414,7 @@ internal sealed class LockLease : ILockLease
         }
         catch (AggregateException exception)
         {
-            Log.LostCallbackFailed(_calls.Context.Logger, exception);
+            Log.LostCallbackFailed(_logger, exception);
         }
     }
 

@@ -2,10 +2,11 @@ using System.Text;
 using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Routing;
 using DistCache.Storage;
 
-namespace DistCache.Replication;
+namespace DistCache.Locks;
 
 /// <summary>
 /// Gives the locks that this node leads to their waiters in the order of their tickets. A queue has one place for each node with waiters,

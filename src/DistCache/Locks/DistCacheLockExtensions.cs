@@ -1,5 +1,5 @@
 using System.ComponentModel;
-using DistCache.Caches;
+using DistCache.Locks;
 
 namespace DistCache;
 
@@ -73,24 +73,12 @@ public static class DistCacheLockExtensions
         LockLimits.CheckRenewingLease(lease.Value);
         while (await cache.TryLockAsync(name, lease.Value, waitAtMost, cancellationToken).ConfigureAwait(false) is { } held)
         {
-            var isRenewing = false;
-            try
-            {
-                isRenewing = await held.Lease.TryBeginRenewalsAsync(held, asksWitnesses: true, cancellationToken).ConfigureAwait(false);
-            }
-            finally
-            {
-                if (!isRenewing)
-                {
-                    await held.DisposeAsync().ConfigureAwait(false);
-                }
-            }
-
-            if (isRenewing)
+            if (await TryBeginRenewalsAsync(held, cancellationToken).ConfigureAwait(false))
             {
                 return held;
             }
 
+            // The witnesses have refused the lock, or it has ended meanwhile. The caller lines up again for the rest of its wait.
             if (waitAtMost != Timeout.InfiniteTimeSpan)
             {
                 waitAtMost = held.Lease.WaitLeft;
@@ -128,4 +116,23 @@ public static class DistCacheLockExtensions
         ?? throw new InvalidOperationException(
             $"{cache.GetType()}.TryLockAsync returned null although the wait had no limit. Pass waitAtMost on to the cache that it wraps."
         );
+
+    // Makes a new lock renew itself, and releases the lock if that fails.
+    private static async ValueTask<bool> TryBeginRenewalsAsync(CacheLock held, CancellationToken cancellationToken)
+    {
+        var isRenewing = false;
+        try
+        {
+            isRenewing = await held.Lease.TryBeginRenewalsAsync(held, asksWitnesses: true, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            if (!isRenewing)
+            {
+                await held.DisposeAsync().ConfigureAwait(false);
+            }
+        }
+
+        return isRenewing;
+    }
 }

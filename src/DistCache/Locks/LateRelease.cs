@@ -1,9 +1,10 @@
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Routing;
 
-namespace DistCache.Replication;
+namespace DistCache.Locks;
 
 /// <summary>
 /// Releases a lock that its holder disposes after the node has stopped, as in a service's <c>Dispose</c>. The stop itself must not release

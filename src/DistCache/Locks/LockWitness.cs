@@ -3,7 +3,7 @@ using DistCache.Guarding;
 using DistCache.Protocol;
 using DistCache.Routing;
 
-namespace DistCache.Replication;
+namespace DistCache.Locks;
 
 /// <summary>
 /// Remembers who holds the renewing locks, for <see cref="LockQuorum"/>. The records are in memory only, and end by this node's monotonic

@@ -1,9 +1,8 @@
 using System.Globalization;
 using DistCache.Protocol;
-using DistCache.Replication;
 using DistCache.Routing;
 
-namespace DistCache.Caches;
+namespace DistCache.Replication;
 
 /// <summary>Explains why the cluster did not make an atomic operation.</summary>
 internal static class ChangeFailures

@@ -6,7 +6,7 @@ using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace DistCache.Tests.Caches;
+namespace DistCache.Tests.Locks;
 
 /// <summary>Extensions and renewals, on nodes whose clock moves only when the test says so.</summary>
 [CancelAfter(Patience.Milliseconds)]

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace DistCache.Entries;
+namespace DistCache.Locks;
 
 /// <summary>
 /// The value of a lock's entry, which identifies the call that acquired it: a clock value (8 bytes) and an origin (4 bytes).

@@ -5,7 +5,7 @@ using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Routing;
 
-namespace DistCache.Replication;
+namespace DistCache.Locks;
 
 /// <summary>The result of asking the members to confirm the holder of a lock.</summary>
 internal enum Confirmation

@@ -1,91 +1,66 @@
 using DistCache.Diagnostics;
-using DistCache.Engine;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
 
-namespace DistCache.Caches;
+namespace DistCache.Locks;
 
-/// <summary>Acquires, extends and releases the locks of one <see cref="VersionedCache"/>, and records these operations.</summary>
+/// <summary>What the locks of all caches on one node share.</summary>
+/// <param name="Waiters">Lines up this node's callers.</param>
+/// <param name="Coordinator">Changes the entries of locks.</param>
+/// <param name="Quorum">Asks the witnesses.</param>
+/// <param name="LateRelease">Releases a lock after the node has stopped.</param>
+/// <param name="Changes">Knows why a request was refused.</param>
+/// <param name="OutliveProcess">Locks can outlive this process, on other nodes or in files.</param>
+internal sealed record NodeLocks(
+    LockWaiters Waiters,
+    LockCoordinator Coordinator,
+    LockQuorum Quorum,
+    LateRelease LateRelease,
+    ChangeCoordinator Changes,
+    bool OutliveProcess
+);
+
+/// <summary>The arguments of one call for a lock, with the timestamp at which the call began.</summary>
+internal readonly record struct LockCall(byte[] Key, TimeSpan Lease, long BeganAt, TimeSpan WaitAtMost);
+
+/// <summary>The entry of a lock as its owners have it.</summary>
+/// <param name="Version">The entry's version.</param>
+/// <param name="Id">The <see cref="LockId"/> of the holder.</param>
+internal readonly record struct StoredLock(EntryVersion Version, ReadOnlyMemory<byte> Id);
+
+/// <summary>Acquires, extends and releases the locks of one <see cref="IDistCache"/>, and records these operations.</summary>
 /// <param name="context">What the classes of the node share.</param>
 /// <param name="locks">Sends the requests.</param>
-/// <param name="changes">Knows why a request was refused.</param>
-/// <param name="entries">Reads a lock's entry.</param>
-/// <param name="gate">Makes calls wait until the node has joined.</param>
+/// <param name="waitForStart">Completes when the node has joined.</param>
+/// <param name="read">Reads a lock's entry; null if there is none, or if no owner answers.</param>
 /// <param name="observer">Records each request to a leader. The time that a caller waits for its turn is no part of an operation.</param>
 /// <param name="countLocks">Gets 1 when a lock is acquired, and -1 when it ends.</param>
 internal sealed class LockCalls(
     NodeContext context,
-    LockPart locks,
-    ChangeCoordinator changes,
-    IEntries entries,
-    StartGate gate,
+    NodeLocks locks,
+    Func<CancellationToken, ValueTask> waitForStart,
+    Func<ReadOnlyMemory<byte>, ValueTask<StoredLock?>> read,
     OperationObserver observer,
     Action<int> countLocks
 )
 {
     private readonly TimeProvider _time = context.Time;
 
-    public NodeContext Context => context;
-
-    public LockPart Locks => locks;
-
     /// <summary>See <see cref="IDistCache.TryLockAsync"/>. The arguments are checked.</summary>
     public async ValueTask<CacheLock?> TryLockAsync(byte[] key, TimeSpan lease, TimeSpan waitAtMost, CancellationToken cancellationToken)
     {
-        var beganAt = _time.GetTimestamp();
-        await gate.WaitToWriteAsync(cancellationToken).ConfigureAwait(false);
-        var waiters = locks.Waiters;
-        var waiter = waitAtMost > TimeSpan.Zero ? waiters.Join(key, beganAt, waitAtMost, cancellationToken) : null;
-        var (reply, hasWaited) = (default(ChangeReply), false);
-        try
-        {
-            while (waiter is null || await waiters.WaitForTurnAsync(waiter).ConfigureAwait(false))
-            {
-                // Each attempt has its own id, because a failed attempt is released in the background.
-                var request = locks.Coordinator.NewAcquire(key, lease, waiter);
-                var start = Moment.Now(_time);
-                var attempt = ObserveAsync(Operation.Lock, key, () => locks.Coordinator.AcquireAsync(request, cancellationToken));
-                hasWaited |= !attempt.IsCompleted;
-                reply = await attempt.ConfigureAwait(false);
-                if (waiter is not null)
-                {
-                    waiters.Report(waiter, reply, ReachOf(reply));
-                }
-
-                if (reply.Outcome == ChangeOutcome.Changed)
-                {
-                    countLocks(1);
-                    return new CacheLock(new LockLease(this, request, reply.Version, start, lease) { Wait = (beganAt, waitAtMost) });
-                }
-
-                if (waiter is null || waiters.LeftOf(waiter) <= TimeSpan.Zero)
-                {
-                    return reply.Outcome == ChangeOutcome.NotExpected ? null : throw FailureOf(Operation.Lock, reply);
-                }
-            }
-
-            return waiter.Failure is { } failure ? throw FailureOf(Operation.Lock, failure) : null;
-        }
-        finally
-        {
-            if (waiter is not null)
-            {
-                waiters.Leave(waiter, hasLock: reply?.Outcome == ChangeOutcome.Changed);
-            }
-
-            // Leave the thread that leads the key or releases the lock, which the caller's code might block.
-            if (hasWaited || waiter is { HasSlept: true })
-            {
-                await _time.Yield();
-            }
-        }
+        var call = new LockCall(key, lease, _time.GetTimestamp(), waitAtMost);
+        await waitForStart(cancellationToken).ConfigureAwait(false);
+        return waitAtMost > TimeSpan.Zero
+            ? await WaitInLineAsync(call, cancellationToken).ConfigureAwait(false)
+            : await AskOnceAsync(call, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Gives a held lock the lease that <paramref name="acquire"/> names.</summary>
     public async ValueTask<ChangeReply> ExtendAsync(CompareAndSetRequest acquire, EntryVersion version) =>
-        await EngineEntries
+        await ChangeCoordinator
             .LeaveLeaderAsync(ObserveAsync(Operation.ExtendLock, acquire.Key, () => locks.Coordinator.ExtendAsync(acquire, version)), _time)
             .ConfigureAwait(false);
 
@@ -99,14 +74,18 @@ internal sealed class LockCalls(
     /// </param>
     public async ValueTask<EntryVersion?> FindReplaceableAsync(CompareAndSetRequest acquire, bool orEarlierHolder)
     {
-        var read = await entries.ReadAsync(acquire.Key, new ReadMode { WithValue = true, IsPassive = true }, default).ConfigureAwait(false);
+        var found = await read(acquire.Key).ConfigureAwait(false);
         await _time.Yield();
+        if (found is not { } stored)
+        {
+            return null;
+        }
 
         // An id from the future was made by a clock that has been corrected since. Its holder is not the later one.
         var own = LockId.ClockOf(acquire.Value.Span);
-        var isEarlier = LockId.ClockOf(read.Value.Span) < own && own <= context.Clock.Current;
-        var isReplaceable = read.Value.Span.SequenceEqual(acquire.Value.Span) || (orEarlierHolder && isEarlier);
-        return read.IsHit && isReplaceable ? read.Version : null;
+        var isEarlier = LockId.ClockOf(stored.Id.Span) < own && own <= context.Clock.Current;
+        var isReplaceable = stored.Id.Span.SequenceEqual(acquire.Value.Span) || (orEarlierHolder && isEarlier);
+        return isReplaceable ? stored.Version : null;
     }
 
     /// <summary>Releases a lock. A failed release is retried in the background. At the latest, the lock ends with its lease.</summary>
@@ -118,11 +97,15 @@ internal sealed class LockCalls(
     public async ValueTask<bool> ReleaseAsync(CompareAndSetRequest acquire, EntryVersion version, bool isVersionInDoubt, LockClaim? claim)
     {
         var late = locks.LateRelease;
-
-        // The node may also stop during the usual release, and then retries nothing.
-        if ((!late.IsNeeded && await TryReleaseAsync(acquire, version, isVersionInDoubt, claim).ConfigureAwait(false)) || !late.IsNeeded)
+        if (!late.IsNeeded)
         {
-            return true;
+            var isAnswered = await TryReleaseAsync(acquire, version, isVersionInDoubt, claim).ConfigureAwait(false);
+
+            // A failed release is retried in the background, unless the node has stopped meanwhile.
+            if (isAnswered || !late.IsNeeded)
+            {
+                return true;
+            }
         }
 
         var release = LockCoordinator.ReleaseOf(acquire, version);
@@ -140,7 +123,7 @@ internal sealed class LockCalls(
                 $"The {operation} was rejected: locks and pending database writes may take 10 % of a node's memory budget, or the node is "
                     + "full and evicts nothing (Memory.Eviction). Raise Memory.SizeLimit, or hold fewer locks at a time."
             )
-            : ChangeFailures.Unavailable(operation, reply, changes);
+            : ChangeFailures.Unavailable(operation, reply, locks.Changes);
 
     public DistCacheUnavailableException FailureOf(Confirmation confirmation) =>
         new(
@@ -154,6 +137,84 @@ internal sealed class LockCalls(
                     + ". Wait longer for the lock (CacheLockOptions.WaitAtMost)."
             : "The renewing lock was not confirmed: fewer nodes answered in time than Replication.MinimumMembers requires."
         );
+
+    private async ValueTask<CacheLock?> AskOnceAsync(LockCall call, CancellationToken cancellationToken)
+    {
+        var attempt = BeginAttempt(call, waiter: null, cancellationToken);
+        var hasWaited = !attempt.Reply.IsCompleted;
+        try
+        {
+            return ResultOf(call, attempt, await attempt.Reply.ConfigureAwait(false));
+        }
+        finally
+        {
+            // Leave the thread that leads the key, which the caller's code might block.
+            if (hasWaited)
+            {
+                await _time.Yield();
+            }
+        }
+    }
+
+    /// <summary>Asks the leader each time that it is the caller's turn, until the caller has the lock or its wait ends.</summary>
+    private async ValueTask<CacheLock?> WaitInLineAsync(LockCall call, CancellationToken cancellationToken)
+    {
+        var waiters = locks.Waiters;
+        var waiter = waiters.Join(call.Key, call.BeganAt, call.WaitAtMost, cancellationToken);
+        var hasLock = false;
+        var hasWaited = false;
+        try
+        {
+            while (await waiters.WaitForTurnAsync(waiter).ConfigureAwait(false))
+            {
+                var attempt = BeginAttempt(call, waiter, cancellationToken);
+                hasWaited |= !attempt.Reply.IsCompleted;
+                var reply = await attempt.Reply.ConfigureAwait(false);
+                hasLock = reply.Outcome == ChangeOutcome.Changed;
+                waiters.Report(waiter, reply, ReachOf(reply));
+                if (hasLock || waiters.LeftOf(waiter) <= TimeSpan.Zero)
+                {
+                    return ResultOf(call, attempt, reply);
+                }
+            }
+
+            return waiter.Failure is { } failure ? throw FailureOf(Operation.Lock, failure) : null;
+        }
+        finally
+        {
+            waiters.Leave(waiter, hasLock);
+
+            // Leave the thread that leads the key or releases the lock, which the caller's code might block.
+            if (hasWaited || waiter.HasSlept)
+            {
+                await _time.Yield();
+            }
+        }
+    }
+
+    private Attempt BeginAttempt(LockCall call, LockWaiters.Waiter? waiter, CancellationToken cancellationToken)
+    {
+        // Each attempt has its own id, because a failed attempt is released in the background.
+        var request = locks.Coordinator.NewAcquire(call.Key, call.Lease, waiter);
+        var start = Moment.Now(_time);
+        var reply = ObserveAsync(Operation.Lock, call.Key, () => locks.Coordinator.AcquireAsync(request, cancellationToken));
+        return new Attempt(request, start, reply);
+    }
+
+    /// <summary>Ends a call with its last attempt. Returns null if another caller holds the lock.</summary>
+    private CacheLock? ResultOf(LockCall call, Attempt attempt, ChangeReply reply)
+    {
+        switch (reply.Outcome)
+        {
+            case ChangeOutcome.Changed:
+                countLocks(1);
+                return new CacheLock(new LockLease(context, locks, this, call, attempt.Request, reply.Version, attempt.Start));
+            case ChangeOutcome.NotExpected:
+                return null;
+            default:
+                throw FailureOf(Operation.Lock, reply);
+        }
+    }
 
     private FailureReach ReachOf(ChangeReply reply)
     {
@@ -225,4 +286,7 @@ internal sealed class LockCalls(
 
         return reply;
     }
+
+    /// <summary>One request for a lock. The lease counts from its start.</summary>
+    private readonly record struct Attempt(CompareAndSetRequest Request, Moment Start, Task<ChangeReply> Reply);
 }

@@ -1,8 +1,9 @@
 using DistCache.Entries;
 using DistCache.Protocol;
+using DistCache.Replication;
 using DistCache.Routing;
 
-namespace DistCache.Replication;
+namespace DistCache.Locks;
 
 /// <summary>
 /// Acquires, extends and releases locks, and leaves no orphaned lock behind. A lock is an entry whose value is the id of the call that

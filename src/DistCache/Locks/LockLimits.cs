@@ -1,4 +1,4 @@
-namespace DistCache.Caches;
+namespace DistCache.Locks;
 
 /// <summary>Checks the times that an application passes with a lock.</summary>
 internal static class LockLimits

@@ -4,7 +4,7 @@ using DistCache.Tests.Cancellation;
 using DistCache.Tests.Membership;
 using DistCache.Tests.Replication;
 
-namespace DistCache.Tests.Caches;
+namespace DistCache.Tests.Locks;
 
 /// <summary>Each option of <c>TryAcquireLockAsync</c> has the effect of its name.</summary>
 [CancelAfter(Patience.Milliseconds)]

@@ -3,7 +3,7 @@ using DistCache.Entries;
 using DistCache.Guarding;
 using DistCache.Protocol;
 
-namespace DistCache.Replication;
+namespace DistCache.Locks;
 
 /// <summary>
 /// Which waiters of a lock get the failure of a request at once. The others get it only if it lasts until their wait ends.

@@ -1,4 +1,4 @@
-namespace DistCache.Caches;
+namespace DistCache.Locks;
 
 /// <summary>
 /// A point in time on both clocks. The monotonic clock stands still while the machine is suspended, and the wall clock can be set back, so

@@ -1,0 +1,82 @@
+using System.Text.RegularExpressions;
+
+namespace DistCache.Tests.Architecture;
+
+/// <summary>
+/// The core names no feature, neither in code nor in comments. <see cref="LayeringTests"/> keeps the features' types out.
+/// </summary>
+internal sealed partial class CoreTests
+{
+    private const string Remedy =
+        "Remedy: give the feature's keys a row in KeySpaces and ask KeySpaces.Has for a trait, or add a member to ChangeRequest and ask "
+        + "the request. Put the feature's reasons at its row. See \"Key spaces\" in docs/architecture.md.";
+
+    private static readonly string[] Folders = ["Storage", "Replication", "Near", "Persistence"];
+
+    private static readonly (string Path, string Word)[] Exceptions =
+    [
+        // The documentation of public options tells applications what is protected.
+        ("Storage/MemoryOptions.cs", "session"),
+        ("Storage/MemoryOptions.cs", "sign in"),
+        // A folder has a lock file.
+        ("Persistence/Disks/FolderDisk.cs", "is lock"),
+        // The protocol of leases calls the unbroken series of one holder's leases a session.
+        ("Near/NearCopyDirectory.cs", "session"),
+        ("Near/PeerLease.cs", "session"),
+        ("Replication/Leases/ReplicaLeases.cs", "session"),
+    ];
+
+    [TestCaseSource(nameof(Folders))]
+    public void Core_Files_NameNoFeature(string folder)
+    {
+        var library = Path.Combine(Repository.Sources, "DistCache");
+        Violations.AssertNone(
+            Directory
+                .EnumerateFiles(Path.Combine(library, folder), "*.cs", SearchOption.AllDirectories)
+                .SelectMany(file => FindViolations(Path.GetRelativePath(library, file).Replace('\\', '/'), File.ReadAllLines(file)))
+        );
+    }
+
+    [TestCase("if (request is PermitRequest)")]
+    [TestCase("private long _rateLimitBytes;")]
+    [TestCase("// Sign-ins stay.")]
+    [TestCase("var isSession = true;")]
+    [TestCase("request.LockId.IsEmpty")]
+    [TestCase("bool IsLock(byte[] key)")]
+    [TestCase("KeySpaces.Lock.Contains(key)")]
+    [TestCase("KeySpaces.Of(key).Kind")]
+    [TestCase("key.StartsWith(\"hybrid:\"u8)")]
+    [TestCase("// A Redis client can set this.")]
+    public void FindViolations_NamedFeature_IsReportedWithTheRemedy(string line) =>
+        Assert.That(
+            FindViolations("Storage/A.cs", [line]).ToArray(),
+            Is.Not.Empty.And.All.StartsWith("Storage/A.cs(1): ").And.All.EndsWith(Remedy)
+        );
+
+    [TestCase("lock (_lock) // The shard's lock guards it.")]
+    [TestCase("KeySpaces.Has(key, KeyTraits.Unsaved)")]
+    [TestCase("Redistribute(HybridClock clock, source.Record.Identity)")]
+    public void FindViolations_WordsOfTheCore_AreNotReported(string line) => Violations.AssertNone(FindViolations("Storage/A.cs", [line]));
+
+    private static IEnumerable<string> FindViolations(string path, string[] lines) =>
+        from line in lines.Index()
+        let words = WordBreak().Replace(line.Item, " ").ToLowerInvariant()
+        from match in Feature().Matches(words).Concat(Row().Matches(line.Item))
+        let name = match.Groups["name"].Value
+        where !Exceptions.Contains((path, name))
+        select $"{path}({line.Index + 1}): the core names a feature (\"{name}\"). {Remedy}";
+
+    [GeneratedRegex("[_-]|(?<=[a-z])(?=[A-Z])")]
+    private static partial Regex WordBreak();
+
+    /// <summary>"Lock" and "source" alone are words of the core too, so only their compounds count.</summary>
+    [GeneratedRegex(
+        @"\b(?<name>lock (id|mark|queue|turn|waiter|holder|lease)|(is|takes|cache|distributed|renewing) lock(?! free)|fencing|witness"
+            + "|rate limit(er|ing)?|permit|session|sign (in|out)|hybrid(?! (logical )?clock)|output cache|source record|sourced"
+            + @"|finish writes|write (behind|through)|database|singleton|redis|dashboard|signal r|fusion cache)(e?s)?\b"
+    )]
+    private static partial Regex Feature();
+
+    [GeneratedRegex(@"\b(?<name>KeySpaces\.(?!Has\b)\w+|KeyKind)\b")]
+    private static partial Regex Row();
+}
