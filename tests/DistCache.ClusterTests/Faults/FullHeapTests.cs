@@ -33,7 +33,7 @@ internal sealed class FullHeapTests : SavedClusterTest
             $"--DistCache:DiskTier:Folder={Path.Combine(Root, "tier")}",
             $"--DistCache:DiskTier:SizeLimit={512 << 20}",
         ];
-        await using var process = Start(heapBytes: 256 << 20, [.. cluster.SettingsOf(1), .. hasDisks ? disks : [], $"--Room={12 << 20}"]);
+        await using var process = Start(heapBytes: 256 << 20, [.. cluster.SettingsOf(1), .. hasDisks ? disks : [], $"--Room={32 << 20}"]);
         await cluster.WaitUntilAsync("both nodes own slots", async () =>
             (await cluster[0].ViewAsync()).Alive.Count(static member => member.Share > 0) == 2
         );
@@ -42,7 +42,10 @@ internal sealed class FullHeapTests : SavedClusterTest
         await process.ReadAfterAsync("full");
 
         var write = SetUntilAcknowledgedAsync(cluster, "large");
-        await Wait.UntilAsync(() => process.Log.Contains(nameof(OutOfMemoryException), StringComparison.Ordinal));
+        await Wait.UntilAsync(
+            () => process.Log.Contains(nameof(OutOfMemoryException), StringComparison.Ordinal),
+            describe: () => Task.FromResult(process.Log)
+        );
         process.WriteLine("free");
         await write;
 

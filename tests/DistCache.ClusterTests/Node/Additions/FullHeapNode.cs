@@ -39,7 +39,7 @@ internal static class FullHeapNode
         return 0;
     }
 
-    /// <param name="roomBytes">The heap is filled until an array of this size no longer fits; with 0, until no object fits.</param>
+    /// <param name="roomBytes">So much of the heap stays free. With 0, the heap is filled until no object fits.</param>
     private static void Exhaust(int roomBytes)
     {
         var (held, count) = (new byte[100_000][], 0);
@@ -48,7 +48,8 @@ internal static class FullHeapNode
         GC.Collect();
         if (roomBytes > 0)
         {
-            Fill(held, ref count, 1 << 20, roomBytes);
+            // The size is computed, because a large allocation can fail during a background collection while half of the heap is free.
+            held[0] = new byte[GC.GetGCMemoryInfo().TotalAvailableMemoryBytes - GC.GetTotalMemory(forceFullCollection: true) - roomBytes];
             Console.WriteLine("full");
 
             // The 6 s begin when the test has seen an allocation of the library fail.
@@ -58,7 +59,7 @@ internal static class FullHeapNode
         {
             for (var bytes = 64 << 10; bytes >= 16; bytes /= 4)
             {
-                Fill(held, ref count, bytes, 0);
+                Fill(held, ref count, bytes);
             }
         }
 
@@ -67,17 +68,13 @@ internal static class FullHeapNode
         GC.Collect();
     }
 
-    private static void Fill(byte[][] held, ref int count, int bytes, int roomBytes)
+    private static void Fill(byte[][] held, ref int count, int bytes)
     {
         try
         {
             for (; count < held.Length; count++)
             {
                 held[count] = new byte[bytes];
-                if (roomBytes > 0)
-                {
-                    GC.KeepAlive(new byte[roomBytes]);
-                }
             }
         }
         catch (OutOfMemoryException)
