@@ -122,11 +122,23 @@ internal abstract class SavedClusterTest : ClusterTest
     {
         const int Step = 7;
         int[] running = [.. cluster.Running];
-        var counts = await Task.WhenAll(
-            Enumerable.Range(0, Counters).Select(i => cluster[running[i % running.Length]].IncrementAsync($"counter:{i}", Step))
-        );
+        Assert.That(await IncrementAllAsync(by: 0), Is.All.EqualTo(contents.Count), "the counters before the increment");
+
+        // A node enters the slot map a moment after it is ready. An increment that is in flight just then may have an unknown outcome.
+        await cluster.WaitUntilAsync("all nodes are in one slot map", async () =>
+        {
+            var views = await Task.WhenAll(running.Select(index => cluster[index].ViewAsync()));
+            return views.All(view =>
+                view.TableHash == views[0].TableHash && view.Alive.Count(static member => member.Share > 0) == running.Length
+            );
+        });
         contents.Count += Step;
-        Assert.That(counts, Is.All.EqualTo(contents.Count), "the counters");
+        Assert.That(await IncrementAllAsync(Step), Is.All.EqualTo(contents.Count), "the counters");
+
+        Task<long[]> IncrementAllAsync(int by) =>
+            Task.WhenAll(
+                Enumerable.Range(0, Counters).Select(i => cluster[running[i % running.Length]].IncrementAsync($"counter:{i}", by))
+            );
     }
 
     private static bool Contains(string file, byte[] text)
