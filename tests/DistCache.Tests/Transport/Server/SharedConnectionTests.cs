@@ -17,7 +17,7 @@ internal sealed class SharedConnectionTests
     {
         _time = new ManualTime();
         _node = await TestNode.StartAsync("node", time: _time);
-        _proxy = new HttpMessageInvoker(new SocketsHttpHandler { UseProxy = false, EnableMultipleHttp2Connections = true });
+        _proxy = NewProxy();
         _member = Open(RawStream.Frame(RawStream.Hello()));
         await _member.ReadAsync();
     }
@@ -79,7 +79,14 @@ internal sealed class SharedConnectionTests
     [Test]
     public async Task SilentStreams_BeyondTheLimit_MakeRoomForAMember()
     {
-        var strangers = Enumerable.Range(0, TransportLimits.UnauthenticatedStreams + 50).Select(_ => Open([0])).ToList();
+        // So many streams need two connections. Each needs a member, or the node would close it: see the next test.
+        using var secondProxy = NewProxy();
+        using var secondMember = Open(RawStream.Frame(RawStream.Hello()), secondProxy);
+        await secondMember.ReadAsync();
+        var strangers = Enumerable
+            .Range(0, TransportLimits.UnauthenticatedStreams + 50)
+            .Select(i => Open([0], i % 2 == 0 ? _proxy : secondProxy))
+            .ToList();
 
         var firstEnd = await await Task.WhenAny(strangers.Select(static stranger => stranger.ReadStatusAsync()));
         using var member = Open(RawStream.Frame(RawStream.Hello()));
@@ -89,5 +96,22 @@ internal sealed class SharedConnectionTests
         strangers.ForEach(static stranger => stranger.Dispose());
     }
 
-    private RawStream Open(byte[] firstBytes) => new(_node.Address, firstBytes, client: _proxy);
+    [Test]
+    public void SilentStreams_OnAConnectionWithoutAMember_CloseItWhenTheirHeadersExceedTheBytesOfAHandshake()
+    {
+        using var secondProxy = NewProxy();
+        var strangers = Enumerable.Range(0, TransportLimits.StreamsPerConnection).Select(_ => Open([0], secondProxy)).ToList();
+
+        var failure = Assert.CatchAsync<HttpRequestException>(async () =>
+            await await Task.WhenAny(strangers.Select(static stranger => stranger.ReadStatusAsync()))
+        );
+
+        TestContext.Out.WriteLine(failure!.GetBaseException().Message);
+        strangers.ForEach(static stranger => stranger.Dispose());
+    }
+
+    /// <summary>Has one connection. With several, the order of threads would decide which connection gets a stream.</summary>
+    private static HttpMessageInvoker NewProxy() => new(new SocketsHttpHandler { UseProxy = false });
+
+    private RawStream Open(byte[] firstBytes, HttpMessageInvoker? proxy = null) => new(_node.Address, firstBytes, client: proxy ?? _proxy);
 }
