@@ -1,4 +1,6 @@
 using NUnit.Framework;
+using NUnit.Framework.Interfaces;
+using NUnit.Framework.Internal;
 
 namespace DistCache.TestHarness;
 
@@ -16,8 +18,16 @@ public static class Programs
             .FirstOrDefault(File.Exists);
 
     /// <summary>As <see cref="Find"/>, but skips the test if there is no such program.</summary>
-    public static string Require(string name, params IEnumerable<string> folders) =>
-        Find(name, folders) ?? throw Missing(name, "It is not on the PATH.");
+    public static string Require(string name, params IEnumerable<string> folders)
+    {
+        // The quick tier needs no outside program. A mistake must show also on a machine that has the program.
+        if (!IsInProcessesTier(TestExecutionContext.CurrentContext.CurrentTest))
+        {
+            throw new InvalidOperationException($"This test needs {name}. Give it [Category(\"Processes\")].");
+        }
+
+        return Find(name, folders) ?? throw Missing(name, "It is not on the PATH.");
+    }
 
     /// <summary>The path of a Node.js script in a folder of tests/. Skips the test unless the folder's packages are installed.</summary>
     public static string RequireScript(string folder, string name) =>
@@ -27,4 +37,7 @@ public static class Programs
 
     /// <summary>The exception that skips a test. .ci/run reads the name from its message, up to the first full stop.</summary>
     public static IgnoreException Missing(string name, string remedy) => new($"Missing program: {name}. {remedy}");
+
+    private static bool IsInProcessesTier(ITest? test) =>
+        test is not null && (test.Properties[PropertyNames.Category].Contains("Processes") || IsInProcessesTier(test.Parent));
 }

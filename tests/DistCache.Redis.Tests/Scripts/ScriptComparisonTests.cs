@@ -1,6 +1,7 @@
 namespace DistCache.Redis.Tests;
 
 /// <summary>The same scripts on a real Redis and on the port.</summary>
+[Category("Processes")]
 internal sealed class ScriptComparisonTests
 {
     private static readonly string AllBytes = string.Concat(Enumerable.Range(0, 256).Select(static code => (char)code));
