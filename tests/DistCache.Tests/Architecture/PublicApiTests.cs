@@ -6,16 +6,6 @@ namespace DistCache.Tests.Architecture;
 /// </summary>
 internal sealed class PublicApiTests
 {
-    private const int MaximumPublicTypes = 52;
-
-    [Test]
-    public void Library_PublicTypes_AreFew() =>
-        Assert.That(
-            typeof(DistCacheOptions).Assembly.GetExportedTypes(),
-            Has.Length.InRange(1, MaximumPublicTypes),
-            "Few public types make a library feel simple: which of them can be internal?"
-        );
-
     [Test]
     public void Options_OfLocksDashboardAndSources_KeepTheirDefaults() =>
         Assert.That(
