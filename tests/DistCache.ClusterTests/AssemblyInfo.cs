@@ -1,2 +1,3 @@
-// No fixture is [Parallelizable]: the processes of one test would starve those of another. See docs/decisions/0015.
+// A fixture runs alone, unless it is [Parallelizable] because it does not depend on short time limits. See docs/decisions/0015.
+[assembly: LevelOfParallelism(3)]
 [assembly: ReportStarvation]

@@ -7,6 +7,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The recipe for a table of seeds in <c>docs/discovery.md</c>, with a real PostgreSQL and the page's own table.</summary>
 [Platform(ClusterTest.Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class TableSeedsTests
 {
     private const int SeedsFailEvent = 207;

@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Three servers and three clients under load.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class ClientRunTests : ClusterTest
 {
     private const int Servers = 3;
@@ -22,7 +23,7 @@ internal sealed class ClientRunTests : ClusterTest
         await cluster.WaitUntilSafeAsync();
         var slotMap = (await cluster[0].ViewAsync()).TableHash;
         var logged = Array.ConvertAll(servers, index => cluster[index].Errors.Length);
-        var load = new Load(cluster, keys: 2_000, seed: 1);
+        var load = new Load(cluster, keys: 2_000, seed: 1) { RunsInBursts = true };
         Array.ForEach(servers, load.Leave);
         load.Start();
         try

@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Each node holds more than twice its memory, so most of its values can only be on disk.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class DiskTierTests : SavedClusterTest
 {
     private const int MemoryBytes = 16 << 20;

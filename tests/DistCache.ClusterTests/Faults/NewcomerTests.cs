@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Processes that have just joined take copies before they count for the slot map.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class NewcomerTests : ClusterTest
 {
     private const int Sessions = 100;

@@ -48,7 +48,7 @@ internal sealed class NodeProcess : IAsyncDisposable
     /// <param name="launcher">A command that becomes the process, if it is not to start as it is.</param>
     /// <param name="program">Another build of the node program than this one: the path of its .dll.</param>
     public static NodeProcess Start(string role, IEnumerable<string> configuration, string[]? launcher = null, string? program = null) =>
-        new(program ?? typeof(NodeProcess).Assembly.Location, role, configuration, launcher ?? []);
+        new(program ?? TestRun.NodeProgram, role, configuration, launcher ?? []);
 
     public async Task<Reply> WaitUntilReadyAsync()
     {

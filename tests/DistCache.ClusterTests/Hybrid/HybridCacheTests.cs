@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>HybridCache in three processes, one of which is killed.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class HybridCacheTests : ClusterTest
 {
     private const int Nodes = 3;

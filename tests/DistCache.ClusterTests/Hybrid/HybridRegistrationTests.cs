@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace DistCache.ClusterTests;
 
 /// <summary>With a later version of Microsoft's package than the one that the library brings.</summary>
+[Parallelizable]
 internal sealed class HybridRegistrationTests
 {
     [Test]

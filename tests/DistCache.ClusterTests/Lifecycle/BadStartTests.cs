@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>A node that cannot be what it was told to be ends at once, and says why in one message.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class BadStartTests
 {
     [TestCase("Replication:ReplicaCount", "9", "Replication.ReplicaCount is 9; it must be from 0 to 7.")]

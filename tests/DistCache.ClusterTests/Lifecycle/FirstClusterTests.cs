@@ -1,6 +1,7 @@
 namespace DistCache.ClusterTests;
 
 [Category("Processes")]
+[Parallelizable]
 internal sealed class FirstClusterTests : ClusterTest
 {
     [TestCase(0, 1, 2)]

@@ -4,6 +4,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Nodes that listen on every address, and start before their machines have the one by which the others reach them.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class LateAddressTests : ClusterTest
 {
     private const int Keys = 50;

@@ -6,6 +6,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Processes that speak mutual TLS and know a secret, all by configuration.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class SecureClusterTests : ClusterTest
 {
     private string _folder = null!;

@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>The procedure of docs/persistence.md: save, copy each node's newest snapshot, and start a new cluster on the copies.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class BackupTests : SavedClusterTest
 {
     private const int Nodes = 3;

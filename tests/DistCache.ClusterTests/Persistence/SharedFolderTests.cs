@@ -5,6 +5,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Processes on one machine that have the same setting for their folder.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class SharedFolderTests : SavedClusterTest
 {
     private const int DiskFailed = 804;

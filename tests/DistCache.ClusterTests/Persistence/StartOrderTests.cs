@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Nodes with saved files that start one after another, each when the one before it is ready.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class StartOrderTests : SavedClusterTest
 {
     /// <summary>How the cluster ends. Graceful stops go from the first node to the third.</summary>

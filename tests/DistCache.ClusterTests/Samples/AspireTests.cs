@@ -9,6 +9,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The sample of <c>docs/aspire.md</c>, with Aspire's real orchestrator and dashboard.</summary>
 [Platform("Linux")]
 [Category("Processes")]
+[Parallelizable]
 internal sealed partial class AspireTests
 {
     private readonly ActivityTraceId _trace = ActivityTraceId.CreateRandom();

@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>New web projects that use the library in both ways in which others can: as a package and as a project in a clone.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class PackageTests
 {
     /// <summary>Uses all integrations, and prints whether each one works.</summary>

@@ -9,6 +9,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The sample shop as a web farm: its instances share a secret, but no folder for keys and no server for pushes.</summary>
 [Platform(ClusterTest.Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class ShopFarmTests
 {
     private const string Name = "<img src=x onerror=alert(1)> & \"Ada\"";

@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace DistCache.ClusterTests;
 
 /// <summary>Whom the three ports of a server admit.</summary>
+[Parallelizable]
 internal sealed class ServerAccessTests : ServerTest
 {
     private const string PeerTls = "--set Cluster:Tls:CertificatePath=both.pem --set Cluster:Tls:AuthorityPath=certificate.pem";

@@ -5,6 +5,7 @@ using System.Text;
 namespace DistCache.ClusterTests;
 
 /// <summary>Each mistake ends the command with a message that names the mistake and the remedy.</summary>
+[Parallelizable]
 internal sealed class ServerBadInputTests : ServerTest
 {
     [TestCase("", "The commands are serve, status")]

@@ -8,6 +8,7 @@ using Microsoft.Extensions.Hosting;
 namespace DistCache.ClusterTests;
 
 /// <summary>Servers that join, stop and start again.</summary>
+[Parallelizable]
 internal sealed class ServerClusterTests : ServerTest
 {
     private static readonly string[] Numbers = [.. Enumerable.Range(0, 300).Select(static number => $"{number}")];

@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 namespace DistCache.ClusterTests;
 
 /// <summary>Where the server's settings come from, and what they change.</summary>
+[Parallelizable]
 internal sealed class ServerSettingsTests : ServerTest
 {
     [Test]

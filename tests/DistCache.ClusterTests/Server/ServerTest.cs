@@ -11,7 +11,7 @@ internal abstract class ServerTest
 
     private readonly List<ChildProcess> _processes = [];
 
-    protected static string[] BuiltCommand => [Programs.DotNet, RepositoryRoot.ProgramOf("src/DistCache.Server")];
+    protected static string[] BuiltCommand => [Programs.DotNet, TestRun.ServerProgram];
 
     /// <summary>The working directory of the command. It has a file "secret".</summary>
     protected string Folder { get; private set; } = "";

@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 namespace DistCache.ClusterTests;
 
 /// <summary>The server as its users first meet it.</summary>
+[Parallelizable]
 internal sealed class ServerToolTests : ServerTest
 {
     [Test]

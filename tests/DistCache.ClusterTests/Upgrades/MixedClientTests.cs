@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Releases 0.1 and 0.2 would give a client slots, so they are never members beside one. Release 0.3 knows clients.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class MixedClientTests : ClusterTest
 {
     private const string ShortJoin = "--DistCache:Cluster:JoinTimeout=1s";

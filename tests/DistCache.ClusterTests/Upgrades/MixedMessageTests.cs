@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Messages and the backplane for SignalR while the first of three nodes runs an earlier release.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class MixedMessageTests : ClusterTest
 {
     private const int Old = 0;

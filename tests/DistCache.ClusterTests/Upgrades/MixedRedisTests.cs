@@ -1,6 +1,7 @@
 namespace DistCache.ClusterTests;
 
 /// <summary>The Redis ports of today's server and of an earlier release in one cluster. Each node is the primary of some of the keys.</summary>
+[Parallelizable]
 internal sealed class MixedRedisTests : ServerTest
 {
     private const int Keys = 12;

@@ -8,6 +8,7 @@ namespace DistCache.ClusterTests;
 /// <summary>A node in this process reads entries of which it is the replica. The other nodes are processes.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class MixedReplicaReadTests : ClusterTest
 {
     private const int Rounds = 300;

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Formats.Tar;
 using System.Security.Cryptography;
 using System.Text;
@@ -35,6 +36,8 @@ internal static class ReleasedNode
         ["0.3"] = "f6fb8c2029133b1d822c9ecef859e88fa5113931",
     };
 
+    private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Builds = new();
+
     private static string Tests => RepositoryRoot.Combine("tests", "DistCache.ClusterTests");
 
     /// <summary>
@@ -42,7 +45,10 @@ internal static class ReleasedNode
     /// all tests and later runs share it.
     /// </summary>
     /// <param name="release">The version of a release, such as "0.1".</param>
-    public static async Task<string> GetProgramAsync(string release)
+    public static Task<string> GetProgramAsync(string release) =>
+        Builds.GetOrAdd(release, static release => new(() => FindOrBuildAsync(release))).Value;
+
+    private static async Task<string> FindOrBuildAsync(string release)
     {
         var (commit, files) = (Commits[release], ReadFiles(release));
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\0', [commit, .. files.Values])));
@@ -55,7 +61,7 @@ internal static class ReleasedNode
             Directory.Move(unfinished, folder);
         }
 
-        return Path.Combine(folder, $"{Name}.dll");
+        return await Precompiled.GetAsync(Path.Combine(folder, $"{Name}.dll"));
     }
 
     /// <summary>The texts of the program's project, by file name.</summary>

@@ -13,6 +13,7 @@ namespace DistCache.ClusterTests;
 [TestFixture("0.2")]
 [TestFixture("0.3")]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class UpgradeTests(string release) : ClusterTest
 {
     private const int Nodes = 3;
@@ -39,7 +40,10 @@ internal sealed class UpgradeTests(string release) : ClusterTest
         var duration = TimeSpan.FromSeconds(RunSettings.Number("DISTCACHE_RUN_SECONDS", 0));
         var cluster = NewMixedCluster(Nodes);
         await cluster.StartAllAsync(_released);
-        var load = new Load(cluster, RunSettings.Number("DISTCACHE_RUN_KEYS", 5_000), RunSettings.Seed());
+        var load = new Load(cluster, RunSettings.Number("DISTCACHE_RUN_KEYS", 5_000), RunSettings.Seed())
+        {
+            RunsInBursts = duration == TimeSpan.Zero,
+        };
         load.Start();
         await WaitForWritesAsync(cluster, load);
         for (var step = 0; step < ShortRun || load.Elapsed < duration; step++)

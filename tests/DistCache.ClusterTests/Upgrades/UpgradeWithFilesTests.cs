@@ -3,6 +3,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Earlier releases and this build start on each other's files. Nodes of release 0.2 must start together.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class UpgradeWithFilesTests : SavedClusterTest
 {
     private const int FilesSetAside = 802;

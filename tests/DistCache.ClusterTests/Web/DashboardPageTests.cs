@@ -13,6 +13,7 @@ namespace DistCache.ClusterTests;
 /// <summary>The dashboard of three web applications in a real browser.</summary>
 [Platform(ClusterTest.Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class DashboardPageTests : ClusterTest
 {
     private const string Markup = "<img src=x onerror=alert(1)>";

@@ -2,6 +2,7 @@ namespace DistCache.ClusterTests;
 
 /// <summary>Three web applications with the caches that others make on top of the node. Each process keeps copies for an hour, and all the same each sees what the others change.</summary>
 [Category("Processes")]
+[Parallelizable]
 internal sealed class WebCacheTests : ClusterTest
 {
     private readonly HttpClient _client = new();

@@ -5,6 +5,7 @@ namespace DistCache.ClusterTests;
 /// <summary>Missing pages of the output cache that several processes are asked for at once.</summary>
 [Platform(Unix)]
 [Category("Processes")]
+[Parallelizable]
 internal sealed class WebRenderTests : ClusterTest
 {
     /// <summary>Longer than a test: a claim ends only with its render, or when the members declare its node dead.</summary>

@@ -14,6 +14,9 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
 
     private const int KeysPerRead = 500;
 
+    private const int BurstMilliseconds = 20;
+    private const int BurstPeriodMilliseconds = 100;
+
     private const double RemoveRatio = 0.10;
     private const double SetRatio = 0.45;
 
@@ -28,6 +31,12 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
     private long _sequence;
     private long _acknowledged;
     private long _reads;
+
+    /// <summary>
+    /// All callers call for 20 ms, and then rest for 80 ms. This is for tests that start many processes, because a process starts several
+    /// times more slowly beside callers that never rest.
+    /// </summary>
+    public bool RunsInBursts { get; init; }
 
     /// <summary>Sets and removes that were acknowledged.</summary>
     public long Acknowledged => Interlocked.Read(ref _acknowledged);
@@ -114,6 +123,12 @@ internal sealed class Load(Cluster cluster, int keys, int seed)
         var own = _histories.Where((_, key) => key % Callers == caller).ToArray();
         while (!_stop.IsCancellationRequested)
         {
+            var phase = (int)(Elapsed.TotalMilliseconds % BurstPeriodMilliseconds);
+            if (RunsInBursts && phase >= BurstMilliseconds)
+            {
+                await Task.Delay(BurstPeriodMilliseconds - phase);
+            }
+
             var nodes = cluster.Running.Where(index => !_away.ContainsKey(index)).ToArray();
             if (nodes.Length == 0)
             {

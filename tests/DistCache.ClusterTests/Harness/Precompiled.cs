@@ -1,0 +1,79 @@
+using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using Microsoft.AspNetCore.Builder;
+
+namespace DistCache.ClusterTests;
+
+/// <summary>
+/// ReadyToRun copies of the programs that the tests start hundreds of times. A short-lived node spends most of its processor time in the
+/// JIT compiler, and a copy halves that time. .ci/run names the compiler in <c>DISTCACHE_CROSSGEN</c>. Without that variable, the tests
+/// start the programs as they were built.
+/// </summary>
+internal static class Precompiled
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
+    private static readonly string? Compiler = Environment.GetEnvironmentVariable("DISTCACHE_CROSSGEN");
+    private static readonly string[] CompiledPrefixes = ["DistCache", "Grpc.", "MessagePack."];
+    private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> CopiesByPath = new();
+    private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> ImagesByHash = new();
+    private static readonly Lazy<DirectoryInfo> Folder = new(static () => Directory.CreateTempSubdirectory("distcache-precompiled-"));
+
+    /// <summary>Returns the path of the .dll to start in place of <paramref name="program"/>.</summary>
+    public static Task<string> GetAsync(string program) =>
+        string.IsNullOrEmpty(Compiler)
+            ? Task.FromResult(program)
+            : CopiesByPath.GetOrAdd(program, static program => new(() => CopyAsync(program))).Value;
+
+    public static void Delete()
+    {
+        if (Folder.IsValueCreated)
+        {
+            Folder.Value.Delete(recursive: true);
+        }
+    }
+
+    private static async Task<string> CopyAsync(string program)
+    {
+        var copy = Folder.Value.CreateSubdirectory($"{Guid.NewGuid():N}").FullName;
+        foreach (var file in Directory.GetFiles(Path.GetDirectoryName(program)!))
+        {
+            var name = Path.GetFileName(file);
+            var isCompiled =
+                Path.GetExtension(name) == ".dll" && CompiledPrefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal));
+            File.Copy(isCompiled ? await GetImageAsync(file) : file, Path.Combine(copy, name));
+        }
+
+        return Path.Combine(copy, Path.GetFileName(program));
+    }
+
+    /// <summary>Several programs have the same libraries, and each library is compiled once.</summary>
+    private static Task<string> GetImageAsync(string assembly) =>
+        ImagesByHash
+            .GetOrAdd(Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(assembly))), hash => new(() => CompileAsync(assembly, hash)))
+            .Value;
+
+    private static async Task<string> CompileAsync(string assembly, string hash)
+    {
+        var image = Path.Combine(Folder.Value.CreateSubdirectory(hash).FullName, Path.GetFileName(assembly));
+        string[] referenced =
+        [
+            RuntimeEnvironment.GetRuntimeDirectory(),
+            Path.GetDirectoryName(typeof(WebApplication).Assembly.Location)!,
+            Path.GetDirectoryName(assembly)!,
+        ];
+
+        // The two options for modules also compile the framework's generic code for the assembly's types, such as its async methods.
+        string[] arguments =
+        [
+            assembly,
+            "--optimize",
+            $"--out:{image}",
+            "--opt-cross-module:*",
+            "--non-local-generics-module:*",
+            .. referenced.Select(static folder => $"--reference:{Path.Combine(folder, "*.dll")}"),
+        ];
+        (await ChildProcess.RunAsync(Compiler!, arguments, timeout: Patience)).EnsureSuccess();
+        return image;
+    }
+}
