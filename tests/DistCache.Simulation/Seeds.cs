@@ -3,15 +3,15 @@ using NUnit.Framework.Internal;
 namespace DistCache.Simulation;
 
 /// <summary>
-/// Divides the seeds of a swarm into test cases. The first seeds are in the quick tier, the others in the slow tier. DISTCACHE_SEEDS sets
+/// Divides the seeds of a swarm into test cases. The first seed is in the quick tier, the others in the slow tier. DISTCACHE_SEEDS sets
 /// the number of seeds, and DISTCACHE_FIRST_SEED the first seed. DISTCACHE_SEED runs a single seed.
 /// </summary>
 internal static class Seeds
 {
-    private const int QuickSeeds = 2;
+    private const int QuickSeeds = 1;
     private const int SlowBatches = 4;
 
-    /// <summary>Batch 0 has the quick seeds.</summary>
+    /// <summary>Batch 0 has the quick seed.</summary>
     public static IEnumerable<TestCaseData> Batches =>
         [new(0), .. Enumerable.Range(1, SlowBatches).Select(static batch => new TestCaseData(batch).SetCategory("Slow"))];
 

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace DistCache.Simulation.Changes;
 
 /// <summary>Owners of a session go away, and requests store values meanwhile.</summary>
+[Category("Slow")]
 internal sealed class SessionOutageScenarios
 {
     private const string Key = "session";

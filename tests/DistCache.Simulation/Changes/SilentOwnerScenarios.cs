@@ -6,13 +6,13 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Changes;
 
 /// <summary>Both owners of a counter of 1,000 go away. A leader that has reached neither must not count from zero.</summary>
+[Category("Slow")]
 public sealed class SilentOwnerScenarios
 {
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
     private static readonly byte[] Key = "counter"u8.ToArray();
 
     [Test]
-    [Category("Slow")]
     public void Counter_WhoseOwnersAreSilent_IsRefusedUntilTheyAreBack(
         [Values] bool arePaused,
         [Values(0, 1, 2)] int secondsApart,
@@ -49,7 +49,6 @@ public sealed class SilentOwnerScenarios
     /// An orchestrator replaces the silent nodes. The new ones have never seen the slot map in which those owned the key.
     /// </summary>
     [Test]
-    [Category("Slow")]
     public void Counter_WhoseOwnersAreSilent_IsRefusedByNodesThatJoinToo([Values(0, 2, 15)] int afterSeconds, [Range(1, 3)] int seed)
     {
         using var cluster = Form(seed, out var owners);

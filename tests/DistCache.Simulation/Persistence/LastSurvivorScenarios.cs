@@ -7,6 +7,7 @@ namespace DistCache.Simulation.Persistence;
 /// The cluster goes on without more and more of its nodes, and then the last nodes stop too. The files of the nodes that stopped first do not
 /// say so. These nodes may therefore load their files and accept writes while the last nodes are down.
 /// </summary>
+[Category("Slow")]
 internal sealed class LastSurvivorScenarios : DiskScenarios
 {
     private const string Key = "key";

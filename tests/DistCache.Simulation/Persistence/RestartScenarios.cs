@@ -3,6 +3,7 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Persistence;
 
 /// <summary>Clusters that keep their entries on disk, and stop as a whole or in part.</summary>
+[Category("Slow")]
 internal sealed class RestartScenarios : DiskScenarios
 {
     [Test]
@@ -38,7 +39,6 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>What the others removed while a node was down does not come back with it.</summary>
     [Test]
-    [Category("Slow")]
     public void Node_DownWhileOthersGoOn_BringsNothingBack(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(5, 55, 200)] int seconds,
@@ -110,7 +110,6 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A snapshot begins, and the power fails at one of its steps.</summary>
     [Test]
-    [Category("Slow")]
     public void Power_FailsAtAnyStepOfASnapshot_LosesNothing([ValueSource(nameof(Seeds))] int seed, [Range(1, 24)] int step)
     {
         using var cluster = Loaded(2, seed);
@@ -220,7 +219,6 @@ internal sealed class RestartScenarios : DiskScenarios
 
     /// <summary>A single node has no other copy. The later steps are those of the rounds after the snapshot, when the writes beside it must be on disk too.</summary>
     [Test]
-    [Category("Slow")]
     public void Power_OfOneNodeFailsAtAnyStepOfASnapshotUnderWrites_UndoesTheLastSecondAtMost(
         [ValueSource(nameof(Seeds))] int seed,
         [Values(1, 3)] int nodes

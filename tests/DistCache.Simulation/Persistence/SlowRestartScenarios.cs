@@ -3,6 +3,7 @@ using DistCache.Simulation.Replication;
 namespace DistCache.Simulation.Persistence;
 
 /// <summary>One member takes much longer for its start than the others.</summary>
+[Category("Slow")]
 internal sealed class SlowRestartScenarios : DiskScenarios
 {
     /// <summary>The last one to stop has everything.</summary>

@@ -4,6 +4,7 @@ namespace DistCache.Simulation.Replication;
 /// Sides that were apart for longer than tombstones live: one stays and loses nothing, the others begin anew, and nothing of what they held
 /// is seen by anybody.
 /// </summary>
+[Category("Slow")]
 public sealed class ApartScenarios
 {
     private const int Keys = 40;
@@ -79,7 +80,6 @@ public sealed class ApartScenarios
     [TestCase("012|34", 1, 4, 0)]
     [TestCase("034|12", 0, 2, 0)]
     [TestCase("01|234", 1, 2, 1)]
-    [Category("Slow")]
     public void NodesThatStartedWhileApart_OnBothSides_ChangeNothing(string cut, int here, int there, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -106,7 +106,6 @@ public sealed class ApartScenarios
     [TestCase("012|34", 4, 0)]
     [TestCase("012|34", 3, 0)]
     [TestCase("01|234", 1, 1)]
-    [Category("Slow")]
     public void NodeThatStartedWhileApart_BringsNothingBack(string cut, int restarted, int stays)
     {
         using var cluster = Form(cut, out var sides);
@@ -152,7 +151,6 @@ public sealed class ApartScenarios
 
     /// <summary>Under load on every node, with cuts at other moments.</summary>
     [Test]
-    [Category("Slow")]
     public void Reunion_UnderLoad_LosesNoWriteOfTheLargerSide([Range(1, 6)] int seed)
     {
         using var cluster = new CacheCluster(5, seed, Keys, new ReplicationOptions { TombstoneLifetime = Lifetime }).Form();
@@ -175,7 +173,6 @@ public sealed class ApartScenarios
     /// anew: as a debt, as a comparison and as a transfer, with other delays for each seed.
     /// </summary>
     [Test]
-    [Category("Slow")]
     public void BeginningAnew_WhileCopiesAreOnTheirWay_TakesNoneOfThem([Values(1, 2)] int beginner, [Range(1, 4)] int seed)
     {
         var begins = TimeSpan.MaxValue;

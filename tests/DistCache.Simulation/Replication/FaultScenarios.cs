@@ -5,6 +5,7 @@ using DistCache.Protocol;
 namespace DistCache.Simulation.Replication;
 
 /// <summary>Acknowledged writes survive, whatever happens between two moments of a write or of a membership.</summary>
+[Category("Slow")]
 public sealed class FaultScenarios
 {
     /// <summary>A write has fewer messages than this: request, two copies and stand-ins, each with its reply.</summary>
@@ -74,7 +75,6 @@ public sealed class FaultScenarios
 
     /// <summary>Nobody counts for the table then but by having started with all others.</summary>
     [Test]
-    [Category("Slow")]
     public void Crash_BeforeTheSettleWindowIsOver_LosesNothingAndLeavesNoReadUnanswered([Range(1, 10)] int seed)
     {
         using var cluster = new CacheCluster(5, seed);
@@ -338,7 +338,6 @@ public sealed class FaultScenarios
 
     /// <summary>No two sides see each other, each node sees its neighbours only, one sees both sides, or messages pass one way.</summary>
     [Test]
-    [Category("Slow")]
     public void PartitionOfOtherShapes_WithWritesEverywhere_EndsInTheLaterOnes(
         [Values("ring", "bridge", "one way", "each alone")] string shape
     )

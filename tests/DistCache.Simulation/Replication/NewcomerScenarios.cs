@@ -4,6 +4,7 @@ namespace DistCache.Simulation.Replication;
 /// Members that do not count for the slot map yet take copies where it has fewer owners than copies are wanted: what was acknowledged survives a crash at any
 /// moment of a start.
 /// </summary>
+[Category("Slow")]
 public sealed class NewcomerScenarios
 {
     private static readonly TimeSpan BetweenWrites = TimeSpan.FromMilliseconds(5);
@@ -14,7 +15,6 @@ public sealed class NewcomerScenarios
     private static readonly double[] Moments = [0, 0.1, 0.3, 0.5, 0.7, 0.9, 0.98, 1, 1.02, 1.1, 1.5];
 
     [Test]
-    [Category("Slow")]
     public void Crash_OfAnyNode_AfterTwoJoinedTheFirst_LosesNothing([Range(0, 2)] int victim, [ValueSource(nameof(Moments))] double moment)
     {
         using var cluster = Started(1 + victim + (int)(100 * moment), newcomers: 2);

@@ -5,6 +5,7 @@ using static DistCache.Simulation.Replication.CacheCluster;
 namespace DistCache.Simulation.Replication;
 
 /// <summary>A cache may forget, but must not go back: a member misses writes, of which the full owners keep no trace.</summary>
+[Category("Slow")]
 public sealed class OverflowScenarios
 {
     [TestCase(2, 1, 2)]

@@ -1,6 +1,7 @@
 namespace DistCache.Simulation.Replication;
 
 /// <summary>What was removed, overwritten or has expired stays away, whoever was away when it went.</summary>
+[Category("Slow")]
 public sealed class ReturnScenarios
 {
     private const int Keys = 40;

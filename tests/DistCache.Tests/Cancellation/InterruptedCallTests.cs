@@ -9,6 +9,7 @@ namespace DistCache.Tests.Cancellation;
 /// <summary>
 /// A call that is cancelled or times out, at any of its messages, leaves no lock or claim behind and replaces no later write.
 /// </summary>
+[Category("Slow")]
 internal sealed class InterruptedCallTests
 {
     [Test]

@@ -8,7 +8,7 @@ internal sealed class ForgottenSharesTests
 
     /// <summary>The hash has a random seed. Each bound is more than six standard deviations above the mean.</summary>
     [TestCase(100_000, 0.05)]
-    [TestCase(1_000_000, 1)]
+    [TestCase(1_000_000, 1, Category = "Slow")]
     [TestCase(2_000_000, 22, Category = "Manual")]
     public void Flood_OfOneLimit_KeepsEachShare_RarelyHitsANewPartition_AndNeverAnotherLimit(int keys, double percent)
     {

@@ -5,6 +5,7 @@ using DistCache.Tests.Membership;
 namespace DistCache.Tests.Storage;
 
 /// <summary>What an entry leaves behind when it goes before all owners are known to hold it.</summary>
+[Category("Slow")]
 public sealed class UnconfirmedTests
 {
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);

@@ -7,6 +7,7 @@ namespace DistCache.Tests.Replication;
 /// A node that stood still for hours, as long as nobody has answered whether he went on without it: what it holds is as if it were not there,
 /// and all is as before when they have.
 /// </summary>
+[Category("Slow")]
 public sealed class UnsureTests
 {
     private InMemoryCluster _cluster = null!;

@@ -9,6 +9,7 @@ namespace DistCache.Tests.Storage;
 /// </summary>
 [TestFixture(Eviction.Lru)]
 [TestFixture(Eviction.Lfu)]
+[Category("Slow")]
 internal sealed class HotEntryTests(Eviction eviction)
 {
     private const int Counters = 4;
