@@ -32,7 +32,8 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with:
           dotnet-version: 10.0.x
-      - run: .ci/run
+      # Only root can make the network namespaces in which tests cut links.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
 
   quick-tier:
     name: Quick tier (${{ matrix.os }})
