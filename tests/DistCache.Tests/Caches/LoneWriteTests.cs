@@ -1,5 +1,4 @@
 using System.Text;
-using DistCache.Caches;
 using DistCache.Tests.Replication;
 using Microsoft.Extensions.Caching.Distributed;
 

@@ -1,5 +1,4 @@
 using System.Text;
-using DistCache.Caches;
 using DistCache.Entries;
 using DistCache.Protocol;
 using DistCache.Replication;
