@@ -32,7 +32,7 @@ internal sealed class NodeStore(
     /// <summary>Room for four values of the maximum length, unless the process has little memory.</summary>
     private static readonly long MaximumUnsentBytes = Math.Min(256 << 20, BufferBudget.DefaultBytes);
 
-    private readonly OperationObserver _observer = new(CacheUse.RedisPort, node.Entries.HotKeys);
+    private readonly OperationObserver _observer = new(CacheUse.RedisPort, node.HotKeys);
     private readonly RecentCollections _recent = recent ?? new();
     private long _unsentBytes;
     private Action<int>? _countUnsent;

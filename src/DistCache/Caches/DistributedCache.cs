@@ -18,7 +18,7 @@ namespace DistCache.Caches;
 /// directions.
 /// </summary>
 [SkipLocalsInit] // Each call reserves stack space for the longest key, which need not be cleared.
-internal sealed class DistributedCache(NodeContext context, DataPath data, IEntries entries, DistCacheOptions cacheOptions)
+internal sealed class DistributedCache(NodeContext context, DataPath data, IEntries entries, HotKeys hotKeys, DistCacheOptions cacheOptions)
     : IBufferDistributedCache,
         IDisposable
 {
@@ -32,7 +32,7 @@ internal sealed class DistributedCache(NodeContext context, DataPath data, IEntr
     private readonly BlockingWait _blockingWait = new(context.Replication.Timeout, context.Time, context.Logger);
     private volatile bool _disposed;
 
-    public HotKeys HotKeys => entries.HotKeys;
+    public HotKeys HotKeys => hotKeys;
 
     public byte[]? Get(string key)
     {

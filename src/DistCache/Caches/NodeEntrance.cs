@@ -1,11 +1,14 @@
+using DistCache.Diagnostics;
 using DistCache.Engine;
 using Microsoft.Extensions.Logging;
 
 namespace DistCache.Caches;
 
-/// <summary>The parts of a node that the dashboard and the Redis port may use: the two internal interfaces, and public types.</summary>
+/// <summary>The parts of a node that the dashboard and the Redis port may use.</summary>
 /// <param name="Entries">The entries, by keys of any bytes.</param>
 /// <param name="Topology">The members and the slot map.</param>
+/// <param name="Tags">The removed tags.</param>
+/// <param name="HotKeys">Samples the keys of the application's operations while a dashboard is open.</param>
 /// <param name="Options">The validated options.</param>
 /// <param name="Logger">The node's log.</param>
 /// <param name="Cluster">The cluster as applications see it, with pub/sub.</param>
@@ -16,6 +19,8 @@ namespace DistCache.Caches;
 internal sealed record NodeEntrance(
     IEntries Entries,
     ITopology Topology,
+    ClusterTags Tags,
+    HotKeys HotKeys,
     DistCacheOptions Options,
     ILogger Logger,
     DistCacheCluster Cluster,

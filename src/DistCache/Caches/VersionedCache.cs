@@ -44,7 +44,7 @@ internal sealed class VersionedCache(
 
     private readonly IEntries _entries = nodeEntries;
     private readonly TimeProvider _time = context.Time;
-    private readonly OperationObserver _observer = new(mark is null ? CacheUse.Atomic : CacheUse.Internal, nodeEntries.HotKeys);
+    private readonly OperationObserver _observer = new(mark is null ? CacheUse.Atomic : CacheUse.Internal, inner.HotKeys);
 
     // Do not count internal locks, such as the locks of sources.
     private LockCalls Locks =>

@@ -121,7 +121,7 @@ internal sealed class DashboardEndpoints(NodeEntrance node, DashboardFeed feed, 
             Value: null
         );
         entry = read.IsHit
-            ? entry.WithValue(new KeyName(key).Kind, read.Value, options.ShowValues).WithFreshness(key, read.Value, node.Entries)
+            ? entry.WithValue(new KeyName(key).Kind, read.Value, options.ShowValues).WithFreshness(key, read.Value, node.Tags)
             : entry;
         await context
             .Response.WriteAsJsonAsync(entry, DashboardJson.Default.FoundEntry, cancellationToken: context.RequestAborted)

@@ -22,13 +22,13 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
     public bool IsStale { get; init; }
 
     /// <summary>Applies the rules by which the application's caches ignore a stored object or page.</summary>
-    public FoundEntry WithFreshness(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> stored, IEntries entries)
+    public FoundEntry WithFreshness(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> stored, ClusterTags clusterTags)
     {
         var name = new KeyName(key);
         var prefix = key[..^name.Name.Length];
         if (name.Kind == KeyKind.OutputCache && !PageIn(stored).IsEmpty && OutputCacheHeader.TryRead(stored.ToArray()) is { } page)
         {
-            return IsInvalidated(prefix, page.StartedAt, page.Tags.Span, entries) ? Stale(Invalidated) : this;
+            return IsInvalidated(prefix, page.StartedAt, page.Tags.Span, clusterTags) ? Stale(Invalidated) : this;
         }
 
         var entry = HybridEntry.Read(stored, default, MillisecondsLeft ?? Expiration.Never);
@@ -37,7 +37,7 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
             return this;
         }
 
-        return IsInvalidated(prefix, entry.StartedAt, entry.Tags.Span, entries) ? Stale(Invalidated)
+        return IsInvalidated(prefix, entry.StartedAt, entry.Tags.Span, clusterTags) ? Stale(Invalidated)
             : entry.FreshFor <= 0 ? Stale("The entry has expired. It is kept only as a stale value.")
             : this with { MillisecondsLeft = MillisecondsLeft is null ? null : entry.FreshFor };
     }
@@ -62,18 +62,18 @@ internal sealed record FoundEntry(string[] Owners, int Slot, string? Version, lo
     }
 
     /// <summary>Each entry also has the wildcard tag of its cache, which is hashed with the prefix of the cache's keys.</summary>
-    private static bool IsInvalidated(ReadOnlySpan<byte> prefix, ulong startedAt, ReadOnlySpan<byte> tags, IEntries entries)
+    private static bool IsInvalidated(ReadOnlySpan<byte> prefix, ulong startedAt, ReadOnlySpan<byte> tags, ClusterTags clusterTags)
     {
         for (; tags.Length > 0; tags = tags[sizeof(ulong)..])
         {
-            if (entries.IsTagRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
+            if (clusterTags.IsRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
             {
                 return true;
             }
         }
 
         var wildcard = TagNumber.OfWildcard(StableHash.Compute("*"u8, StableHash.Compute(Encoding.UTF8.GetString(prefix))));
-        return entries.IsTagRemovedSince(wildcard, startedAt);
+        return clusterTags.IsRemovedSince(wildcard, startedAt);
     }
 
     private FoundEntry Stale(string note) => this with { IsStale = true, Note = note, Value = null };

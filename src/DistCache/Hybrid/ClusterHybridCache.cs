@@ -166,7 +166,7 @@ internal sealed class ClusterHybridCache : HybridCache
 
         try
         {
-            await _store.RemoveTagsAsync(hashes, cancellationToken).ConfigureAwait(false);
+            await _store.Tags.RemoveAsync(hashes, cancellationToken).ConfigureAwait(false);
         }
         catch (TaskCanceledException) when (cancellationToken.IsCancellationRequested)
         {

@@ -13,18 +13,20 @@ namespace DistCache.Hybrid;
 
 /// <summary>What all <see cref="ClusterHybridCache"/>s of a node share: its entries, the removed tags and the clocks.</summary>
 /// <param name="entries">Reads and changes entries.</param>
+/// <param name="clusterTags">Knows the removed tags.</param>
 /// <param name="topology">Says whether the holder of a claim is still a member.</param>
 /// <param name="plain">The node's cache, for writes that need no condition.</param>
-/// <param name="use">The kind of use under which the calls of the application are counted.</param>
+/// <param name="observer">Counts the calls of the application.</param>
 /// <param name="objects">Bounds the objects that the caches keep.</param>
 /// <param name="time">The clock of lifetimes.</param>
 /// <param name="options">The node's options.</param>
 /// <param name="logger">The node's log.</param>
 internal sealed class HybridStore(
     IEntries entries,
+    ClusterTags clusterTags,
     ITopology topology,
     IBufferDistributedCache plain,
-    CacheUse use,
+    OperationObserver observer,
     ObjectMemory objects,
     TimeProvider time,
     DistCacheOptions options,
@@ -40,7 +42,9 @@ internal sealed class HybridStore(
 
     public HybridOptions Options { get; } = options.Hybrid;
 
-    public OperationObserver Observer { get; } = new(use, entries.HotKeys);
+    public OperationObserver Observer { get; } = observer;
+
+    public ClusterTags Tags => clusterTags;
 
     public TimeProvider Time => time;
 
@@ -148,32 +152,23 @@ internal sealed class HybridStore(
     /// <summary>Whether the entry that was read under this ticket still is the present one, as certainly as if it was read again.</summary>
     public bool IsCurrent(in EntryTicket ticket, long now, ref long reportedRound) => entries.IsCurrent(ticket, now, ref reportedRound);
 
-    /// <summary>A counter that changes with each removal of a tag.</summary>
-    public int TagRemovals => entries.TagRemovals;
-
-    /// <inheritdoc cref="IEntries.KnowsRemovals"/>
-    public bool KnowsRemovals(long now) => entries.KnowsRemovals(now);
-
-    /// <inheritdoc cref="IEntries.LearnRemovalsAsync"/>
-    public Task LearnRemovalsAsync(CancellationToken cancellationToken) => entries.LearnRemovalsAsync(cancellationToken);
-
     /// <summary>Whether one of the tags was removed since a factory started.</summary>
     public bool IsRemoved(ulong startedAt, ReadOnlySpan<byte> tags, ulong everything)
     {
-        if (entries.TagRemovals == 0)
+        if (Tags.RemovalCount == 0)
         {
             return false;
         }
 
         for (; tags.Length > 0; tags = tags[sizeof(ulong)..])
         {
-            if (entries.IsTagRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
+            if (Tags.IsRemovedSince(BinaryPrimitives.ReadUInt64LittleEndian(tags), startedAt))
             {
                 return true;
             }
         }
 
-        return entries.IsTagRemovedSince(everything, startedAt);
+        return Tags.IsRemovedSince(everything, startedAt);
     }
 
     /// <summary>Whether the node that has the claim still is a member, and has renewed it lately.</summary>
@@ -248,10 +243,6 @@ internal sealed class HybridStore(
     }
 
     public Task RemoveAsync(string key, CancellationToken cancellationToken) => plain.RemoveAsync(key, cancellationToken);
-
-    /// <summary>Makes all objects with the tags stale, on each member that answers.</summary>
-    public Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken) =>
-        entries.RemoveTagsAsync(tags, cancellationToken);
 
     /// <summary>The number of a tag, which differs between the caches of a node.</summary>
     public static ulong TagOf(string scope, string tag)

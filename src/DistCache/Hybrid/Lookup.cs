@@ -80,7 +80,7 @@ internal sealed class Lookup<T>(
 
                 if (!reads && kept is not null)
                 {
-                    await _store.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
+                    await _store.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
                 }
 
                 var isHit = TryFind(kept, before, held is { } entry && scope.IsFresh(entry) ? entry : null, out var found);

@@ -41,7 +41,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     public async ValueTask<ReadOnlySequence<byte>?> ReadAsync(string name, CacheUse use, CancellationToken cancellationToken)
     {
         using var operation = (hybrid.Observer with { Use = use }).Observe(Operation.Get, name);
-        await hybrid.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
+        await hybrid.Tags.LearnRemovalsAsync(cancellationToken).ConfigureAwait(false);
         var value = await read(name, cancellationToken).ConfigureAwait(false);
         if (OutputCacheHeader.TryRead(value) is not { } header || hybrid.IsRemoved(header.StartedAt, header.Tags.Span, Everything))
         {
@@ -90,7 +90,7 @@ internal sealed class PageEntries(IBufferDistributedCache cache, Func<string, Ca
     }
 
     public Task RemoveTagAsync(string tag) =>
-        hybrid.RemoveTagsAsync([HybridStore.TagOf(KeySpaces.OutputPage.Text, tag)], CancellationToken.None);
+        hybrid.Tags.RemoveAsync([HybridStore.TagOf(KeySpaces.OutputPage.Text, tag)], CancellationToken.None);
 
     /// <summary>The key of an entry is UTF-8, which has no form for half of a surrogate pair.</summary>
     private static bool IsWellFormed(string key) =>

@@ -118,6 +118,9 @@ internal sealed class PrefixCleaner(
         lease.FollowServers();
     }
 
+    /// <summary>False on a client that may have missed a clear before this timestamp.</summary>
+    public bool KnowsClears(long now) => routingManager.Current is not { IsClient: true, LacksServers: false } || Lease.Use(now);
+
     /// <summary>Fetches the clears that a client has missed while it had no server. Null if there is nothing to wait for.</summary>
     public Task? CatchUp() =>
         _catchUp is { } catchUp && !routingManager.Current.LacksServers && catchUp.Value is { IsCompleted: false } running ? running : null;

@@ -102,7 +102,7 @@ public sealed class ClientScenarios
         }
 
         cluster.Simulation.Run(60 * Second);
-        cluster.Simulation.Observe(CacheOf(cluster.Servers[0]).Engine.Entries.RemoveTagsAsync([7], CancellationToken.None));
+        cluster.Simulation.Observe(CacheOf(cluster.Servers[0]).Caches.Entrance.Tags.RemoveAsync([7], CancellationToken.None));
         cluster.Simulation.Run(3 * Second);
 
         // The servers repeat the removal within a second. The client must not depend on that.
@@ -115,7 +115,7 @@ public sealed class ClientScenarios
             Task.WhenAll(Enumerable.Range(0, 3).Select(_ => entries.ReadAsync("k1"u8.ToArray(), ReadMode.Get, default).AsTask()))
         );
 
-        Assert.That(entries.IsTagRemovedSince(7, 0));
+        Assert.That(CacheOf(client).Caches.Entrance.Tags.IsRemovedSince(7, 0));
     }
 
     [Test]

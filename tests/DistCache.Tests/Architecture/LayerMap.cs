@@ -99,9 +99,9 @@ internal static class LayerMap
         ],
 
         // The features, and Hosting, which composes them. Beyond the entrance, a commit blocks with BlockingWait.
-        ["Hybrid"] = [.. Entrance, "Serialization"],
-        ["OutputCache"] = [.. Entrance, "Hybrid"],
-        ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait"],
+        ["Hybrid"] = [.. Entrance, "Serialization", "Engine.ClusterTags"],
+        ["OutputCache"] = [.. Entrance, "Hybrid", "Engine.ClusterTags"],
+        ["Sources"] = [.. Entrance, "Serialization", "Hybrid", "Engine.BlockingWait", "Engine.RecordHolders"],
         ["RateLimiting"] = Entrance,
         ["Web"] = Entrance,
         ["Hosting"] =
@@ -133,6 +133,7 @@ internal static class LayerMap
         [
             .. Entrance,
             "Caches.NodeEntrance",
+            "Engine.ClusterTags",
             "Engine.KeyName",
             "Engine.KeySearch",
             "Hybrid.HybridEntry",

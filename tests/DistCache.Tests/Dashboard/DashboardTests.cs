@@ -240,7 +240,7 @@ internal sealed class DashboardTests : IAsyncDisposable
         var node = _application.Services.GetRequiredService<Node>().Caches.Entrance;
         using var live = new StreamReader(await client.GetStreamAsync("/own/live", token));
         Assert.That(await live.ReadLineAsync(token), Does.Contain("\"hidesKeys\":true"));
-        Assert.That(node.Entries.HotKeys.IsSampling, Is.False);
+        Assert.That(node.HotKeys.IsSampling, Is.False);
         Assert.That((await client.GetFromJsonAsync<SearchResult>("/own/search?prefix=k", token))!.Keys, Is.Empty);
         Assert.That((await client.GetFromJsonAsync<FoundEntry>("/own/key?name=k", token))!.Bytes, Is.EqualTo(1));
     }

@@ -62,7 +62,7 @@ internal sealed class InMemoryNode : IPeerTransport, IDisposable
 
     public DistCacheCluster AsSeenByUsers() => NodeCaches.CreateCluster(Engine);
 
-    public DistributedCache CreateCache() => new(Engine.Context, Engine.Data, Engine.Entries, Engine.Options);
+    public DistributedCache CreateCache() => new(Engine.Context, Engine.Data, Engine.Entries, hotKeys: new(), Engine.Options);
 
     /// <summary>Lets the start of a node go on that was added without being open.</summary>
     public Task JoinAsync()

@@ -1,11 +1,9 @@
 using System.Buffers;
-using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
 using DistCache.Replication;
 using DistCache.Routing;
-using DistCache.Storage;
 
 namespace DistCache.Engine;
 
@@ -14,19 +12,12 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
 {
     private readonly EntryReader _reader = data.Reader;
     private readonly ReadJudge _judge = data.Judge;
-    private readonly RemovedTags _removedTags = context.Store.Cleared.Tags;
     private readonly TimeProvider _time = context.Time;
     private readonly EntryScanner _scanner = new(context.Store, context.PeerClient, context.Replication);
 
     public ReadFailurePolicy ReadFailures => readFailures;
 
     public HybridClock Clock => context.Clock;
-
-    public HotKeys HotKeys { get; } = new();
-
-    public int TagRemovals => _removedTags.RemovalCount;
-
-    public bool HoldsRecords => context.Store.HasIrreplaceable;
 
     public bool HasStarted => gate.IsOpen;
 
@@ -51,7 +42,7 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
 
         // A client renews its lease while the owners answer.
         var startedAt = context.Routing.Current.IsClient ? _time.GetTimestamp() : 0;
-        var knowsRemovals = KnowsRemovals(startedAt);
+        var knowsRemovals = data.Cleaner.KnowsClears(startedAt);
         if (_reader.TryReadHere(key, mode, out var slot, out var read))
         {
             return _judge.Decide(key.Span, read, mode.IsForChange, isDoubtedByOwner: false);
@@ -66,17 +57,6 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
         }
 
         return _judge.Decide(key.Span, read, mode.IsForChange, isDoubtedByOwner);
-    }
-
-    public bool KnowsRemovals(long now) =>
-        context.Routing.Current is not { IsClient: true, LacksServers: false } || data.Cleaner.Lease.Use(now);
-
-    public Task LearnRemovalsAsync(CancellationToken cancellationToken)
-    {
-        var now = _time.GetTimestamp();
-        return KnowsRemovals(now) || !context.Routing.Current.OtherServers.Any(context.PeerClient.IsUsable)
-            ? Task.CompletedTask
-            : data.Cleaner.Lease.CoverAsync(now, cancellationToken);
     }
 
     public bool TryCopyHere(ReadOnlySpan<byte> key, Span<byte> destination, out int? length)
@@ -103,20 +83,6 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
             : await ChangeCoordinator.LeaveLeaderAsync(reply, _time).ConfigureAwait(false);
     }
 
-    public async Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
-    {
-        // As a read: if failed reads count as misses, a node that cannot start still invalidates the objects in its own process.
-        await gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false);
-        var records = tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag)));
-        await data.Cleaner.ClearAsync(records, cancellationToken).ConfigureAwait(false);
-        if (context.Routing.Current.LacksServers && !ReadFailures.CountsAsMiss)
-        {
-            throw new DistCacheUnavailableException($"The tags were removed only in this process: {RoutingSnapshot.NoServerReason}.");
-        }
-    }
-
-    public bool IsTagRemovedSince(ulong tag, ulong moment) => !_removedTags.IsEmpty && _removedTags.IsRemovedSince(tag, moment);
-
     public ValueTask<ScanPosition?> ScanAsync(
         TopologyView topology,
         Member primary,
@@ -127,13 +93,6 @@ internal sealed class EngineEntries(NodeContext context, DataPath data, StartGat
     ) => _scanner.ScanAsync(topology.Routing, primary, position, limit, visitor, withValues);
 
     public void ScanHere(EntryVisitor visitor, bool onlyAsPrimary) => _scanner.ScanHere(context.Routing.Current, visitor, onlyAsPrimary);
-
-    public async ValueTask<bool> TryPassOnAsync(Member member, FinishWritesRequest writes) =>
-        context.PeerClient.IsUsable(member)
-        && context.PeerClient.FeaturesOf(member)?.HasFlag(PeerFeatures.Clients) != false
-        && await context
-            .PeerClient.SendAsync(member, writes, context.Routing.Current, context.Replication.Timeout, CancellationToken.None)
-            .ConfigureAwait(false) is Ack;
 
     public void Retry(string part, TimeSpan within, Func<Task<bool>> attempt) => context.Tasks.Retry(part, within, attempt);
 }

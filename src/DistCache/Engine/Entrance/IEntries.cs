@@ -1,5 +1,4 @@
 using System.Buffers;
-using DistCache.Diagnostics;
 using DistCache.Entries;
 using DistCache.Membership;
 using DistCache.Protocol;
@@ -10,8 +9,8 @@ namespace DistCache.Engine;
 internal delegate void EntryVisitor(ReadOnlySpan<byte> key, EntryVersion version, ScannedValue value);
 
 /// <summary>
-/// The entries of the cluster, by keys of any bytes. With <see cref="ITopology"/> it is the way into a node for all features. Reads,
-/// changes and removals of tags start the node if necessary and wait until it has joined, unless their mode is passive. A key must not
+/// The entries of the cluster, by keys of any bytes. With <see cref="ITopology"/> it is the way into a node for all features. Reads and
+/// changes start the node if necessary and wait until it has joined, unless their mode is passive. A key must not
 /// change until its operation has ended.
 /// </summary>
 internal interface IEntries
@@ -21,15 +20,6 @@ internal interface IEntries
 
     /// <summary>The clock of versions.</summary>
     HybridClock Clock { get; }
-
-    /// <summary>Samples the keys of the application's operations while a dashboard is open.</summary>
-    HotKeys HotKeys { get; }
-
-    /// <summary>Grows with each removal of a tag that this node hears of.</summary>
-    int TagRemovals { get; }
-
-    /// <summary>This node holds records of unfinished writes to databases. Cheaper than a scan that finds none.</summary>
-    bool HoldsRecords { get; }
 
     /// <summary>The node has joined, so an operation does not wait for its start.</summary>
     bool HasStarted { get; }
@@ -74,19 +64,6 @@ internal interface IEntries
     /// <exception cref="OperationCanceledException">The caller cancelled.</exception>
     ValueTask<ChangeReply> ChangeAsync(ChangeRequest change, ChangeMode mode, CancellationToken cancellationToken);
 
-    /// <summary>Makes all objects with these tags stale, on each member that answers.</summary>
-    /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
-    Task RemoveTagsAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken);
-
-    /// <summary>Whether the tag was removed after a value of <see cref="Clock"/>.</summary>
-    bool IsTagRemovedSince(ulong tag, ulong moment);
-
-    /// <summary>False on a client that may have missed the removal of a tag before this timestamp.</summary>
-    bool KnowsRemovals(long now);
-
-    /// <summary>Fetches the removals that a client has missed. <see cref="ReadAsync"/> does that too.</summary>
-    Task LearnRemovalsAsync(CancellationToken cancellationToken);
-
     /// <summary>Visits a page of the entries of which a member is the primary. Null if that member does not answer.</summary>
     /// <param name="topology">The slot map by which the member is the primary.</param>
     /// <param name="primary">The member.</param>
@@ -107,9 +84,6 @@ internal interface IEntries
     /// <param name="visitor">Gets the entries.</param>
     /// <param name="onlyAsPrimary">Leaves out the copies that this node holds as a replica.</param>
     void ScanHere(EntryVisitor visitor, bool onlyAsPrimary);
-
-    /// <summary>Asks another member to finish writes to a database. False if it cannot, or does not answer.</summary>
-    ValueTask<bool> TryPassOnAsync(Member member, FinishWritesRequest writes);
 
     /// <summary>Repeats an attempt in the background until it returns true, the time is over or the node stops.</summary>
     /// <param name="part">Names the work in the log and in the metrics, if it throws.</param>

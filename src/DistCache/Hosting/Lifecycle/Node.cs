@@ -92,7 +92,7 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Context.Store, time, Logger);
 
-        _operations = new OperationRecorder(Engine.Entries.HotKeys, time);
+        _operations = new OperationRecorder(Caches.Entrance.HotKeys, time);
         var status = new StatusReader(Engine.Entries, Engine.Topology, Engine.Memory, time, Caches, Imbalance, Events, _operations);
         Engine.Router.AddAwaited<StatusRequest>((_, request) => status.AnswerAsync(request));
 

@@ -27,7 +27,9 @@ internal sealed class NodeCaches
     {
         _seams = engine.Seams;
         var (options, seams, context) = (engine.Options, engine.Seams, engine.Context);
-        var operations = new DistributedCache(context, engine.Data, engine.Entries, options);
+        var hotKeys = new HotKeys();
+        var tags = new ClusterTags(context, engine.Data, engine.Gate, engine.Entries.ReadFailures);
+        var operations = new DistributedCache(context, engine.Data, engine.Entries, hotKeys, options);
         Strict = new InstrumentedCache(operations, engine.Gate);
         Distributed =
             options.Replication.OnWriteFailure == OnWriteFailure.Ignore
@@ -39,12 +41,37 @@ internal sealed class NodeCaches
         var objects = new ObjectMemory(engine.Memory.Budget.ForObjects);
         Hybrid = CreateStore(Distributed, CacheUse.HybridCache);
         _sourceStore = CreateStore(Strict, CacheUse.Source);
-        AbandonedWrites = new AbandonedWrites(engine.Entries, engine.Topology, recordAge ?? AbandonedWrites.OldAge);
+        AbandonedWrites = new AbandonedWrites(
+            engine.Entries,
+            new RecordHolders(context),
+            engine.Topology,
+            recordAge ?? AbandonedWrites.OldAge
+        );
         engine.Router.Add<FinishWritesRequest>((_, writes) => Finish(writes));
-        Entrance = new NodeEntrance(engine.Entries, engine.Topology, options, seams.Logger, Cluster, Items, Items.NoticesWithPrefix);
+        Entrance = new NodeEntrance(
+            engine.Entries,
+            engine.Topology,
+            tags,
+            hotKeys,
+            options,
+            seams.Logger,
+            Cluster,
+            Items,
+            Items.NoticesWithPrefix
+        );
 
         HybridStore CreateStore(InstrumentedCache plain, CacheUse use) =>
-            new(engine.Entries, engine.Topology, plain.For(use), use, objects, seams.LifetimeTime, options, seams.Logger);
+            new(
+                engine.Entries,
+                tags,
+                engine.Topology,
+                plain.For(use),
+                new OperationObserver(use, hotKeys),
+                objects,
+                seams.LifetimeTime,
+                options,
+                seams.Logger
+            );
     }
 
     /// <summary>The application's <c>IDistributedCache</c>.</summary>

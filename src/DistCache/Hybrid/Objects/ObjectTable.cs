@@ -42,7 +42,11 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
         // One reading of the clock serves expiration and lease.
         var now = store.Time.GetTimestamp();
         return IsBefore(kept.TrustEnd, now)
-            && (kept.IsLocalOnly ? !readsCluster && store.KnowsRemovals(now) : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound))
+            && (
+                kept.IsLocalOnly
+                    ? !readsCluster && store.Tags.KnowsRemovals(now)
+                    : store.IsCurrent(kept.Ticket, now, ref kept.ReportedRound)
+            )
             && HasItsTags(kept)
             && MarkUsed(kept);
     }
@@ -204,7 +208,7 @@ internal sealed class ObjectTable(HybridStore store, ulong everything)
     private bool HasItsTags(KeptObject kept)
     {
         // The count is read before the tags are checked, so that a removal during the check makes the next use check again.
-        var removals = store.TagRemovals;
+        var removals = store.Tags.RemovalCount;
         if (kept.CheckedRemovals == removals)
         {
             return true;

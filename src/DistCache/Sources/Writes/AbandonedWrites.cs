@@ -11,12 +11,13 @@ namespace DistCache.Sources;
 /// Finds the records that this node has to finish: its own records, records whose writers are no longer members, and old records.
 /// </summary>
 /// <param name="entries">Has the records.</param>
+/// <param name="holders">Passes records on to other members.</param>
 /// <param name="topology">Knows the members.</param>
 /// <param name="oldAge">
 /// The age at which any node finishes a record. While all owners of a record are away, its writer takes it for finished and stops tracking
 /// it.
 /// </param>
-internal sealed class AbandonedWrites(IEntries entries, ITopology topology, TimeSpan oldAge)
+internal sealed class AbandonedWrites(IEntries entries, RecordHolders holders, ITopology topology, TimeSpan oldAge)
 {
     /// <summary>
     /// The default age of an old record. It is longer than most database outages, during which all nodes would otherwise try the same
@@ -48,7 +49,7 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
             while (
                 !stopping.IsCancellationRequested
                 && batches.TryPeek(out var batch)
-                && await entries.TryPassOnAsync(member, new FinishWritesRequest(source, batch)).ConfigureAwait(false)
+                && await holders.TryPassOnAsync(member, new FinishWritesRequest(source, batch)).ConfigureAwait(false)
             )
             {
                 batches.Dequeue();
@@ -65,7 +66,7 @@ internal sealed class AbandonedWrites(IEntries entries, ITopology topology, Time
     /// </param>
     public IReadOnlyList<(string Source, string Key)> Find(bool isLeaving)
     {
-        if (!entries.HoldsRecords)
+        if (!holders.MayHoldRecordsHere)
         {
             return [];
         }

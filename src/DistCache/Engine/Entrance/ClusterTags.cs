@@ -1,0 +1,44 @@
+using DistCache.Replication;
+using DistCache.Routing;
+using DistCache.Storage;
+
+namespace DistCache.Engine;
+
+/// <summary>Removes tags on all members, and says which tags were removed. Only the features with tags get it.</summary>
+internal sealed class ClusterTags(NodeContext context, DataPath data, StartGate gate, ReadFailurePolicy readFailures)
+{
+    private readonly PrefixCleaner _cleaner = data.Cleaner;
+    private readonly RemovedTags _removed = context.Store.Cleared.Tags;
+
+    /// <summary>Grows with each removal of a tag that this node hears of.</summary>
+    public int RemovalCount => _removed.RemovalCount;
+
+    /// <summary>Makes all objects with these tags stale, on each member that answers. Waits until the node has joined.</summary>
+    /// <exception cref="DistCacheUnavailableException">The node cannot start, and failed reads throw.</exception>
+    public async Task RemoveAsync(IEnumerable<ulong> tags, CancellationToken cancellationToken)
+    {
+        // As a read: if failed reads count as misses, a node that cannot start still invalidates the objects in its own process.
+        await gate.WaitToReadAsync(cancellationToken).ConfigureAwait(false);
+        var records = tags.Select(static tag => new ReadOnlyMemory<byte>(RemovedTags.ToRecord(tag)));
+        await _cleaner.ClearAsync(records, cancellationToken).ConfigureAwait(false);
+        if (context.Routing.Current.LacksServers && !readFailures.CountsAsMiss)
+        {
+            throw new DistCacheUnavailableException($"The tags were removed only in this process: {RoutingSnapshot.NoServerReason}.");
+        }
+    }
+
+    /// <summary>Whether the tag was removed after a value of <see cref="IEntries.Clock"/>.</summary>
+    public bool IsRemovedSince(ulong tag, ulong moment) => !_removed.IsEmpty && _removed.IsRemovedSince(tag, moment);
+
+    /// <summary>False on a client that may have missed the removal of a tag before this timestamp.</summary>
+    public bool KnowsRemovals(long now) => _cleaner.KnowsClears(now);
+
+    /// <summary>Fetches the removals that a client has missed. <see cref="IEntries.ReadAsync"/> does that too.</summary>
+    public Task LearnRemovalsAsync(CancellationToken cancellationToken)
+    {
+        var now = context.Time.GetTimestamp();
+        return KnowsRemovals(now) || !context.Routing.Current.OtherServers.Any(context.PeerClient.IsUsable)
+            ? Task.CompletedTask
+            : _cleaner.Lease.CoverAsync(now, cancellationToken);
+    }
+}

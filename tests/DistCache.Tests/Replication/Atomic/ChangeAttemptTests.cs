@@ -1,0 +1,83 @@
+using DistCache.Entries;
+using DistCache.Protocol;
+using DistCache.Replication;
+using DistCache.Routing;
+
+namespace DistCache.Tests.Replication;
+
+/// <summary>The two halves of an attempt, <see cref="PresentEntry"/> and <see cref="NextEntryWriter"/>, at a key's primary.</summary>
+internal sealed class ChangeAttemptTests
+{
+    [Test]
+    public async Task TryStore_WhileAReplicaIsAhead_IsOvertakenAndTheNextAttemptBuildsOnThatVersion()
+    {
+        using var leader = new Leader();
+        var ahead = leader.StoreAtReplica();
+        await leader.ReadAsync(SlotRole.Primary);
+        Assert.That(await leader.StoreAsync(), Is.EqualTo(StoreOutcome.Overtaken));
+
+        await leader.ReadAsync(SlotRole.Primary);
+        Assert.That(leader.Present.Held.Version, Is.EqualTo(ahead));
+        Assert.That(leader.Present.HighestReplaced > ahead, "The abandoned attempt must be replaced too.");
+        Assert.That(await leader.StoreAsync(), Is.EqualTo(StoreOutcome.Stored));
+    }
+
+    [Test]
+    public async Task TryRead_InAnAttemptThatBeganDuringAnImport_AsksTheOtherMembers()
+    {
+        using var leader = new Leader();
+        var ahead = leader.StoreAtReplica();
+        await leader.ReadAsync(SlotRole.Importing);
+        Assert.That(leader.Present.Held.Version, Is.EqualTo(ahead));
+    }
+
+    [Test]
+    public async Task TryConfirm_WhenACallerKnowsAHigherVersion_MakesTheNextReadAskTheOtherMembers()
+    {
+        using var leader = new Leader();
+        var ahead = leader.StoreAtReplica();
+        await leader.ReadAsync(SlotRole.Primary);
+        Assert.That(leader.Present.Held.Exists, Is.False);
+        Assert.That(await leader.Present.TryConfirmAsync(leader.Routing, SlotRole.Primary, isHigherExpected: true, startedAt: 0), Is.False);
+
+        await leader.ReadAsync(SlotRole.Primary);
+        Assert.That(leader.Present.Held.Version, Is.EqualTo(ahead));
+    }
+
+    private sealed class Leader : IDisposable
+    {
+        private readonly InMemoryCluster _cluster = new("a", "b");
+        private readonly InMemoryNode _node;
+        private readonly NextEntryWriter _writer;
+
+        public Leader()
+        {
+            _node = _cluster.Nodes[0];
+            var (context, data) = (_node.Engine.Context, _node.Engine.Data);
+            var key = InMemoryCluster.KeyLedBy(_node, _node);
+            Present = new PresentEntry(key, context, data.OwnerLease, data.Copies.Outdated, data.ReplicaWrites.Overtaken);
+            _writer = new NextEntryWriter(context, data.ReplicaWrites, data.NearDirectory);
+        }
+
+        public PresentEntry Present { get; }
+
+        public RoutingSnapshot Routing => _node.Engine.Context.Routing.Current;
+
+        public EntryVersion StoreAtReplica()
+        {
+            var version = new EntryVersion(_node.Clock.Next(), _cluster.Nodes[1].Identity.Origin);
+            _cluster.Nodes[1].Store.Apply(Present.Key.Span, new EntryInfo(version, Expiration.None, 0, EntryFlags.None), default, out _);
+            return version;
+        }
+
+        public async Task ReadAsync(SlotRole role) => Assert.That(await Present.TryReadAsync(Routing, role, heedsSilentOwners: false));
+
+        public ValueTask<StoreOutcome> StoreAsync()
+        {
+            var version = new EntryVersion(_node.Clock.Next(), Routing.ChangeOrigin);
+            return _writer.TryStoreAsync(Routing, Present, new ChangeState(version, Exists: true, Expiration.None, default));
+        }
+
+        public void Dispose() => _cluster.Dispose();
+    }
+}
