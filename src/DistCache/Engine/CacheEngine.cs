@@ -26,11 +26,14 @@ internal sealed class CacheEngine : IDisposable
         Memory = new EngineMemory(options, seams);
         var tasks = new BackgroundTasks(time, logger);
         var departed = new DepartedMembers(time, replication.TombstoneLifetime, seams.MayHavePeers);
-        var routing = new RoutingManager(seams.Self, departed, new SilentOwners(seams.Clock, time), replication.ReplicaCount, logger);
+        var absent = new AbsentMembers(time);
+        var silent = new SilentOwners(absent, seams.Clock, time);
+        var routing = new RoutingManager(seams.Self, departed, absent, silent, replication.ReplicaCount, logger);
         Membership = new MembershipLink(routing, seams.Time);
         var peerClient = new PeerClient(seams.Transport, time, replication.Timeouts, Membership.ExchangeAsync);
         var pauseDetector = new PauseDetector(routing, departed, time, seams.ActivityTime, replication.Timeouts, tasks);
         Context = new NodeContext(routing, Memory.Store, peerClient, tasks, seams.Clock, time, replication, logger);
+        var absenceProbe = new AbsenceProbe(Context);
 
         // The parts. The queues of the locks come first, because the leader of atomic operations consults them.
         var lockWaiters = new LockWaiters(seams.Clock, time, seams.Random);
@@ -39,8 +42,20 @@ internal sealed class CacheEngine : IDisposable
         Locks = new LockPart(Context, seams, Data, lockWaiters);
         Repair = new RepairPart(Context, seams, Data, Membership, pauseDetector);
         Restart = new RestartPart(Context, seams, options, Data.Cleaner);
-        Messaging = new MessagingPart(Context, seams, Data);
-        Lifecycle = new EngineLifecycle(Context, options, seams.Time, Membership, pauseDetector, Data, Locks, Repair, Restart, Messaging);
+        Messaging = new MessagingPart(Context, seams, Data, absenceProbe);
+        Lifecycle = new EngineLifecycle(
+            Context,
+            options,
+            seams.Time,
+            Membership,
+            pauseDetector,
+            absenceProbe,
+            Data,
+            Locks,
+            Repair,
+            Restart,
+            Messaging
+        );
 
         // The way in for other nodes. The membership gets the requests that no part answers.
         Router = new RequestRouter(pauseDetector, Membership);

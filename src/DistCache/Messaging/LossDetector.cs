@@ -23,6 +23,7 @@ namespace DistCache.Messaging;
 /// </summary>
 /// <param name="routingManager">Has the members.</param>
 /// <param name="peerClient">Asks them.</param>
+/// <param name="absenceProbe">Asks the dead members.</param>
 /// <param name="isWatching">Whether a subscriber on this node watches keys.</param>
 /// <param name="messagesLost">Called when published messages may be missing.</param>
 /// <param name="changesLost">Called when changed keys may be missing.</param>
@@ -31,6 +32,7 @@ namespace DistCache.Messaging;
 internal sealed class LossDetector(
     RoutingManager routingManager,
     PeerClient peerClient,
+    AbsenceProbe absenceProbe,
     Func<bool> isWatching,
     Action messagesLost,
     Action changesLost,
@@ -55,7 +57,7 @@ internal sealed class LossDetector(
     private const int RoundsPerCutOffReport = 2;
 
     private readonly Lock _lock = new();
-    private readonly CutOffMembers _cutOff = new(routingManager, peerClient, time);
+    private readonly CutOffMembers _cutOff = new(routingManager.Absent, time);
     private readonly Dictionary<NodeIdentity, Sender> _senders = [];
     private BackgroundTasks? _tasks;
     private SlotImportState? _import;
@@ -79,6 +81,7 @@ internal sealed class LossDetector(
                 _tasks = started = new BackgroundTasks(time, logger);
                 _import = routingManager.Current.Import;
                 routingManager.RoutingChanged += Follow;
+                absenceProbe.HasSubscribers = true;
             }
         }
 
@@ -91,7 +94,7 @@ internal sealed class LossDetector(
 
             if (started is not null)
             {
-                _cutOff.AskWhetherEnded();
+                absenceProbe.AskNow();
                 started.RepeatAsync(nameof(LossDetector), Interval, AskAllAsync).Forget();
             }
         }
@@ -115,7 +118,6 @@ internal sealed class LossDetector(
         lock (_lock)
         {
             _isClosed = true;
-            _cutOff.Close();
             StopLocked();
         }
     }
@@ -137,6 +139,7 @@ internal sealed class LossDetector(
     private void StopLocked()
     {
         routingManager.RoutingChanged -= Follow;
+        absenceProbe.HasSubscribers = false;
         _tasks?.Stop();
         _tasks = null;
         _senders.Clear();
@@ -152,7 +155,6 @@ internal sealed class LossDetector(
             changesLost();
         }
 
-        _cutOff.AskWhetherEnded();
         return Task.CompletedTask;
     }
 

@@ -47,6 +47,7 @@ internal sealed class MessageBus
     public MessageBus(
         RoutingManager routingManager,
         PeerClient peerClient,
+        AbsenceProbe absenceProbe,
         SilentClients silentClients,
         WriteCoordinator writes,
         PrefixCleaner cleaner,
@@ -73,6 +74,7 @@ internal sealed class MessageBus
         _losses = new LossDetector(
             _routingManager,
             _peerClient,
+            absenceProbe,
             () => !_watches.IsEmpty,
             () => ReportLoss(_channels),
             () => ReportLoss(_watches),

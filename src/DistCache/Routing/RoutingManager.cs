@@ -11,7 +11,14 @@ namespace DistCache.Routing;
 /// Builds the slot map from the members, and decides which slots this node must import when the slot map changes. One thread writes at a
 /// time; readers take <see cref="Current"/> once for each operation.
 /// </summary>
-internal sealed class RoutingManager(MembershipView view, DepartedMembers departed, SilentOwners silent, int replicaCount, ILogger logger)
+internal sealed class RoutingManager(
+    MembershipView view,
+    DepartedMembers departed,
+    AbsentMembers absent,
+    SilentOwners silent,
+    int replicaCount,
+    ILogger logger
+)
 {
     private readonly Lock _lock = new();
     private volatile MembershipView _members = view;
@@ -28,6 +35,9 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
 
     /// <summary>All members, including stale ones, which <see cref="Current"/> leaves out.</summary>
     public MembershipView Members => _members;
+
+    /// <summary>The members that were declared dead but may return.</summary>
+    public AbsentMembers Absent => absent;
 
     /// <summary>The slots whose owners have all gone silent.</summary>
     public SilentOwners Silent => silent;
@@ -70,6 +80,7 @@ internal sealed class RoutingManager(MembershipView view, DepartedMembers depart
             _members = newView ?? _members;
             old = _current;
             routing = old.IsClient ? NextOfClient(old) : Next(old, departed.Admit(_members));
+            absent.Follow(_members);
             silent.Follow(old, routing);
             _current = routing;
         }

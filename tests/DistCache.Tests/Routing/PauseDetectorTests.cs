@@ -123,10 +123,12 @@ public sealed class PauseDetectorTests : IDisposable
     public void Doubt_WhoseLogFails_IsSeenToAllTheSame()
     {
         var view = _cluster.Nodes[0].Engine.Context.Routing.Current.View;
+        var absent = new AbsentMembers(_cluster.Time);
         var routingManager = new RoutingManager(
             view,
             new DepartedMembers(_cluster.Time, TimeSpan.FromHours(1)),
-            new SilentOwners(new(_cluster.Time), _cluster.Time),
+            absent,
+            new SilentOwners(absent, new(_cluster.Time), _cluster.Time),
             1,
             new FaultyLogger()
         );

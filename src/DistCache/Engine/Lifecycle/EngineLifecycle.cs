@@ -14,6 +14,7 @@ internal sealed class EngineLifecycle(
     TimeProvider time,
     MembershipLink membershipLink,
     PauseDetector pauseDetector,
+    AbsenceProbe absenceProbe,
     DataPath data,
     LockPart locks,
     RepairPart repair,
@@ -164,6 +165,7 @@ internal sealed class EngineLifecycle(
         context.Routing.RoutingChanged += FollowMembers;
         pauseDetector.Start();
         repair.Start();
+        absenceProbe.Start();
         locks.Start();
         data.Start();
     }

@@ -15,7 +15,7 @@ internal sealed class RepairPart
     private readonly CopyTracking _copies;
     private readonly SenderIdentities _senders;
     private readonly PauseDetector _pauseDetector;
-    private readonly SilentOwnerProbe _silentOwnerProbe;
+    private readonly SilentOwnerSurvey _silentOwnerSurvey;
     private readonly OutdatedCopyRemover _outdatedRemover;
     private readonly SplitBrainResolver _splitBrain;
     private readonly StaleServerWatch _staleServers;
@@ -30,7 +30,7 @@ internal sealed class RepairPart
         _pauseDetector = pauseDetector;
 
         var (routing, store, peerClient, tasks, clock, time, replication, logger) = context;
-        _silentOwnerProbe = new SilentOwnerProbe(routing, _copies.SlotSync, peerClient, tasks, replication, logger);
+        _silentOwnerSurvey = new SilentOwnerSurvey(routing, _copies.SlotSync, tasks, replication);
         AntiEntropy = new AntiEntropy(
             routing,
             store,
@@ -123,7 +123,7 @@ internal sealed class RepairPart
         Handoff.Start();
         new GuardedJob(AntiEntropy.RunAsync).Run();
         _splitBrain.Start();
-        _silentOwnerProbe.Start();
+        _silentOwnerSurvey.Start();
     }
 
     private SlotInventoryReply ListSlots(NodeIdentity from, SlotInventoryRequest request)

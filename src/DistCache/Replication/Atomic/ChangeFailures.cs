@@ -25,7 +25,7 @@ internal static class ChangeFailures
             ChangeOutcome.Refused when reply.AreOwnersSilent => new DistCacheUnavailableException(
                 $"The {operation} was rejected, and nothing was changed: all nodes that had the key are silent, "
                     + $"so its value is unknown (Replication.MinimumMembers). "
-                    + $"Try again when one of them is back, or after {SilentOwners.Limit.TotalMinutes} minutes, "
+                    + $"Try again when one of them is back, or after {AbsentMembers.Limit.TotalMinutes} minutes, "
                     + $"when the key counts as absent."
             ),
             ChangeOutcome.Refused when reply.WaitsForFiles => new DistCacheUnavailableException(

@@ -5,25 +5,19 @@ using DistCache.Protocol;
 namespace DistCache.Routing;
 
 /// <summary>
-/// Knows the slots whose entries may exist only at members that went silent. Their new owners have imported nothing, so a miss there does
-/// not prove that a key is absent: a counter would begin again at zero, and a lock would get a second holder.
+/// Knows the slots whose entries may exist only at <see cref="AbsentMembers"/>. Their new owners have imported nothing, so a miss there
+/// does not prove that a key is absent: a counter would begin again at zero, and a lock would get a second holder.
 /// <list type="number">
 /// <item>This node remembers its last slot maps. A slot is in doubt if, in one of them, an owner is dead and no owner is still a
 /// member.</item>
 /// <item>Members tell each other when they import, so that a node which has just started knows too.</item>
 /// <item>The doubt ends when an owner is back in the slot map, when all owners are known to have lost their memory, or after
-/// <see cref="Limit"/>.</item>
+/// <see cref="AbsentMembers.Limit"/>.</item>
 /// </list>
 /// A node has no doubt about a slot that it has imported completely and owned ever since.
 /// </summary>
-internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
+internal sealed class SilentOwners(AbsentMembers absent, HybridClock clock, TimeProvider time)
 {
-    /// <summary>
-    /// How long this node waits for a dead member. Most partitions and pauses end sooner, and a machine that has lost power never refuses a
-    /// connection. The limit is shorter than the time after which the smaller side of a partition drops its entries.
-    /// </summary>
-    public static readonly TimeSpan Limit = TimeSpan.FromMinutes(5);
-
     /// <summary>
     /// Enough for a rolling deployment of a few nodes at a time. The latest slot maps matter most, because their owners have imported the
     /// entries of earlier owners.
@@ -32,11 +26,11 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
 
     private readonly Lock _lock = new();
     private readonly List<(RoutingSnapshot Routing, long ReplacedAt)> _earlier = [];
-    private readonly List<Absence> _absences = [];
+    private readonly List<SlotWait> _waits = [];
 
     /// <summary>The slots that this node has imported completely and owned ever since. The set is replaced, never modified.</summary>
     private volatile SlotSet _imported = [];
-    private volatile bool _hasAbsences;
+    private volatile bool _hasWaits;
 
     /// <summary>The routing epoch in which all other members have reported their silent owners to this node.</summary>
     private volatile RoutingEpoch? _informed;
@@ -46,7 +40,16 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     {
         lock (_lock)
         {
-            return [.. _absences.Where(IsAwaited).Select(absence => absence.Owner with { Milliseconds = MillisecondsLeft(absence) })];
+            return [.. _waits.Where(IsAwaited).Select(wait => wait.Owner with { Milliseconds = MillisecondsLeft(wait) })];
+        }
+    }
+
+    /// <summary>The rows of the members that <see cref="Report"/> names.</summary>
+    public IReadOnlyList<AbsentMember> FindAwaited()
+    {
+        lock (_lock)
+        {
+            return [.. _waits.Where(IsAwaited).Select(static wait => wait.Member)];
         }
     }
 
@@ -57,21 +60,21 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         // affects slots outside of the running import: this node may have "imported" them from a dead member.
         var isUninformed =
             routing.HasDeadOwners || (!routing.Import.IsComplete && routing.Epoch != _informed && routing.View.Servers.Any(IsDead));
-        if (!(_hasAbsences || isUninformed) || _imported.Contains(slot))
+        if (!(_hasWaits || isUninformed) || _imported.Contains(slot))
         {
             return null;
         }
 
         lock (_lock)
         {
-            var awaited = _absences.FindAll(absence => IsAwaited(absence) && absence.Owner.Slots.Contains(slot));
+            var awaited = _waits.FindAll(wait => IsAwaited(wait) && wait.Owner.Slots.Contains(slot));
             if (awaited.Count > 0)
             {
-                var since = awaited.Max(static absence => absence.Owner.Since);
+                var since = awaited.Max(static wait => wait.Owner.Since);
                 return new SlotDoubt(
-                    [.. awaited.Select(static absence => absence.Owner.Identity)],
+                    [.. awaited.Select(static wait => wait.Owner.Identity)],
                     since,
-                    awaited.Exists(static absence => absence.IsSilent)
+                    awaited.Exists(static wait => wait.Member.State == AbsenceState.Silent)
                 );
             }
         }
@@ -103,7 +106,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
                 }
             }
 
-            EndAbsencesLocked(next);
+            EndWaitsLocked(next);
         }
     }
 
@@ -117,32 +120,12 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
                 AddLocked(owner);
             }
 
-            EndAbsencesLocked(routing);
+            EndWaitsLocked(routing);
         }
     }
 
     /// <summary>All other members have answered under the slot map of this routing.</summary>
     public void MarkAllHeard(RoutingSnapshot routing) => _informed = routing.Epoch;
-
-    /// <summary>The member's address refuses connections, so its process has ended and its entries are gone.</summary>
-    public void MarkEnded(NodeIdentity identity)
-    {
-        lock (_lock)
-        {
-            _absences.Find(absence => absence.Owner.Identity == identity)?.HasEnded = true;
-        }
-    }
-
-    /// <summary>Records that the member's address does not answer at all. Returns true the first time.</summary>
-    public bool MarkSilent(NodeIdentity identity)
-    {
-        lock (_lock)
-        {
-            var absence = _absences.Find(absence => absence.Owner.Identity == identity && !absence.IsSilent);
-            absence?.IsSilent = true;
-            return absence is not null;
-        }
-    }
 
     private SlotSet ImportedLocked(RoutingSnapshot old, RoutingSnapshot next)
     {
@@ -154,7 +137,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         // A node that knows no other member has nothing to import from, whatever it lacks.
         var imported = old.HasDeadOwners || old.View.Servers.Count() == 1 ? [] : old.OwnSlots();
         imported.ExceptWith(old.Import.PendingSlots());
-        _absences.FindAll(IsAwaited).ForEach(absence => imported.ExceptWith(absence.Owner.Slots));
+        _waits.FindAll(IsAwaited).ForEach(wait => imported.ExceptWith(wait.Owner.Slots));
         imported.UnionWith(_imported);
         if (old.SlotMap != next.SlotMap)
         {
@@ -174,7 +157,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
             _earlier.Add((old, time.GetTimestamp()));
         }
 
-        _earlier.RemoveAll(earlier => time.GetElapsedTime(earlier.ReplacedAt) > Limit);
+        _earlier.RemoveAll(earlier => time.GetElapsedTime(earlier.ReplacedAt) > AbsentMembers.Limit);
         _earlier.RemoveRange(0, Math.Max(0, _earlier.Count - RememberedSlotMaps));
     }
 
@@ -214,7 +197,9 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         {
             if (states[index] == MemberState.Dead && slotsOf[index] is { } slots)
             {
-                AddLocked(new SilentOwner(owner.Record.Identity, owner.Address, slots, clock.Current, (long)Limit.TotalMilliseconds));
+                AddLocked(
+                    new SilentOwner(owner.Record.Identity, owner.Address, slots, clock.Current, (long)AbsentMembers.Limit.TotalMilliseconds)
+                );
             }
         }
     }
@@ -222,7 +207,7 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
     /// <summary>A further report about a known absent member adds slots, but does not extend the wait.</summary>
     private void AddLocked(SilentOwner owner)
     {
-        if (_absences.Find(absence => absence.Owner.Identity == owner.Identity) is { } known)
+        if (_waits.Find(wait => wait.Owner.Identity == owner.Identity) is { } known)
         {
             var slots = known.Owner.Slots.Copy();
             slots.UnionWith(owner.Slots);
@@ -230,54 +215,60 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         }
         else
         {
-            _absences.Add(new Absence(time.GetTimestamp()) { Owner = owner });
+            _waits.Add(new SlotWait(absent.Track(owner.Identity, owner.Address), time.GetTimestamp()) { Owner = owner });
         }
     }
 
-    private void EndAbsencesLocked(RoutingSnapshot routing)
+    private void EndWaitsLocked(RoutingSnapshot routing)
     {
-        foreach (var absence in _absences.ToArray())
+        foreach (var wait in _waits.ToArray())
         {
-            var (identity, address) = (absence.Owner.Identity, absence.Owner.Address);
-            if (IsBack(identity, routing))
+            if (IsBack(wait.Member.Identity, routing))
             {
                 // The owners now import from the returned member, so its slots no longer need the other absent members.
-                _absences.Remove(absence);
-                _absences.ForEach(other =>
-                    other.Owner = other.Owner with { Slots = [.. other.Owner.Slots.Where(slot => !absence.Owner.Slots.Contains(slot))] }
-                );
+                RemoveLocked(wait);
+                foreach (var other in _waits)
+                {
+                    var remaining = other.Owner.Slots.Copy();
+                    remaining.ExceptWith(wait.Owner.Slots);
+                    other.Owner = other.Owner with { Slots = remaining };
+                }
             }
-            else if (time.GetElapsedTime(absence.NotedAt) > 3 * Limit)
+            else if (time.GetElapsedTime(wait.NotedAt) > 3 * AbsentMembers.Limit)
             {
-                // Do not remove the absence sooner: a slot map that is still remembered would add it again and restart the wait.
-                _absences.Remove(absence);
+                // Do not remove the wait sooner: a slot map that is still remembered would add it again and restart it.
+                RemoveLocked(wait);
             }
-            else
+            else if (routing.LiveMembers.Any(wait.Member.IsReplacedBy))
             {
-                absence.HasEnded |= routing.LiveMembers.Any(member =>
-                    member.Record.Identity != identity
-                    && (
-                        member.Address == address
-                        || (member.Name == identity.Name && member.Record.Identity.Incarnation > identity.Incarnation)
-                    )
-                );
+                absent.MarkEnded(wait.Member);
             }
         }
 
-        _hasAbsences = _absences.Count > 0;
+        _hasWaits = _waits.Count > 0;
     }
 
-    private bool IsAwaited(Absence absence) => !absence.HasEnded && MillisecondsLeft(absence) > 0 && !absence.Owner.Slots.IsEmpty;
+    private void RemoveLocked(SlotWait wait)
+    {
+        _waits.Remove(wait);
+        absent.Release(wait.Member);
+    }
 
-    private long MillisecondsLeft(Absence absence) =>
-        Math.Max(
-            0,
-            Math.Min(absence.Owner.Milliseconds, (long)Limit.TotalMilliseconds)
-                - (long)time.GetElapsedTime(absence.NotedAt).TotalMilliseconds
-        );
+    private bool IsAwaited(SlotWait wait) =>
+        wait.Member.State != AbsenceState.Ended && MillisecondsLeft(wait) > 0 && !wait.Owner.Slots.IsEmpty;
 
-    private static bool IsBack(NodeIdentity identity, RoutingSnapshot routing) =>
-        StateOf(identity, routing.View) is var state && (state == MemberState.Left || (!IsGone(state) && routing.Knows(identity)));
+    private long MillisecondsLeft(SlotWait wait)
+    {
+        var granted = Math.Min(wait.Owner.Milliseconds, (long)AbsentMembers.Limit.TotalMilliseconds);
+        var elapsed = (long)time.GetElapsedTime(wait.NotedAt).TotalMilliseconds;
+        return Math.Max(0, granted - elapsed);
+    }
+
+    private static bool IsBack(NodeIdentity identity, RoutingSnapshot routing)
+    {
+        var state = StateOf(identity, routing.View);
+        return state == MemberState.Left || (!IsGone(state) && routing.Knows(identity));
+    }
 
     /// <summary>The state of exactly this incarnation; null if it has restarted or is forgotten.</summary>
     private static MemberState? StateOf(NodeIdentity identity, MembershipView view) =>
@@ -300,16 +291,13 @@ internal sealed class SilentOwners(HybridClock clock, TimeProvider time)
         return true;
     }
 
-    private sealed record Absence(long NotedAt)
+    /// <summary>The slots for which this node waits for one absent member, and for how long.</summary>
+    private sealed record SlotWait(AbsentMember Member, long NotedAt)
     {
         /// <summary>
         /// The absent member, with the waiting time that was left at <see cref="NotedAt"/>. Its set of slots is replaced, never modified.
         /// </summary>
         public required SilentOwner Owner { get; set; }
-
-        public bool IsSilent { get; set; }
-
-        public bool HasEnded { get; set; }
     }
 }
 

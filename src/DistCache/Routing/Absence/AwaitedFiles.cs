@@ -9,7 +9,7 @@ namespace DistCache.Routing;
 internal sealed class AwaitedFiles
 {
     /// <summary>How long changes wait for such files. Afterwards a key that is not found counts as absent.</summary>
-    public static readonly TimeSpan Limit = SilentOwners.Limit;
+    public static readonly TimeSpan Limit = AbsentMembers.Limit;
 
     private volatile bool _isPersistenceOn;
     private volatile bool _areAny;
@@ -26,5 +26,10 @@ internal sealed class AwaitedFiles
 
     /// <param name="areAny">See <see cref="AreAny"/>.</param>
     /// <param name="intact">The slots of which this node has all entries; null if the cluster has all entries of all slots.</param>
-    public void Update(bool areAny, SlotSet? intact) => (_isPersistenceOn, _areAny, _intact) = (true, areAny, intact);
+    public void Update(bool areAny, SlotSet? intact)
+    {
+        _isPersistenceOn = true;
+        _areAny = areAny;
+        _intact = intact;
+    }
 }

@@ -1,0 +1,81 @@
+using DistCache.Diagnostics;
+using DistCache.Guarding;
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>
+/// Asks at the addresses of <see cref="AbsentMembers"/> whether their processes have ended. It asks only the members on which something
+/// depends: the former owners of slots in doubt, and, while this node has subscribers, all members that may be cut off.
+/// </summary>
+internal sealed class AbsenceProbe(NodeContext context)
+{
+    /// <summary>The name under which the log and the metrics report failures of this work.</summary>
+    public const string TaskName = "SilentOwnerProbe";
+
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>Less than <see cref="Interval"/>, so that no round is skipped.</summary>
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(600);
+
+    private readonly AbsentMembers _absent = context.Routing.Absent;
+    private readonly SilentOwners _silent = context.Routing.Silent;
+    private volatile bool _hasSubscribers;
+
+    /// <summary>Something on this node subscribes, and must learn when a dead member can no longer publish.</summary>
+    public bool HasSubscribers
+    {
+        get => _hasSubscribers;
+        set => _hasSubscribers = value;
+    }
+
+    public void Start() => context.Tasks.RepeatAsync(TaskName, Interval, AskAllAsync).Forget();
+
+    /// <summary>Runs an extra round. Does not wait for the answers.</summary>
+    public void AskNow() => context.Tasks.Run(TaskName, AskAllAsync);
+
+    private Task AskAllAsync()
+    {
+        var cutOff = HasSubscribers ? _absent.FindCutOff().Members : [];
+        return Task.WhenAll(_silent.FindAwaited().Union(cutOff).Select(AskAsync));
+    }
+
+    /// <summary>
+    /// An empty exchange changes nothing at its receiver, and goes over the connection on which the membership looks for dead members
+    /// anyway. The process has ended if nothing listens at its address, or if another node or a later incarnation answers there.
+    /// </summary>
+    private async Task AskAsync(AbsentMember member)
+    {
+        var owner = _silent.Report().FirstOrDefault(awaited => awaited.Identity == member.Identity);
+        var asking = context.PeerClient.SendAsync(member.Address, new ExchangeRequest([]), AnswerTimeout, context.Tasks.Stopping);
+        var reply = await asking.ConfigureAwait(false);
+        var isReplaced = reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity != member.Identity;
+        if (isReplaced || Prober.IsRefusal(member.Identity, reply))
+        {
+            _absent.MarkEnded(member);
+            return;
+        }
+
+        // A node that is starting at this address answers with Failed, and names itself in a later round.
+        var isSilent = reply is PeerFault { Kind: not FaultKind.Failed };
+
+        // Silence matters only for an owner. That owner may have returned while the request timed out.
+        if (isSilent && owner is not null && _silent.FindAwaited().Contains(member) && _absent.MarkSilent(member))
+        {
+            WarnOf(owner);
+        }
+    }
+
+    private void WarnOf(SilentOwner owner)
+    {
+        if (context.Replication.MinimumMembers > 1)
+        {
+            Log.WaitsForSilentOwner(context.Logger, owner.Identity, owner.Slots.Count, owner.Milliseconds / 1_000);
+        }
+        else
+        {
+            Log.ContinuesWithoutSilentOwner(context.Logger, owner.Identity, owner.Slots.Count);
+        }
+    }
+}

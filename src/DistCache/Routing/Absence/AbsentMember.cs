@@ -1,0 +1,47 @@
+using DistCache.Membership;
+using DistCache.Protocol;
+
+namespace DistCache.Routing;
+
+/// <summary>What this node knows about the process of an absent member.</summary>
+internal enum AbsenceState
+{
+    /// <summary>The member was declared dead, and nothing more is known.</summary>
+    Unconfirmed,
+
+    /// <summary>The member's address does not answer. The process may be paused or cut off, and still have its entries.</summary>
+    Silent,
+
+    /// <summary>The member's address refuses connections, or the member has restarted. Its memory is lost.</summary>
+    Ended,
+}
+
+/// <summary>One absence of one incarnation: a row of <see cref="AbsentMembers"/>. Only that table changes it, under its lock.</summary>
+internal sealed class AbsentMember(NodeIdentity identity, PeerAddress address)
+{
+    private volatile AbsenceState _state;
+
+    public NodeIdentity Identity => identity;
+
+    public PeerAddress Address => address;
+
+    public AbsenceState State
+    {
+        get => _state;
+        set => _state = value;
+    }
+
+    /// <summary>The timestamp at which this node saw the member die; null while only other members report the death.</summary>
+    public long? DiedAt { get; set; }
+
+    /// <summary>The member had announced its leave before it died.</summary>
+    public bool WasLeaving { get; set; }
+
+    /// <summary>Whether a live member has taken this member's address, or is its later incarnation.</summary>
+    public bool IsReplacedBy(Member live)
+    {
+        var other = live.Record.Identity;
+        var hasRestarted = other.Name == identity.Name && other.Incarnation > identity.Incarnation;
+        return hasRestarted || (other != identity && live.Address == address);
+    }
+}
