@@ -62,6 +62,20 @@ internal sealed class MissingMemberScenarios : DiskScenarios
     }
 
     [Test]
+    public void Increment_WhoseProcessStallsWhileFilesWait_StillNamesTheFiles()
+    {
+        using var cluster = Filled(3);
+        var node = cluster.Nodes[0];
+        CrashAll(cluster);
+        node.Start();
+        cluster.Simulation.Run(TimeSpan.FromSeconds(15));
+        cluster.Simulation.Schedule(TimeSpan.FromMilliseconds(50), null, () => node.Pause());
+        cluster.Simulation.Schedule(TimeSpan.FromSeconds(2), null, () => node.Resume());
+
+        Assert.That(Increment(cluster, node), Is.Null, "The counter is in the files.");
+    }
+
+    [Test]
     [Category("Slow")]
     public void Minority_ThatWaitsInVain_AcceptsChangesAfterFiveMinutes_AndSetsItsFilesAsideInTheEnd([Values] bool restarts)
     {

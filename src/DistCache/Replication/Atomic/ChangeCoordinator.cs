@@ -198,6 +198,13 @@ internal sealed class ChangeCoordinator(
                     }
 
                     await time.DelayAsync(FilesPoll, cancellationToken).ConfigureAwait(false);
+
+                    // On a busy machine the pause can use up the time. The caller must still learn the reason.
+                    if (options.Timeout - time.GetElapsedTime(startedAt) < FilesPoll / 2)
+                    {
+                        return refused;
+                    }
+
                     break;
                 case ChangeReply { Outcome: ChangeOutcome.Refused } when clock.Current > sent.Deadline:
                     // The leader's clock is ahead. Its reply has advanced this node's clock, so the next deadline lies in its future.
