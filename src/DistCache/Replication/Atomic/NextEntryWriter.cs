@@ -20,7 +20,7 @@ internal enum StoreOutcome
     Unknown,
 
     /// <summary>
-    /// Another write or a new slot map came in between. The attempt is abandoned, and the changes must be computed again.
+    /// Another write or a new slot map came in between. The changes must be computed again.
     /// </summary>
     Overtaken,
 
@@ -119,6 +119,12 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
 
     private static StoreOutcome EndBeforeStoring(PresentEntry present, EntryVersion version, ReplicaWriter copies)
     {
+        // Only the slot map has changed, and no node has the entry. So the caller may still be refused, and ask the new leader.
+        if (present.PrecedingOwner is null)
+        {
+            return StoreOutcome.Overtaken;
+        }
+
         // If the preceding owner has the new entry, callers may have seen it there. So the change is neither repeated, which could apply it
         // twice, nor undone.
         var mayHaveBeenSeen = copies.HasFailed || copies.Stored > 1;
