@@ -120,7 +120,7 @@ internal sealed class NextEntryWriter(NodeContext context, ReplicaWriteHandler r
     private static StoreOutcome EndBeforeStoring(PresentEntry present, EntryVersion version, ReplicaWriter copies)
     {
         // Only the slot map has changed, and no node has the entry. So the caller may still be refused, and ask the new leader.
-        if (present.PrecedingOwner is null)
+        if (present.PrecedingOwner is null && !present.HasAbandonedAttempts)
         {
             return StoreOutcome.Overtaken;
         }

@@ -23,6 +23,23 @@ internal sealed class ChangeAttemptTests
     }
 
     [Test]
+    public async Task TryRead_AfterANewSlotMapEndedTheSecondAttempt_NoLongerNeedsTheReplicaThatWasAhead()
+    {
+        using var leader = new Leader();
+        leader.StoreAtReplica();
+        await leader.ReadAsync(SlotRole.Primary);
+        await leader.StoreAsync();
+        await leader.ReadAsync(SlotRole.Primary);
+
+        var oldRouting = leader.Routing;
+        leader.LoseReplica();
+        Assert.That(await leader.StoreAsync(oldRouting), Is.EqualTo(StoreOutcome.Overtaken));
+
+        await leader.ReadAsync(SlotRole.Primary);
+        Assert.That(await leader.StoreAsync(), Is.EqualTo(StoreOutcome.Stored));
+    }
+
+    [Test]
     public async Task TryRead_InAnAttemptThatBeganDuringAnImport_AsksTheOtherMembers()
     {
         using var leader = new Leader();
@@ -70,12 +87,18 @@ internal sealed class ChangeAttemptTests
             return version;
         }
 
+        public void LoseReplica()
+        {
+            _cluster.Fault = static (_, _, _) => PeerFault.TimedOut;
+            _cluster.Settle(_node);
+        }
+
         public async Task ReadAsync(SlotRole role) => Assert.That(await Present.TryReadAsync(Routing, role, heedsSilentOwners: false));
 
-        public ValueTask<StoreOutcome> StoreAsync()
+        public ValueTask<StoreOutcome> StoreAsync(RoutingSnapshot? routing = null)
         {
             var version = new EntryVersion(_node.Clock.Next(), Routing.ChangeOrigin);
-            return _writer.TryStoreAsync(Routing, Present, new ChangeState(version, Exists: true, Expiration.None, default));
+            return _writer.TryStoreAsync(routing ?? Routing, Present, new ChangeState(version, Exists: true, Expiration.None, default));
         }
 
         public void Dispose() => _cluster.Dispose();
