@@ -46,10 +46,23 @@ public sealed class AbsentMembersTests
     [Test]
     public void ReportedMember_AfterItsRelease_IsForgotten()
     {
+        var row = Track();
+        _absent.MarkEnded(row);
+        _absent.Release(row);
+
+        Assert.That(Track(), Is.Not.SameAs(row));
+        Assert.That(Track().State, Is.EqualTo(AbsenceState.Unconfirmed));
+    }
+
+    [Test]
+    public void DeadMember_InALaterWait_IsUnconfirmedButNotCutOffAgain()
+    {
+        See(MemberState.Dead);
         _absent.MarkEnded(Track());
         _absent.Release(Track());
 
         Assert.That(Track().State, Is.EqualTo(AbsenceState.Unconfirmed));
+        Assert.That(CutOff, Is.Empty);
     }
 
     [Test]

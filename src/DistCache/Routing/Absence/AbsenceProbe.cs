@@ -38,30 +38,42 @@ internal sealed class AbsenceProbe(NodeContext context)
     private Task AskAllAsync()
     {
         var cutOff = HasSubscribers ? _absent.FindCutOff().Members : [];
-        return Task.WhenAll(_silent.FindAwaited().Union(cutOff).Select(AskAsync));
+        var owners = _silent.Report();
+        return Task.WhenAll(_silent.FindAwaited().Union(cutOff).Select(member => AskAsync(member, owners)));
     }
 
     /// <summary>
     /// An empty exchange changes nothing at its receiver, and goes over the connection on which the membership looks for dead members
     /// anyway. The process has ended if nothing listens at its address, or if another node or a later incarnation answers there.
     /// </summary>
-    private async Task AskAsync(AbsentMember member)
+    private async Task AskAsync(AbsentMember member, IReadOnlyList<SilentOwner> owners)
     {
-        var owner = _silent.Report().FirstOrDefault(awaited => awaited.Identity == member.Identity);
+        var owner = owners.FirstOrDefault(awaited => awaited.Identity == member.Identity);
         var asking = context.PeerClient.SendAsync(member.Address, new ExchangeRequest([]), AnswerTimeout, context.Tasks.Stopping);
         var reply = await asking.ConfigureAwait(false);
         var isReplaced = reply is ExchangeReply { Members: [var answering, ..] } && answering.Identity != member.Identity;
-        if (isReplaced || Prober.IsRefusal(member.Identity, reply))
+        var hasEnded = isReplaced || Prober.IsRefusal(member.Identity, reply);
+        if (owner is not null && reply is PeerFault { Kind: FaultKind.Failed })
         {
-            _absent.MarkEnded(member);
-            return;
+            // A node that is starting or has left fails the exchange, but is not silent. Such a node answers a ping.
+            var pinging = context.PeerClient.PingAsync(member.Address, AnswerTimeout, context.Tasks.Stopping, isGreeting: true);
+            reply = await pinging.ConfigureAwait(false);
+            hasEnded = Prober.IsRefusal(member.Identity, reply);
         }
 
-        // A node that is starting at this address answers with Failed, and names itself in a later round.
-        var isSilent = reply is PeerFault { Kind: not FaultKind.Failed };
-
-        // Silence matters only for an owner. That owner may have returned while the request timed out.
-        if (isSilent && owner is not null && _silent.FindAwaited().Contains(member) && _absent.MarkSilent(member))
+        // An owner may have returned while the request timed out.
+        if (owner is null || !_silent.FindAwaited().Contains(member))
+        {
+            if (hasEnded)
+            {
+                _absent.MarkStoppedPublishing(member);
+            }
+        }
+        else if (hasEnded)
+        {
+            _absent.MarkEnded(member);
+        }
+        else if (reply is PeerFault && _absent.MarkSilent(member))
         {
             WarnOf(owner);
         }

@@ -25,6 +25,7 @@ internal sealed class AbsentMember(NodeIdentity identity, PeerAddress address)
 
     public PeerAddress Address => address;
 
+    /// <summary>What this node has learned during its present wait for the member's slots.</summary>
     public AbsenceState State
     {
         get => _state;
@@ -33,6 +34,9 @@ internal sealed class AbsentMember(NodeIdentity identity, PeerAddress address)
 
     /// <summary>The timestamp at which this node saw the member die; null while only other members report the death.</summary>
     public long? DiedAt { get; set; }
+
+    /// <summary>The process seemed to have ended at some time, so subscribers expect no more messages from it.</summary>
+    public bool HasStoppedPublishing { get; set; }
 
     /// <summary>The member had announced its leave before it died.</summary>
     public bool WasLeaving { get; set; }

@@ -68,11 +68,14 @@ internal sealed class AbsentMembers(TimeProvider time)
         }
     }
 
-    /// <summary>Removes a row that <see cref="Track"/> has returned, unless the member is dead in this node's own view.</summary>
+    /// <summary>
+    /// Removes a row that <see cref="Track"/> has returned, unless the member is dead in this node's own view. A later wait asks anew.
+    /// </summary>
     public void Release(AbsentMember member)
     {
         lock (_lock)
         {
+            member.State = AbsenceState.Unconfirmed;
             if (member.DiedAt is null)
             {
                 _rows.Remove(member);
@@ -86,7 +89,21 @@ internal sealed class AbsentMembers(TimeProvider time)
         lock (_lock)
         {
             NoteEndLocked(member);
+            member.HasStoppedPublishing = true;
             member.State = AbsenceState.Ended;
+        }
+    }
+
+    /// <summary>
+    /// Records an end that was seen while no slot waited for the member. A later wait must not rely on it: a firewall may have refused for
+    /// a moment, and a counter would then begin again although the member still has it.
+    /// </summary>
+    public void MarkStoppedPublishing(AbsentMember member)
+    {
+        lock (_lock)
+        {
+            NoteEndLocked(member);
+            member.HasStoppedPublishing = true;
         }
     }
 
@@ -143,6 +160,6 @@ internal sealed class AbsentMembers(TimeProvider time)
     private bool MayBeCutOffLocked(AbsentMember member)
     {
         var limit = member.WasLeaving ? LimitWhileLeaving : Limit;
-        return member is { State: not AbsenceState.Ended, DiedAt: { } diedAt } && time.GetElapsedTime(diedAt) < limit;
+        return member is { HasStoppedPublishing: false, DiedAt: { } diedAt } && time.GetElapsedTime(diedAt) < limit;
     }
 }
