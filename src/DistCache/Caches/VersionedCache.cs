@@ -73,15 +73,16 @@ internal sealed class VersionedCache(
             return null;
         }
 
-        if (RunningUpdate.Current is { } update && CertainRead.IsRunning)
+        var mode = ReadMode.Get with { IsForChange = CertainRead.IsRunning };
+        if (mode.IsForChange && RunningUpdate.Current is { } update)
         {
             await update.WaitForTurnAsync(data.UpdateTurns, bytes, _time, cancellationToken).ConfigureAwait(false);
         }
 
         using var operation = _observer.Observe(Operation.Get, bytes);
-        var read = await _entries.ReadAsync(bytes, ReadMode.Get, cancellationToken).ConfigureAwait(false);
+        var read = await _entries.ReadAsync(bytes, mode, cancellationToken).ConfigureAwait(false);
         var item = ItemOf(read);
-        if (read.Verdict == ReadVerdict.Unknown && CertainRead.IsRunning)
+        if (read.Verdict == ReadVerdict.Unknown && mode.IsForChange)
         {
             item = await ConfirmMissAsync(key, bytes, cancellationToken).ConfigureAwait(false);
         }

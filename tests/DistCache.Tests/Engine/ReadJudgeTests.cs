@@ -30,7 +30,7 @@ public sealed class ReadJudgeTests : IDisposable
 
         var read = Decide(ReadStatus.Miss, isForChange);
 
-        Assert.That(read.Verdict, Is.EqualTo(isForChange || isCertain ? ReadVerdict.Unknown : ReadVerdict.Miss));
+        Assert.That(read.Verdict, Is.EqualTo(isForChange ? ReadVerdict.Unknown : ReadVerdict.Miss));
         Assert.That(read.Failure, Is.Null);
     }
 

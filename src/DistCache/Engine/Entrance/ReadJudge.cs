@@ -29,16 +29,15 @@ internal sealed class ReadJudge(RoutingManager routingManager, ReplicationOption
             return read;
         }
 
-        var isCertain = CertainRead.IsRunning;
         var hasTombstone = read.Status == ReadStatus.Removed;
-        if (isCertain && CertainRead.RefusesDoubtfulMiss && !hasTombstone && (isDoubtedByOwner || MayReturn(Slot.Of(key))))
+        if (CertainRead.RefusesDoubtfulMiss && !hasTombstone && (isDoubtedByOwner || MayReturn(Slot.Of(key))))
         {
             return EntryRead.Unanswered(MayReturnReason);
         }
 
         // A client does not track silent owners, so it relies on the server's word.
         var isDoubtedByServer = isDoubtedByOwner && routingManager.Current.IsClient;
-        var isDoubtedHere = (isForChange || isCertain) && NeedsLeader(Slot.Of(key));
+        var isDoubtedHere = isForChange && NeedsLeader(Slot.Of(key));
         return read with { IsInDoubt = isDoubtedByServer || isDoubtedHere };
     }
 
