@@ -87,8 +87,10 @@ internal sealed class Node : IPeerHandler, IAsyncDisposable, IDisposable
         _releases = new ReleaseGate(Engine.Membership, Engine.Context.Routing, Engine.Context.PeerClient);
         FailureLog.Listen(this, Engine.Context.Tasks.Failures);
 
-        // If the first line were logged while the heap is full, this initializer would fail, and with it every later line.
+        // These initializers allocate. If one first ran while the heap is full, it would fail, and with it every later use of its type.
         RuntimeHelpers.RunClassConstructor(typeof(Log).TypeHandle);
+        RuntimeHelpers.RunClassConstructor(typeof(KeySpaces).TypeHandle);
+        RuntimeHelpers.RunClassConstructor(typeof(Crc16).TypeHandle);
         Caches = new NodeCaches(Engine);
         Imbalance = new ImbalanceDetector(Engine.Topology, Engine.Context.Store, time, Logger);
 
